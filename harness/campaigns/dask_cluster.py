@@ -80,7 +80,7 @@ async def installed() -> str:
     """Return the Splitbrain build loaded in this worker, and also the build on its disk if the two differ."""
     _processes.stop_idle()
     own, new = build(), await asyncio.to_thread(_processes.call, _build, None)
-    return own if own == new else f"{own}, and {new} on its disk"
+    return own if own == new else f"{own} loaded (and {new} installed on disk)"
 
 
 async def obstacle(request: RunRequest) -> str:
@@ -287,7 +287,7 @@ class DaskCluster:
             raise DiedError("the Dask worker executing this run died") from e
         except Exception as e:
             raise UsageError(one_line(f"--dask: a worker cannot run Splitbrain: {e}")) from e
-        self._compare("a worker that joined later", response.build)
+        self._compare("a newly joined worker", response.build)
         if isinstance(job, Batch):
             return response.outcome
         folder = Path(job.folder)

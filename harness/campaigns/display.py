@@ -38,7 +38,7 @@ def run_line(entry: Entry) -> str:
     counts = f"{entry.ok:,} of {entry.operations:,} ok"
     text = f"{entry.verdict:<8}{label}  seed {entry.seed}  {counts}  {entry.elapsed_s:.2f} s"
     if entry.late_s is not None:
-        text += f"  faults up to {entry.late_s:.0f} s late"
+        text += f"  faults injected up to {entry.late_s:.0f} s late"
     if not surprising(entry):
         return text
     return "\n         ".join(line for line in (text, entry.why, entry.also, entry.replay) if line)

@@ -193,13 +193,16 @@ def _tendermint(needs: Requirements, load: float) -> Advice:
             "two thirds must work correctly."
         )
     reasons = [
-        f"{faulty} of {members} nodes may be Byzantine or down, because more than two thirds must work correctly",
+        (
+            f"up to {faulty} of the {members} nodes may be Byzantine or down, because more than two thirds "
+            "must work correctly"
+        ),
         (
             f"{2 * members // 3 + 1} nodes must agree, and a client accepts a response once {faulty + 1} nodes have "
             "returned it"
         ),
         f"claims and tasks are rejected: {NO_LEASES}",
-        "Tendermint protects against untrusted machines, but no protocol can detect that an agent's work is wrong",
+        "Tendermint protects against untrusted machines, but no protocol can detect incorrect work by an agent",
         _explain_load(needs, load),
     ]
     start = f"splitbrain cluster up --system bft --nodes {members} --env process"

@@ -176,7 +176,7 @@ def warnings(entries: Iterable[Entry]) -> list[str]:
         if entry.verdict == "valid" and entry.why:
             kinds.setdefault(entry.reason, []).append(entry)
     return [
-        f"warning in {count(len(runs), 'valid run')}, first in {runs[0].folder}: {runs[0].why}"
+        f"warning in {count(len(runs), 'valid run')} (first seen in {runs[0].folder}): {runs[0].why}"
         for runs in kinds.values()
     ]
 

@@ -97,7 +97,7 @@ def drop(store: Store, name: str) -> None:
     """Forget a known failure. Raises UsageError if there is none of that name."""
     names = [failure.name for failure in failures(store)]
     if name not in names:
-        raise UsageError(f"known: no failure is named {name!r}{nearest(name, names)}")
+        raise UsageError(f"known: there is no known failure named {name!r}{nearest(name, names)}")
     shutil.rmtree(store.root / PLACE / name)
 
 

@@ -110,7 +110,7 @@ def summary(
     total = figures(entries)
     lines = [f"# {name}: {'passed' if judgement.passed else 'NOT passed'}", ""]
     totals = [
-        f"{total.verdicts}; {total.operations:,} operations, {100 * total.ok_fraction:.1f} % of them succeeded.",
+        f"{total.verdicts}; {total.operations:,} operations, of which {100 * total.ok_fraction:.1f} % succeeded.",
         *([f"{said}."] if (said := odds(entries)) else []),
     ]
     if overview:

@@ -15,7 +15,7 @@ def headline(found: Comparison) -> str:
     if found.verdict == "unknown":
         return f"Too few runs to tell whether {found.second} is worse than {found.first}."
     better = [answer.words for answer in found.answers if answer.outcome == "better"]
-    more = f"; better: {listing(better)}" if better else ""
+    more = f"; metrics that improved: {listing(better)}" if better else ""
     perhaps = [_worse(answer) for answer in found.answers if _suspicious(answer)]
     if perhaps:
         return (
@@ -66,7 +66,7 @@ def figure(answer: Answer, side: int) -> str:
 
 
 def change(answer: Answer) -> str:
-    """Return the difference with its interval: ``32 % more (28 to 36 %)``, ``2.1 times as much (1.8 to 2.6)``."""
+    """Return the difference with its interval: ``32 % higher (28 to 36 %)``, ``2.1 times as high (1.8 to 2.6)``."""
     if answer.unit == "runs" or answer.change is None:
         return ""
     if answer.change == 0 and answer.low == answer.high == 0:
@@ -74,11 +74,13 @@ def change(answer: Answer) -> str:
     ends = (answer.low, answer.high)
     if answer.change > 1:
         low, high = ("?" if end is None else f"{1 + end:.2g}" for end in ends)
-        return f"{1 + answer.change:.2g} times as much ({low} to {high})"
+        return f"{1 + answer.change:.2g} times as high ({low} to {high})"
     low, high = ("?" if end is None else f"{round(100 * end):+d}" for end in ends)
     if abs(answer.change) < 0.005:
         return f"about the same ({low} to {high} %)"
-    return f"{100 * abs(answer.change):.0f} % {'more' if answer.change > 0 else 'less'} ({low} to {high} %)"
+    return (
+        f"{100 * abs(answer.change):.0f} % {'higher' if answer.change > 0 else 'lower'} ({low} to {high} %)"
+    )
 
 
 def outcome(answer: Answer, tolerance: float) -> str:

@@ -99,7 +99,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
         f"accepted {'add' if d['f'] == 'count' else d['f']} {words.compact(d['value'])} as {_update(d['id'])}"
     ),
     "learned": lambda d: f"received {_update(d['id'])} from {d['from']}",
-    "forgot": lambda d: f"dropped the tombstone of a remove ({_update(d['id'])})",
+    "forgot": lambda d: f"dropped the tombstone for a removal ({_update(d['id'])})",
     "usage": lambda d: (
         f"held {d['data_bytes'] or 0:,} bytes of data and a {d['log_bytes']:,}-byte log; it had sent "
         f"{d['sent_bytes']:,} bytes so far"
@@ -108,7 +108,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     "state": lambda d: f"held data with checksum {d['state']} after entry {d['index']}",
     "killed": lambda _: "killed",
     "disk_lost": lambda d: f"lost its disk, which held {d.get('lost_bytes', 0):,} bytes",
-    "power_lost": lambda d: f"lost power, which dropped {d.get('lost_bytes', 0):,} unsynced bytes",
+    "power_lost": lambda d: f"lost power, discarding {d.get('lost_bytes', 0):,} unsynced bytes",
     "paused": lambda _: "paused",
     "resumed": lambda _: "resumed",
 }

@@ -24,7 +24,7 @@ _PROMISES = {
     "convergence": "Once every fault is healed, all nodes converge to the same state.",
     "counter": "The counter's value is the sum of all increments.",
     "crdt": "Every node eventually merges all acknowledged updates.",
-    "echo": "A response repeats the payload of its request.",
+    "echo": "Each response echoes the payload of its request.",
     "elections": "In the absence of faults, the nodes elect a leader and keep it.",
     "kafka": "A log delivers every acknowledged message, in order and at a single offset.",
     "leadership": "There is one leader at a time, and other nodes do not disrupt it.",

@@ -139,13 +139,15 @@ def _describe_extent(case: Case, result: Result, incident: Incident) -> str:
             return (
                 f"{of_keys}, {lead}"
                 if len(kinds) == 1
-                else f"responses {of_keys} are not linearizable; in the first case, {lead}"
+                else f"responses {of_keys} are not linearizable; on the first of these keys, {lead}"
             )
     # A checker's own words name the key, unless the anomaly is about log entries.
     names_key = incident.quote and not incident.meaning and ENTRIES not in incident.anomaly.data
     if incident.key and n == 1 and not names_key:
         return f"on key {incident.key}, {lead}"
-    return lead if n < 2 else f"{lead}, in {n:,} cases"
+    if n < 2:
+        return lead
+    return f"{lead[:-1]}; {n:,} occurrences)" if lead.endswith(")") else f"{lead} ({n:,} occurrences)"
 
 
 def _describe_loss(_: Case, result: Result, incident: Incident) -> str:
@@ -188,7 +190,7 @@ def _describe_unavailability(case: Case, result: Result, incident: Incident) -> 
     lasted = words.duration((case.end if again is None else again) - incident.damaged)
     healthy = first.get("healthy_since_ns", 0)
     who, quorum = words.listing(nodes) or "the cluster", words.listing(first["quorum"])
-    lasted += " until the end of the run" if again is None else ""
+    lasted += " (until the end of the run)" if again is None else ""
     since = f" from {words.seconds(healthy)} s onwards" if healthy > incident.damaged else ""
     if len(first["quorum"]) == 1:
         return f"{who} served no {kinds} for {lasted}, although {quorum} was up and free of faults{since}"
@@ -311,4 +313,4 @@ def _proven_cause(found: Findings, without: Sequence[str]) -> str:
         return f"This happened because {descriptions[0]}. Without this fault, {rest}."
     shown = "; ".join(descriptions)
     more = f"; and {len(faults) - CAUSES_MAX} more" if len(faults) > CAUSES_MAX else ""
-    return f"{len(faults)} faults together caused this: {shown}{more}. Without any one of them, {rest}."
+    return f"{len(faults)} faults combined to cause this: {shown}{more}. Without any one of them, {rest}."

@@ -158,7 +158,7 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
         return Suspicion(
             how=how,
             who=run.suspects(suspects, step.time),
-            defect="An entry is acknowledged, or counted by the leader, before it is synced to disk.",
+            defect="An entry is acknowledged, or counted toward the leader's quorum, before it is synced to disk.",
             nodes=frozenset(suspects),
             earlier=unsynced,
         )
@@ -199,7 +199,7 @@ def _diverged(step: _Step, run: Evidence) -> Suspicion:
     data, how = step.anomaly.data, step.quote
     if "states" in data:
         (first, second), (expected, found) = data["nodes"], data["states"]
-        whose = f"{first}'s" if first != second else "its own checksum before a restart"
+        whose = f"{first}'s" if first != second else "its own checksum before it restarted"
         agreed = f"; they last agreed after entry {data['agreed']}" if data.get("agreed") else ""
         how = (
             f"After log entry {data['index']} ({step.at}), {second}'s state checksum was {found}, but {whose} "
@@ -303,7 +303,7 @@ def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
     refutation = _refutation(member, step.time, run)
     suspects = accusers
     if refutation is None:
-        how += f", and {member} never refuted that."
+        how += f", and {member} never refuted the claim."
         defect = "A member is not told that it was marked as dead, so it cannot refute the claim."
     else:
         answered = refutation.data.get("incarnation", 0)
@@ -370,7 +370,7 @@ _ROOT_CAUSES: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
     "state-divergence": _diverged,
     "resurrected-element": _resurrected,
     "uncertified": _as_explained(
-        "A node decides without a quorum of votes: it requires too few, or counts a vote more than once."
+        "A node decides without a quorum of votes: its threshold is too low, or it counts a vote more than once."
     ),
     "unproved": _as_explained("A node accepts a proposal without the votes that justify it."),
     "forged": _as_explained("A node does not verify signatures."),

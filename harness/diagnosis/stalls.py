@@ -64,7 +64,7 @@ def _idle_leader(incident: Incident, run: Evidence) -> Suspicion | None:
         return None
     return Suspicion(
         how=f"{node} was {run.leader}{f' of {run.term(term)}' if term else ''} from "
-        f"{words.seconds(span.start)} s to at least {words.seconds(end)} s, but decided nothing "
+        f"{words.seconds(span.start)} s until at least {words.seconds(end)} s, but decided nothing "
         f"{'in that time' if last is None else f'after {words.seconds(last)} s'}.",
         who=run.suspects([node], asked),
         defect="A leader keeps its role but makes no progress, for example because a lost message is never resent.",

@@ -87,11 +87,11 @@ def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = Fa
 _MISREAD_DIAGNOSES = {
     "duplicate-elements": ("An append sent to {0} took effect twice.", REPEATED),
     "G1a": (
-        "The write failed on {0} but still took effect; {1} returned its value.",
+        "The write failed on {0} but still took effect; {1} returned the written value.",
         "A write that was rejected or rolled back can be read (dirty read).",
     ),
     "G1b": (
-        "The transaction ran on {0}; {1} returned its intermediate state.",
+        "The transaction ran on {0}; {1} returned one of the transaction's intermediate values.",
         "The intermediate state of an unfinished transaction can be read.",
     ),
 }

@@ -50,7 +50,9 @@ def from_answer(incident: Incident, run: Evidence) -> Suspicion | None:
     decisive = frozenset({wrong.invoke.index, missed.invoke.index})
     if source is not None and (again := _logged_again(source, run)):
         who = run.suspects([again[0]], again[1])
-        how = f"{_describe_retry(source)}, the second time after {_describe_write(missed, incident)}."
+        how = (
+            f"{_describe_retry(source)}; the second execution came after {_describe_write(missed, incident)}."
+        )
         return Suspicion(
             how=how,
             who=who,
@@ -121,7 +123,7 @@ def _diagnose_balances(incident: Incident, run: Evidence) -> Suspicion:
     unknown = "" if run.roles.leaders else "; the trace does not show which node was the leader"
     return Suspicion(
         how=f"{how} {words.listing(restarted)} had been restarted earlier{unknown}.",
-        who=f"{words.listing(leaders)} (went down as {run.leader})" if leaders else "",
+        who=f"{words.listing(leaders)} (was {run.leader} before going down)" if leaders else "",
         defect="An acknowledged transfer does not survive a restart, or takes effect twice.",
         nodes=frozenset(leaders),
     )
@@ -139,7 +141,7 @@ def _diagnose_counter(incident: Incident, run: Evidence) -> Suspicion:
         how=f"At {words.seconds(extra.time)} s, {extra.node} had counted more updates than clients had sent to "
         f"it. {how}",
         who=extra.node,
-        defect="An update is counted again, for example when a request or message arrives twice.",
+        defect="An update is counted more than once, for example when a request or message arrives twice.",
         nodes=frozenset({extra.node}),
         step=extra,
     )

@@ -58,7 +58,7 @@ def prepare(
 
     ``on_step`` receives the current step, and ``say`` the findings.
     """
-    on_step("finding the workloads and faults that the system supports")
+    on_step("detecting which workloads and faults the system supports")
     space, protocol = search_space(base), described(base)
     if base.simulated:
         space = measured(space) if protocol is not None and protocol.recovery_s is None else space

@@ -180,8 +180,8 @@ def fit(
             share = share * 2 * (len(packed) // budget)
     if attempt and share == 1:
         notes.append(
-            f"Values are truncated to {limit} characters to keep this file small; operations that prove an "
-            "anomaly have a higher limit."
+            f"Values are truncated to {limit} characters to keep this file small. The limit is higher for "
+            "operations that prove an anomaly."
         )
     if share > 1:
         notes.append(

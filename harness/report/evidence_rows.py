@@ -51,7 +51,7 @@ def operation_row(operation: Operation, impossible: frozenset[int]) -> Row:
     error = error_of(operation)
     other = answered_by(operation)
     outcome = (
-        words.outcome(kind) + (f" ({error})" if error else "") + (f", served by {other}" if other else "")
+        words.outcome(kind) + (f" ({error})" if error else "") + (f", response from {other}" if other else "")
     )
     return Row(
         index="\u2013".join(str(index) for index in history_indexes(operation)),

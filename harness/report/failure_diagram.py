@@ -434,7 +434,8 @@ def _operation(
         what, label = "", ", ".join(about)
     key = f"key {row.key}{':' if label else ''}" if row.key else ""
     text = _label(" ".join(part for part in (what, key, label) if part))
-    text += f" (served by {other})" if (other := answered_by(operation)) else ""
+    if other := answered_by(operation):
+        text += f" (sent to {operation.invoke.node}, response from {other})"
     title = f"process {row.process}: {text}, {row.when}, {row.outcome}"
     wrong = operation.invoke.index == incident.wrong
     decides = not wrong and not suspicion.decisive.isdisjoint(history_indexes(operation))

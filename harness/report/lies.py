@@ -165,5 +165,5 @@ def _sentence(talk: _Conversation, rows: Sequence[Row], letters: dict[str, str])
             " and ".join(f"{words.listing(who)} decided {letter}" for letter, who in outcomes.items())
         )
     elif outcomes:
-        phrases.append(f"all honest nodes that decided chose {next(iter(outcomes))}")
+        phrases.append(f"every honest node that reached a decision chose {next(iter(outcomes))}")
     return "; ".join(phrases)

@@ -35,7 +35,7 @@ def _replayed(folder: Path, tap: Tap) -> Tap:
 
 def _whole(folder: Path, tap: Tap) -> Tap:
     if _replayed(folder, tap).is_over():
-        raise UsageError(f"{folder}: recording the run's messages timed out")
+        raise UsageError(f"{folder}: timed out while recording the run's messages")
     return tap
 
 

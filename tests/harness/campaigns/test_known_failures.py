@@ -88,7 +88,7 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     assert listed.startswith(f"{NAME}  register  ")
     assert listed.endswith(f"  not reproduced since {since}")
 
-    refused(call("known", "--drop", "raft/linear"), "no failure is named", f"available: {NAME}")
+    refused(call("known", "--drop", "raft/linear"), "there is no known failure named", f"available: {NAME}")
     assert call("known", "--drop", NAME).out == f"dropped {NAME}\n"
     assert run(call, other)[2].known == []
 

@@ -31,7 +31,7 @@ def test_a_warning_of_valid_runs_is_shown_once(capsys):
     say_outcome(SimpleNamespace(figures=figures(runs), runs=runs, known=[], trend=[]), PASSED, Path("page"))
     for text in (capsys.readouterr().out, summary("c", runs, [], [], PASSED)):
         assert text.count("warning") == 1
-        assert "warning in 2 valid runs, first in runs/1: takeover: none took less than 1 ms" in text
+        assert "warning in 2 valid runs (first seen in runs/1): takeover: none took less than 1 ms" in text
 
 
 def test_a_failure_that_is_not_shrunk_is_diagnosed(tmp_path, capsys):

@@ -32,6 +32,6 @@ def test_warnings_are_merged_by_their_reason_and_not_by_their_text():
         valid(4, "", ""),
     ]
     assert warnings(entries) == [
-        "warning in 2 valid runs, first in runs/1: one",
-        "warning in 1 valid run, first in runs/2: one",
+        "warning in 2 valid runs (first seen in runs/1): one",
+        "warning in 1 valid run (first seen in runs/2): one",
     ]

@@ -138,7 +138,7 @@ def test_wrong_final_balances_are_not_blamed_on_the_reader(tmp_path, led):
     lines = run.write(tmp_path, invalid("bank", Anomaly("lost-transfer", read)))
     assert "any of the faults (1 kill fault) may have caused it" in lines[2]
     assert [line for line in lines if line.startswith("Suspect")] == [
-        "Suspect: n0 (went down as leader)"
+        "Suspect: n0 (was leader before going down)"
     ] * led
 
 

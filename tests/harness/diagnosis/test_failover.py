@@ -106,7 +106,7 @@ def test_an_unsynced_loss_also_explains_conflicting_responses(tmp_path, synced_m
     assert ("Suspect: n2" in lines) == blamed
 
 
-@pytest.mark.parametrize(("recovers", "extent"), [(False, "19 s until the end of the run"), (True, "18 s")])
+@pytest.mark.parametrize(("recovers", "extent"), [(False, "19 s (until the end of the run)"), (True, "18 s")])
 def test_an_outage_is_told_whole_and_blamed_on_the_fault_that_lasted(tmp_path, recovers, extent):
     run = Run()
     run.event(MS, "n2", "role", role="leader", term=1)

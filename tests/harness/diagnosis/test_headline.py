@@ -169,9 +169,9 @@ def test_kinds_are_counted_each_by_itself(tmp_path):
     found = [Anomaly("missing-update", ops), Anomaly("resurrected-element", ops)]
     counted = {"missing-update": 30, "resurrected-element": 2}
     first = run.write(tmp_path, invalid("crdt", *found, anomalies=32, by_type=counted))
-    assert first[1].endswith("in 30 cases.")
+    assert first[1].endswith("(30 occurrences).")
     assert first[-1].startswith("Also: ")
-    assert first[-1].endswith("in 2 cases.")
+    assert first[-1].endswith("(2 occurrences).")
 
 
 def test_what_is_lost_comes_before_what_is_doubled():
@@ -224,8 +224,8 @@ def test_what_a_checker_did_not_explain_is_not_said_to_be_of_the_first_kind(tmp_
     rest = [Anomaly("nonlinearizable", [], data={"kind": "no possible order"})] * 3
     first = run.write(tmp_path, invalid("linearizability", stale, *rest, keys=9))
     assert first[1] == (
-        "Responses on 4 of 9 keys are not linearizable; in the first case, a read returned a value that had "
-        "already been overwritten."
+        "Responses on 4 of 9 keys are not linearizable; on the first of these keys, a read returned a value "
+        "that had already been overwritten."
     )
     assert "3 more like this" in Text(run_report(tmp_path).read_text("utf-8")).text
 
@@ -307,8 +307,8 @@ def test_who_answered_is_told_where_another_one_was_asked(tmp_path):
     run.ops[-1].node = "n2"
     run.write(tmp_path, invalid("linearizability", Anomaly("nonlinearizable", read, data={"op": read[1]})))
     text = Text(run_report(tmp_path).read_text("utf-8")).text
-    assert "ok, served by n2" in text
-    assert "read 1 (served by n2)" in text
+    assert "ok, response from n2" in text
+    assert "read 1 (sent to n0, response from n2)" in text
 
 
 def test_what_was_only_read_is_not_called_acknowledged(tmp_path):

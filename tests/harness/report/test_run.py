@@ -52,7 +52,7 @@ def test_a_cause_is_named_only_where_the_run_was_tried_without_it(tmp_path):
     tried = {"sign": "linearizability:nonlinearizable", "tried": 40}
     (small / "shrunk.json").write_text(json.dumps(tried))
     text = " ".join(report(tmp_path).text)
-    assert "5 faults together caused this: n2 (leader) was cut off from all others" in text
+    assert "5 faults combined to cause this: n2 (leader) was cut off from all others" in text
     assert f"splitbrain replay {small}" in text
 
 
