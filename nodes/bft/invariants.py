@@ -224,7 +224,7 @@ class _Process:
         elif type(message) is Proposal and message.statement.by != self.core.id:
             assert (
                 message.statement.height < self.core.height or message.statement.value in self.core.values
-            ), f"the node passes on an invalid {_name(message.statement)}"
+            ), f"the node forwards an invalid {_name(message.statement)}"
         said = message.statement if type(message) is Proposal else message
         if type(said) is Statement and said.by == self.core.id:
             token = self.at(said.height).logged.get(_claim(said), UNSYNCED)
@@ -369,7 +369,7 @@ class Execution:
             self._validate(core, said, *core.values[said.value])
 
     def _decide(self, core: Any, height: int, decided: Certificate) -> None:
-        assert decided.height == height, f"the node decides height {decided.height} after {height - 1}"
+        assert decided.height == height, f"the node decides height {decided.height}; expected height {height}"
         if height != self._top + 1:
             return  # "bft-agreement" compares it with the first decision
         # The record omits a batch that the log has already.
@@ -409,7 +409,7 @@ class Execution:
         executed, most = sum(not command.refused for command in batch), core.config.batch_max
         assert executed <= most, f"{what}, although the batch has {executed} requests and the limit is {most}"
         assert executed in (most, len(batch)), (
-            f"{what}, although the batch is not full and marks requests as rejected"
+            f"{what}, although the batch rejects requests without being full"
         )
         known = self._snapshot is None or state in ("", self._snapshot)
         assert known, f"{what}, although its snapshot digest differs from that of the honest nodes"
@@ -490,8 +490,8 @@ class _Lag(msgspec.Struct):
     """the heights within a page of its own whose decisions it has received"""
     fetching: int = 0
     """the height of the snapshot whose chunks it last requested"""
-    owing: set[str] = set()
-    """the peers that have yet to respond to such a request"""
+    owing: dict[str, int] = {}
+    """peer -> the chunk of that snapshot that it was last asked for and has not sent"""
     asked: set[str] = set()
     served: set[str] = set()
     """the peers that have got its status, and those that have got a decision or a chunk, since the last tick"""
@@ -526,8 +526,8 @@ class CatchUp:
                         "the node requests a snapshot for a height that it has already passed"
                     )
                     if m.height != lag.fetching:
-                        lag.fetching, lag.owing = m.height, set()
-                    lag.owing.add(effect.to)
+                        lag.fetching, lag.owing = m.height, {}
+                    lag.owing[effect.to] = m.number
         if type(event) is Receive and type(m := event.message) is Status and m.height > core.height:
             assert event.src in lag.asked or len(lag.asked) > f, (
                 "the node is behind, but asks too few peers for the missing decisions"
@@ -549,7 +549,9 @@ class CatchUp:
     @staticmethod
     def _receive(lag: _Lag, member: Any, src: str, m: Certificate | Chunk) -> None:
         if isinstance(m, Chunk):
-            lag.owing.discard(src)
+            # A late chunk for an earlier request leaves the latest request pending.
+            if (m.height, m.number) == (lag.fetching, lag.owing.get(src)):
+                del lag.owing[src]
         elif (
             m.kind == PRECOMMIT
             and 0 <= m.height - lag.height <= member.core.config.page_heights

@@ -16,6 +16,7 @@ from nodes.bft.messages import (
     PRECOMMIT,
     PREVOTE,
     PROPOSAL,
+    Chunk,
     ChunkRequest,
     Command,
     Proposal,
@@ -119,6 +120,24 @@ def stalled_download():
     chain.pass_time("status", "n0")
 
 
+def download_with_chunks(heights_ago=0, numbers_on=0):
+    """Give n0 a chunk from each peer during a download. By default, these are the chunks that it requested."""
+    chain = lagging(3, snapshot_heights=1, chunk_chars=16)
+    ledger = chain.members["n1"].core.ledger
+    effects = chain.members["n0"].handle(Receive("n1", ledger.offer()), NOW)
+    requested = {effect.to: effect.message for effect in effects if type(effect) is Send}
+    assert len(requested) == 3
+    for peer, request in requested.items():
+        height, number = request.height - heights_ago, request.number + numbers_on
+        chain.give("n0", Receive(peer, Chunk(height, number, ledger.chunk(height, number) or "")))
+    chain.pass_time("status", "n0")
+
+
+@pytest.mark.parametrize("late", [{"heights_ago": 1}, {"numbers_on": 1}])
+def test_a_late_chunk_does_not_count_as_the_response_to_a_newer_request(late):
+    download_with_chunks(**late)
+
+
 def overtaken_download():
     chain = lagging(3, snapshot_heights=1)
     ledger = chain.members["n1"].core.ledger
@@ -185,6 +204,10 @@ def ask_first(sync, peers, request=StateSync._request):
     return request(sync, [peer for peer in peers if peer == "n1"])
 
 
+def ask_once(sync, peers, request=StateSync._request):
+    return [] if sync._chunks else request(sync, peers)
+
+
 def offer_at_once(core, src):
     core._respond(src, "offer", core.ledger.offer())
 
@@ -209,11 +232,12 @@ def carrying(rounds, time=Rules._time):
         (reordered_decisions, "core.Tendermint._reset", drop_early, "ignores the decision"),
         (download, "ledger.Ledger.chunk", lambda *_: None, "does not send a requested chunk"),
         (stalled_download, "state_sync.StateSync._request", ask_first, "may be Byzantine"),
+        (download_with_chunks, "state_sync.StateSync._request", ask_once, "may be Byzantine"),
         (overtaken_download, "state_sync.StateSync._stop", lambda _: None, "has already passed"),
         (early_offer, "core.Tendermint._offer", offer_at_once, "before logging it durably"),
         (split_lock, "core.RULES", [rule for rule in RULES if rule is not Rules._shares], "next proposer"),
         (malformed_proposal, "pool.is_admissible", lambda _: True, "malformed request"),
-        (malformed_proposal, "core.RECEIVERS", {**RECEIVERS, Status: relay}, "passes on an invalid"),
+        (malformed_proposal, "core.RECEIVERS", {**RECEIVERS, Status: relay}, "forwards an invalid"),
         (unheard_request, "rules.Rules._time", carrying(0), "its timeout 0 times"),
         (unheard_request, "rules.Rules._time", carrying(2), "its timeout 2 times"),
         (unheard_request, "pool.BACKOFF_MAX", 1000, "not forwarded any pending request"),
