@@ -204,7 +204,7 @@ class Board(Machine):
     def _add(self, request: requests.Add) -> Body:
         if self.claims.is_reserved(request.name) and request.name not in self.graph.tasks:
             raise RejectedError(
-                kernel.KEY_ALREADY_EXISTS, f"{request.name!r} is a lock, which somebody holds"
+                kernel.KEY_ALREADY_EXISTS, f"{request.name!r} is the name of a lock that is currently held"
             )
         return planning.add(self.graph, request)
 

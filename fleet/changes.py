@@ -33,7 +33,7 @@ class Changes(Table[int, Body]):
         first, last = request.revision + 1, min(request.revision + request.limit, self.revision)
         oldest = self.revision - len(self) + 1
         if first < oldest:
-            text = f"changes before {oldest} are forgotten"
+            text = f"changes before revision {oldest} have been discarded"
             raise RejectedError(kernel.PRECONDITION_FAILED, text, oldest=oldest)
         changes = [self[number] for number in range(first, last + 1)]
         return {"revision": max(last, request.revision), "changes": changes}

@@ -96,7 +96,7 @@ class Member(Raft):
         blocking = [key for key, request in self.forwarded.items() if self._held_ms(request.body)]
         for client, msg_id in blocking:
             del self.forwarded[client, msg_id]
-            self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, f"{self.id} stops"), None)
+            self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, f"{self.id} is shutting down"), None)
         return out + super().retire(now)
 
     def _held_ms(self, body: dict[str, Any]) -> int:

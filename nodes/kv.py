@@ -67,13 +67,13 @@ def _malformed(body: Body) -> str | None:
     """Validate the field values of a request. Return an error message, or None if they are valid."""
     kind = body["type"]
     if "key" in body and not _is_key(body["key"]):
-        return "a key is a string or an integer"
+        return "a key must be a string or an integer"
     if kind == "txn":
         return _malformed_txn(body["txn"])
     if kind == "add" and ("element" in body) == ("delta" in body):
-        return "add takes an element, or a delta"
+        return "add requires either an element or a delta"
     if kind == "add" and "delta" in body and type(body["delta"]) is not int:
-        return "a delta is an integer"
+        return "a delta must be an integer"
     if kind == "transfer" and not (
         _is_key(body["from"]) and _is_key(body["to"]) and type(body["amount"]) is int and body["amount"] >= 0
     ):

@@ -43,7 +43,9 @@ class Sessions(Table[str, tuple[int, dict[str, Any], int]]):
     def reply(self, client: str, msg_id: int) -> dict[str, Any]:
         """Return the reply to an executed request, or an error if the client has sent later ones."""
         last, reply, _ = self[client]
-        return reply if last == msg_id else kernel.error(kernel.TIMEOUT, "the session has moved on")
+        if last == msg_id:
+            return reply
+        return kernel.error(kernel.TIMEOUT, "the client has already sent a later request")
 
     def sweep(self) -> None:
         """Remove expired sessions, at most once per 1/64 of the session lifetime."""

@@ -81,7 +81,7 @@ class _Clients:
                 yield _broken("busy", op, f"is invoked while op {self.open[process].index} is still pending")
             elif process in self.retired:
                 known = self.retired[process].index
-                yield _broken("retired", op, f"is invoked after op {known}, whose outcome is unknown")
+                yield _broken("retired", op, f"reuses the process of op {known}, whose outcome is unknown")
             self.open[process] = op
             return
         invoked = self.open.pop(process, None)

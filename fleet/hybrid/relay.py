@@ -207,7 +207,7 @@ class Relay:
         """Fail the long polls, so that they do not delay a shutdown."""
         for (client, msg_id), request in list(self.requests.items()):
             if request.body.get("wait_ms"):
-                self._fail(client, msg_id, f"{self.id} stops")
+                self._fail(client, msg_id, f"{self.id} is shutting down")
 
     def _fail_sent(self, why: str) -> None:
         for client, msg_id in [key for key, request in self.requests.items() if request.since]:

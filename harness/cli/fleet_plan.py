@@ -133,7 +133,7 @@ def _compare(
     try:
         order = list(TopologicalSorter(graph).static_order())
     except CycleError as e:
-        mistakes.append(f"a cycle: {' after '.join(map(repr, reversed(e.args[1]))):.300}")
+        mistakes.append(f"dependency cycle: {' after '.join(map(repr, reversed(e.args[1]))):.300}")
     if mistakes := mistakes + differing:
         more = [f"and {len(mistakes) - MISTAKES_MAX} more"] if mistakes[MISTAKES_MAX:] else []
         advice = ["--update applies the differences, and --dry-run shows them first"] if differing else []

@@ -17,17 +17,18 @@ NUMBERS = 64
 _ALL = (1 << NUMBERS) - 1
 
 OVERTAKEN = kernel.error(
-    kernel.ABORT, "never executed: a later request of this client was, and this one cannot be"
+    kernel.ABORT, "the request will never be executed, because a later one from this client already was"
 )
+# This text is stored in sessions, and so in snapshot digests. Nodes of different releases must agree on it.
 REFUSED = kernel.error(
     kernel.TEMPORARILY_UNAVAILABLE,
     "never executed: too many requests wait; ask again, under another number",
 )
 FORGOTTEN = kernel.error(
-    kernel.TIMEOUT, "executed, and its answer is kept no more: the client has sent later ones"
+    kernel.TIMEOUT, "the request was executed, but its response was discarded after the client's next request"
 )
 LONG_AGO = kernel.error(
-    kernel.TIMEOUT, "whether it was executed is known no more: the client has sent many later ones"
+    kernel.TIMEOUT, "the outcome is no longer known, because the client has sent too many later requests"
 )
 
 

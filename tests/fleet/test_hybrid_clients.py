@@ -101,7 +101,7 @@ def test_status_shows_the_side_of_a_partition_and_idle_agents(call, monkeypatch)
 
 
 @pytest.mark.parametrize(
-    ("spare", "then"), [("alive", "they are replaced after 300 s"), ("dead", "no spare machine")]
+    ("spare", "then"), [("alive", "they will be replaced after 300 s"), ("dead", "no spare machine")]
 )
 def test_status_says_what_will_happen_to_a_dead_voter(spare, then):
     machines = {

@@ -259,7 +259,7 @@ def test_all_mistakes_of_a_file_are_named_at_once(board, call):
         "task 'search': max_tries: Expected `int` >= 0",
         "quote a description",
         "task 'old' already exists with different values (fields: what)",
-        "a cycle: 'd' after 'd'",
+        "dependency cycle: 'd' after 'd'",
         "--update",
     )
     assert list(states(board)) == ["old"]

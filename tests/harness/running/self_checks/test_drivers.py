@@ -32,7 +32,7 @@ def test_an_interpreter_that_reuses_a_process(tmp_path: Path, monkeypatch: Patch
     honest = Interpreter.__init__
     install(monkeypatch)
     monkeypatch.setattr(Interpreter, "__init__", begin)
-    with pytest.raises(HarnessError, match=r"is invoked after op .*, whose outcome is unknown"):
+    with pytest.raises(HarnessError, match=r"reuses the process of op .*, whose outcome is unknown"):
         run(tmp_path)
 
 

@@ -111,7 +111,7 @@ def test_a_recorder_that(tmp_path: Path, monkeypatch: Patch, name: str) -> None:
 UNLEDGERED = {
     "drops a completion": "is invoked while op",
     "swaps two lines": "earlier than the previous op",
-    "records a wrong outcome": "is invoked after op",
+    "records a wrong outcome": "reuses the process of op",
     "records a completion too early": "earlier than the previous op",
 }
 
