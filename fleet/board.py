@@ -164,6 +164,7 @@ class Board(Machine):
         if self._format == 1 and body["type"] in SECOND_EDITION:
             self._migrate()
         reply = self.read(body)
+        # Error texts are hashed too, so rewording one would make nodes of different releases diverge.
         self.digest = crc32(_encode((body, reply)), self.digest)
         return reply
 
@@ -204,7 +205,7 @@ class Board(Machine):
     def _add(self, request: requests.Add) -> Body:
         if self.claims.is_reserved(request.name) and request.name not in self.graph.tasks:
             raise RejectedError(
-                kernel.KEY_ALREADY_EXISTS, f"{request.name!r} is the name of a lock that is currently held"
+                kernel.KEY_ALREADY_EXISTS, f"{request.name!r} is a lock, which somebody holds"
             )
         return planning.add(self.graph, request)
 

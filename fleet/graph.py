@@ -47,7 +47,7 @@ class Graph:
 
     def get(self, name: str) -> Task:
         if name not in self.tasks:
-            raise RejectedError(kernel.KEY_DOES_NOT_EXIST, f"{name!r} is not a task")
+            raise RejectedError(kernel.KEY_DOES_NOT_EXIST, f"{name!r} is no task")
         return self.tasks[name]
 
     def count(self, state: State) -> int:

@@ -188,7 +188,7 @@ def _by_name(specs: Iterable[NewTask]) -> dict[str, NewTask]:
 def _check_known(graph: Graph, after: Iterable[str], new: Mapping[str, NewTask]) -> None:
     for other in after:
         if other not in graph.tasks and other not in new:
-            raise RejectedError(kernel.KEY_DOES_NOT_EXIST, f"after: {other!r} is not a task")
+            raise RejectedError(kernel.KEY_DOES_NOT_EXIST, f"after: {other!r} is no task")
 
 
 def _check_new_dependencies(
@@ -216,7 +216,7 @@ def _in_order(starts: Iterable[str], after: Callable[[str], Iterable[str]]) -> l
         elif name in path:
             cycle = list(path)[list(path).index(name) :]
             shown = [*map(repr, cycle[:CYCLE_SHOWN]), *(["..."] if cycle[CYCLE_SHOWN:] else []), repr(name)]
-            raise RejectedError(kernel.PRECONDITION_FAILED, f"dependency cycle: {' after '.join(shown)}")
+            raise RejectedError(kernel.PRECONDITION_FAILED, f"a cycle: {' after '.join(shown)}")
         elif name not in order:
             path[name] = iter(after(name))
     return list(order)[:-1]
@@ -226,7 +226,7 @@ def _exists(name: str, task: Task, more: str = "") -> RejectedError:
     why = (
         "was cancelled; retry or purge it"
         if task.state == "cancelled"
-        else f"already exists with other fields{more}"
+        else f"exists, with other fields{more}"
     )
     return RejectedError(kernel.KEY_ALREADY_EXISTS, f"task {name!r} {why}")
 

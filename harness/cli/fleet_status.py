@@ -35,7 +35,7 @@ WHAT_MAX = 60
 TIMEOUT_S = 2.0
 CANDIDATES_MAX = 200
 """how many names with each of a few prefixes are compared with a mistyped one"""
-NO_TASK = re.compile(r"(after: )?(['\"].*['\"]) is (?:not a|no) task(.*)")  # older boards say "is no task"
+NO_TASK = re.compile(r"(after: )?(['\"].*['\"]) is no task(.*)")
 
 
 def status(

@@ -40,14 +40,11 @@ def test_a_graph_is_added_in_any_order_and_again_without_effect(ask):
 @pytest.mark.parametrize(
     ("tasks", "why"),
     [
-        (
-            [{"name": "x", "after": ["y"]}, {"name": "y", "after": ["x"]}],
-            "dependency cycle: 'x' after 'y' after 'x'",
-        ),
-        ([{"name": "x", "after": ["x"]}], "dependency cycle: 'x' after 'x'"),
-        ([{"name": "x", "after": ["typo"]}], "after: 'typo' is not a task"),
+        ([{"name": "x", "after": ["y"]}, {"name": "y", "after": ["x"]}], "a cycle: 'x' after 'y' after 'x'"),
+        ([{"name": "x", "after": ["x"]}], "a cycle: 'x' after 'x'"),
+        ([{"name": "x", "after": ["typo"]}], "after: 'typo' is no task"),
         ([{"name": "x"}, {"name": "x"}], "task 'x' is given twice"),
-        ([{"name": "a", "what": "other"}], "task 'a' already exists with other fields"),
+        ([{"name": "a", "what": "other"}], "task 'a' exists, with other fields"),
         ([{"name": "x", "prio": 1}], "unknown field `prio`"),
         ([{"name": "x"}] * BATCH_MAX, "length <= 10000"),
     ],
@@ -77,7 +74,7 @@ def test_tasks_are_claimed_by_priority_then_by_age(ask):
 def test_dependencies_are_added_and_removed(ask):
     create(ask, a="", b="", c="b")
     assert ask("edit", name="b", after=["a"], what="later")["state"] == "waiting"
-    assert ask("edit", name="a", after=["c"])["text"] == "dependency cycle: 'a' after 'c' after 'b' after 'a'"
+    assert ask("edit", name="a", after=["c"])["text"] == "a cycle: 'a' after 'c' after 'b' after 'a'"
     assert "does not depend on 'c'" in ask("edit", name="b", not_after=["c"])["text"]
     assert ask("edit", name="b", not_after=["a"])["state"] == "ready"
     assert ask.claim(name="b")["what"] == "later"
