@@ -312,7 +312,7 @@ def _check(fault: Fault, where: str) -> None:
         isinstance(fault.target, str) or not from_start
     ):
         raise MalformedScheduleError(
-            f"{where}: kill:{NEVER_STARTS} requires permanent: true, start_ms: 0, a list of nodes and no trigger"
+            f"{where}: kill:{NEVER_STARTS} requires `permanent: true`, `start_ms: 0`, a list of nodes and no trigger"
         )
     if fault.permanent and family.visits:
         raise MalformedScheduleError(

@@ -58,7 +58,7 @@ class SetFull:
         linearizable = record.options.get("linearizable", False)
         if not isinstance(linearizable, bool):
             raise ValueError(  # noqa: TRY004 (as for other options)
-                f"{self.name}: option linearizable is {linearizable!r}, expected true or false"
+                f"{self.name}: the `linearizable` option is {linearizable!r}, expected true or false"
             )
         return _SetAnalysis(Sets(columnar(record.history)), linearizable).result()
 

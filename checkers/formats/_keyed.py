@@ -18,7 +18,7 @@ KEY_KINDS = (INT, STR, BOOL, OTHER)
 """kinds of values that can be keys"""
 
 APART = "values are read as [key value]"
-TOGETHER = "values are read as lists; the option keys=true reads each value as a [key value] pair"
+TOGETHER = "values are read as lists; the option `keys=true` reads each value as a [key value] pair"
 
 
 class _Parts(NamedTuple):
@@ -70,7 +70,7 @@ def keyed(history: History, keys: bool | None = None, *, register: bool = False)
     if keys and not (bare | listed)[invoke].all():
         op = history[int(np.argmax(invoke & ~bare & ~listed))]
         raise MalformedHistoryError(
-            f"op {op.index}: the option keys=true expects a key or [key value], but this {op.f} has "
+            f"op {op.index}: the option `keys=true` expects a key or [key value], but this {op.f} has "
             f"{op.value!r:.40}"
         )
     opened = _invocation_positions(history.process, invoke)

@@ -90,7 +90,7 @@ class Model:
 def unknown_operation(model: str, f: str, known: Iterable[str]) -> ModelError:
     """Build the error for an operation that a model does not know."""
     return ModelError(
-        f"the model {model} has no operation {f!r} (supported: {', '.join(known)}); use the option names to "
+        f"the model {model} has no operation {f!r} (supported: {', '.join(known)}); use the `names` option to "
         "rename it"
     )
 

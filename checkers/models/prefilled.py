@@ -20,8 +20,8 @@ def prefilled(model: Model) -> Model:
     roles = model.roles
     if model.name not in NAMES or roles is None:
         raise ModelError(
-            f"the option prefilled applies only to {', '.join(NAMES)}, and cannot be combined with the option "
-            "returns"
+            f"the `prefilled` option applies only to {', '.join(NAMES)}, and cannot be combined with "
+            "`returns`"
         )
 
     def step(state: Any, f: str, invoked: Any, completed: Any, known: bool) -> Any:
@@ -31,7 +31,9 @@ def prefilled(model: Model) -> Model:
             elif roles[f] == Role.CAS and isinstance(invoked, tuple) and invoked:
                 state = invoked[0]
             elif f in ("append", "contains"):
-                raise ModelError(f"option prefilled: {f} cannot be checked against an unknown initial value")
+                raise ModelError(
+                    f"option `prefilled`: {f} cannot be checked against an unknown initial value"
+                )
         return model.step(state, f, invoked, completed, known)
 
     # The search assumes that ``reads`` keep the state, but here the first one fixes it.

@@ -24,7 +24,7 @@ def returning(model: Model, returns: Mapping[str, str]) -> Model:
     checked = {f: meaning for f, meaning in returns.items() if meaning != IGNORED}
     for f in checked:
         if f in model.reads or (model.functions and f not in model.functions):
-            raise ModelError(f"option returns: {f!r} is not an update operation of the model {model.name}")
+            raise ModelError(f"option `returns`: {f!r} is not an update operation of the model {model.name}")
     if not checked:
         return model
 

@@ -201,7 +201,7 @@ def beginning(model: Model, initial: Any) -> Model:
     Raises ModelError for any other model, or if the value is not an integer or a string.
     """
     if type(initial) not in (int, str):
-        raise ModelError(f"option initial: expected an integer or a string, got {initial!r:.40}")
+        raise ModelError(f"option `initial`: expected an integer or a string, got {initial!r:.40}")
     if model is MULTI_REGISTER:
         return multi_register({}, default=initial)
     if model is VERSIONED_REGISTER:
@@ -213,7 +213,7 @@ def beginning(model: Model, initial: Any) -> Model:
     if REGISTERS.get(model.name) is not model or model.roles is None:
         names = ", ".join((*REGISTERS, VERSIONED_REGISTER.name, MULTI_REGISTER.name, KV.name))
         raise ModelError(
-            f"the option initial applies only to {names}; the initial state of {model.name} is fixed"
+            f"the `initial` option applies only to {names}; the initial state of {model.name} is fixed"
         )
     return register_model(
         model.name, model.roles, initial=initial, engines=model.engines, refusals=model.refusals

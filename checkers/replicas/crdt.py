@@ -92,7 +92,7 @@ class Crdt(Running):
         super().__init__(options)
         asked = self.options.get("crdt")
         if asked is not None and asked not in MERGES:
-            raise ValueError(f"option crdt: expected one of {', '.join(MERGES)}, got {asked!r}")
+            raise ValueError(f"option `crdt`: expected one of {', '.join(MERGES)}, got {asked!r}")
         self._options = {"skew_ms": number(self.options, "skew_ms", 0)}
         self._asked: str | None = asked
         self._keys: dict[Hashable, _Key] = {}
@@ -213,7 +213,7 @@ class Crdt(Running):
             why = "no node responded to a read in the final phase"
         elif kind is None:
             why = (
-                "cannot infer the CRDT type from the operations; set the option crdt to one of "
+                "cannot infer the CRDT type from the operations; set the `crdt` option to one of "
                 f"{', '.join(MERGES)}"
             )
         found = Findings()

@@ -284,7 +284,7 @@ def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[st
     signs = group.signs if own else campaign.signs
     at = f"{source}: {place if own else ''}signs"
     if signs and (group.expect or campaign.expect) == "valid" and (own or campaign.runs is None):
-        raise UsageError(f"{at}: this key requires expect: invalid")
+        raise UsageError(f"{at}: this key is allowed only with `expect: invalid`")
     for sign in signs or ():
         name, _, anomaly = sign.partition(":")
         try:

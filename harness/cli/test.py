@@ -273,7 +273,7 @@ def load_schedule(path: Path, spec: RunSpec) -> Schedule:
         raise UsageError(one_line(f"test: --schedule: {path}{line}: {what}")) from e
     if spec.heal != "all":
         raise UsageError(
-            "test: --schedule cannot be combined with --heal; set permanent: true on faults in the schedule instead"
+            "test: --schedule cannot be combined with --heal; set `permanent: true` on faults in the schedule instead"
         )
     if spec.nemesis:
         raise UsageError("test: --schedule and --nemesis are mutually exclusive")

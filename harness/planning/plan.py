@@ -147,7 +147,7 @@ def _check_system(subject: Subject) -> None:
         raise UsageError(f"bug: unknown bug {spec.bug!r}{nearest(spec.bug, bugs)}")
     if spec.invariants and not spec.simulated:
         raise UsageError(
-            f"invariants: only the simulator can inspect node state; set env to sim instead of {spec.env}"
+            f"invariants: only the simulator can inspect node state; set `env` to sim instead of {spec.env}"
         )
     if system is not None and spec.system not in SYSTEMS and not spec.simulated:
         if is_local(spec.system):
@@ -157,7 +157,7 @@ def _check_system(subject: Subject) -> None:
             )
         if spec.env != "process":
             raise UsageError(
-                f"system: {spec.system} cannot be copied to other machines; set env to sim or process"
+                f"system: {spec.system} cannot be copied to other machines; set `env` to sim or process"
             )
     if spec.bin is not None:
         return
@@ -280,13 +280,13 @@ def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int) -> li
     may_fail = planned.may_fail(len(members))
     if not may_fail:
         raise UsageError(
-            f"heal: quorum leaves some nodes down, but a {len(members)}-node cluster of "
+            f"`heal: quorum` leaves some nodes down, but a {len(members)}-node cluster of "
             f"{spec.bin or spec.system} tolerates no failures; use more nodes"
         )
     families = [name for name in ("kill", "partition") if name in planned.environment.faults(planned)]
     if not families:
         raise UsageError(
-            f"heal: quorum leaves some nodes down or isolated, but environment {spec.env!r} can neither kill "
+            f"`heal: quorum` leaves some nodes down or isolated, but environment {spec.env!r} can neither kill "
             "nor partition these nodes"
         )
     # Keep two nodes where there are more, so that replicas can still be compared.
@@ -310,7 +310,7 @@ def _check_faults(planned: Plan) -> None:
         raise UsageError("faults: an explicit list of faults cannot be combined with nemesis")
     if spec.heal != "all":
         raise UsageError(
-            "faults: an explicit list of faults cannot be combined with heal; set permanent: true on faults instead"
+            "faults: a list of faults cannot be combined with `heal`; set `permanent: true` on faults instead"
         )
     try:
         check_faults(spec.faults)

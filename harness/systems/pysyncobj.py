@@ -37,7 +37,7 @@ class PySyncObj(Adapter):
         python = _python(config)
         if not python:
             raise ValueError(
-                "pysyncobj: no interpreter given. Set python in config, or the variable "
+                "pysyncobj: no interpreter given. Set `python` in the config, or the variable "
                 f"{VARIABLE}, to an interpreter that has the library installed."
             )
         if not os.access(python, os.X_OK):

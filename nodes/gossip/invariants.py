@@ -408,7 +408,7 @@ class _Node:
         is_whole = len(reports) >= WAITING_MAX or named == sum(logged.have.values()) - len(logged.live)
         _require(
             is_whole,
-            "the node reports the wrong number of overwritten updates to a peer",
+            "the node gives a peer the wrong count of overwritten updates",
         )
 
     def _check_departed(self, event: Any, reports: list[Missing]) -> None:

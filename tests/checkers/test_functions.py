@@ -97,7 +97,7 @@ REFUSED = [
     (
         "linearizability",
         [("write", 1, 1), ("push", 1, 1)],
-        ["push", "supported: read, write, cas", "option names"],
+        ["push", "supported: read, write, cas", "`names` option"],
     ),
     ("list-append", [("txn", [["r", 1, None], ["append", 1, 1]], [["r", 1, []]])], ["op 1", "op 0"]),
     (

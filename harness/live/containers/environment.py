@@ -72,7 +72,7 @@ def check(subject: Subject) -> None:
     spec = subject.spec
     latency(spec)
     if spec.bin is not None:
-        raise UsageError(f"bin: {spec.bin}: a binary cannot run in containers; set env to process")
+        raise UsageError(f"bin: {spec.bin}: a binary cannot run in containers; set `env` to process")
     nodes = len(spec.node_names())
     if nodes > NODES_MAX:
         raise UsageError(f"nodes: the run needs {nodes} containers, but the limit is {NODES_MAX}")

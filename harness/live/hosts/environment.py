@@ -72,9 +72,9 @@ def check(subject: Subject) -> None:
     spec = subject.spec
     latency(spec)
     if subject.adapter is not None:
-        raise UsageError(f"system: {spec.system} cannot run on SSH hosts; set env to process or docker")
+        raise UsageError(f"system: {spec.system} cannot run on SSH hosts; set `env` to process or docker")
     if spec.bin is not None:
-        raise UsageError(f"bin: {spec.bin}: a binary cannot be deployed to SSH hosts; set env to process")
+        raise UsageError(f"bin: {spec.bin}: a binary cannot be deployed to SSH hosts; set `env` to process")
 
 
 def _same_places(hosts: Sequence[Host]) -> str:

@@ -200,12 +200,10 @@ class Machine:
             done = self.station.run("sudo -n true", repeatable=True)
             if done.status:
                 raise RemoteError(
-                    f"{self.name}: the hosts file sets sudo: true, but sudo -n failed: {done.last_line}"
+                    f"{self.name}: the hosts file sets `sudo: true`, but sudo -n failed: {done.last_line}"
                 )
         elif not root and self._as_root is self.station:
-            return (
-                f"{self.name}: user {self.host.user} is not root, and the hosts file does not set sudo: true"
-            )
+            return f"{self.name}: user {self.host.user} is not root, and the hosts file does not set `sudo: true`"
         done = self._as_root.run(
             f"{PATH}; iptables -w 5 -S INPUT && iptables-restore --version", repeatable=True
         )

@@ -50,7 +50,7 @@ def test_a_read_of_it_needs_no_write(initial):
 
 @pytest.mark.parametrize("options", [{"initial": [1]}, {"initial": True}, {"initial": 1, "model": "counter"}])
 def test_other_objects_and_values_are_refused(options):
-    with pytest.raises(ModelError, match="option initial"):
+    with pytest.raises(ModelError, match="`initial`"):
         Linearizability().check(Record([Op(0, 0, 0, "invoke", "read")], options=options))
 
 

@@ -341,7 +341,7 @@ def test_what_is_no_update_is_told(kind: str, updates: list[Any], words: str) ->
 
 
 def test_an_unknown_type_is_refused() -> None:
-    with pytest.raises(ValueError, match="option crdt: expected one of g-set"):
+    with pytest.raises(ValueError, match="option `crdt`: expected one of g-set"):
         Crdt().check(Record([], options={"crdt": "gset"}))
 
 

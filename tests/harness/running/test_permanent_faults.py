@@ -49,7 +49,7 @@ def test_the_field_is_written_only_when_it_is_set() -> None:
 @pytest.mark.parametrize("change", [{"permanent": False}, {"start_ms": 5}, {"target": "leader"}])
 def test_a_node_never_starts_only_by_name_and_from_the_beginning(change: dict[str, Any]) -> None:
     fault = msgspec.structs.replace(stays("kill", "never-starts", ("n0",), 0), **change)
-    with pytest.raises(MalformedScheduleError, match="requires permanent: true, start_ms: 0"):
+    with pytest.raises(MalformedScheduleError, match="requires `permanent: true`, `start_ms: 0`"):
         parse_yaml(to_yaml(Schedule(faults=[fault])))
 
 
