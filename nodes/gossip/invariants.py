@@ -233,7 +233,7 @@ class _Node:
 
     def _check_obsolete(self, dot: Dot, have: Have | None) -> None:
         holds = self._cluster.made.may_be_absent(dot, have)
-        _require(holds, "the node has neither the value of update {} nor an update that overwrites it", dot)
+        _require(holds, "the node is missing update {}, although it has no update that overwrites it", dot)
 
     def _check_new(self, update: Update, request: dict[str, Any]) -> None:
         """Check an update that the node has made for a client."""
