@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
+from traceback import walk_tb
 from typing import Any
 
 import msgspec
@@ -20,7 +21,7 @@ from nemeses.fault import Fault
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
 from nemeses.words import Phrase, listing, of_nodes
-from splitbrain_loader import OwnFileError, load
+from splitbrain_loader import OwnFileError, failure, load
 
 Act = Callable[[str, int], Any]
 """a user's function that is called with a member's host and port; it returns False if it had no effect"""
@@ -40,7 +41,7 @@ def from_file(name: str) -> Family:
     namespace = file.settings
     found = namespace.get("FAMILY")
     if isinstance(found, Family):
-        return msgspec.structs.replace(found, name=name)
+        return msgspec.structs.replace(found, name=name, applied=partial(_blaming_file, name, found))
     if not callable(namespace.get("begin")):
         raise OwnFileError(f"{name}: the file must define either FAMILY or the function begin(host, port)")
     summary = (file.module.__doc__ or "").strip().partition("\n")[0]
@@ -48,15 +49,32 @@ def from_file(name: str) -> Family:
         name,
         summary,
         SHAPES,
-        partial(_applied, namespace["begin"], namespace.get("end")),
+        partial(_applied, name, namespace["begin"], namespace.get("end")),
         needs=(LIFE, MOTION),
         visits=True,
         words=Words(partial(_phrase, file.path.stem), _observed),
     )
 
 
+@asynccontextmanager
+async def _blaming_file(
+    name: str, family: Family, fault: Fault, port: FaultPort, stream: Draws
+) -> AsyncIterator[Effect]:
+    """Apply a user's ``FAMILY``. Its own exceptions become OwnFileError; the harness's pass through."""
+    try:
+        async with family.applied(fault, port, stream) as effect:
+            yield effect
+    except Exception as e:
+        packages = {
+            frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in walk_tb(e.__traceback__)
+        }
+        if "harness" in packages:
+            raise
+        raise OwnFileError(f"{name}: `applied` raised {failure(name, e)}") from e
+
+
 def _applied(
-    begin: Act, end: Act | None, fault: Fault, port: FaultPort, stream: Draws
+    name: str, begin: Act, end: Act | None, fault: Fault, port: FaultPort, stream: Draws
 ) -> AbstractAsyncContextManager[Effect]:
     @asynccontextmanager
     async def applied() -> AsyncIterator[Effect]:
@@ -75,7 +93,10 @@ def _applied(
 
         async def undo(node: str) -> None:
             if end is not None and seen.get(node, {}).get("did"):
-                await port.visit(node, end)
+                try:
+                    await port.visit(node, end)
+                except Exception as e:
+                    raise OwnFileError(f"{name}: `end` failed on {node} with {failure(name, e)}") from e
 
         try:
             await each(port, chosen.nodes, act)

@@ -13,6 +13,7 @@ from harness.errors import UsageError
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.checking import own_histories
+from harness.running.run import execute
 from nemeses import registry as nemeses
 from splitbrain_loader import OwnFileError
 from tests.checkers.histories import History
@@ -108,3 +109,35 @@ def test_a_history_that_nobody_wrote_is_unknown_and_others_are_judged(tmp_path: 
     assert (absent.verdict, absent.why) == ("unknown", "no client wrote histories/a.jsonl")
     assert (judged.verdict, judged.checker) == ("invalid", "queue of b.jsonl")
     assert judged.anomalies[0].op_indexes == []
+
+
+BROKEN_FAMILY = """\
+from contextlib import asynccontextmanager
+from splitbrain.faults import Effect, Family, Shape
+
+@asynccontextmanager
+async def applied(fault, port, stream):
+    yield Effect(["n0"], {})
+    [].pop()
+
+FAMILY = Family("mine", "fails to heal", (Shape("one", "one node", 1),), applied)
+"""
+
+
+@pytest.mark.parametrize(
+    ("text", "spec", "words"),
+    [
+        (
+            "def begin(host, port): pass\ndef end(host, port): [].pop()\n",
+            {"system": CLIENT, "env": "process", "workload": "queue", "nodes": 1},
+            "mine.py: `end` failed on n0 with IndexError: pop from empty list (line 2)",
+        ),
+        (BROKEN_FAMILY, {}, "mine.py: `applied` raised IndexError: pop from empty list (line 7)"),
+    ],
+    ids=["end", "family"],
+)
+def test_an_exception_in_a_fault_names_its_file(tmp_path, text, spec, words):
+    spec = RunSpec(nemesis=[file(tmp_path, text)], time_limit=4.0, interval=1.0, seed=1, **spec)
+    outcome = execute(spec, tmp_path / "run", report=False)
+    assert outcome.verdict == "unknown"
+    assert any(words in result.why for result in outcome.results)
