@@ -176,8 +176,8 @@ def test_too_late_is_told_with_the_elements() -> None:
     (anomaly,) = closed(h).judge(Convergence(), max_convergence_s=1).anomalies
     assert anomaly.explanation == (
         "n1 did not return 1, 2 in a read that process 1 at n1 invoked at 2.000000 s, although the first "
-        "was acknowledged at 0.001000 s and no fault had been active since 0.000000 s; the limit is "
-        "1.000000 s"
+        "of these was acknowledged at 0.001000 s and no fault had been active since 0.000000 s; the limit "
+        "is 1.000000 s"
     )
     assert anomaly.data == {"node": "n1", "missing": 2}
 

@@ -330,7 +330,7 @@ def test_what_cannot_be_judged_is_unknown() -> None:
         (
             "lww-register",
             [("write", n, "ok", {"timestamp": t}) for n, t in ((1, 1), (2, "x"))],
-            "be compared",
+            "cannot compare",
         ),
         ("mv-register", [("write", n, "ok", {"clock": {"n0": "x"}}) for n in (1, 2)], "a clock to map nodes"),
     ],

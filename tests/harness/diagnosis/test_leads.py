@@ -140,7 +140,7 @@ def test_of_many_causes_those_nearest_to_the_damage_are_named(tmp_path):
     lines = run.write(
         tmp_path, invalid("mine", Anomaly("odd", run.does(7 * S, 8 * S, "n2", "read", None, 1)))
     )
-    cause = next(line for line in lines if line.startswith("6 faults together"))
+    cause = next(line for line in lines if line.startswith("6 faults combined"))
     assert ("6.000" in cause, "1.000" in cause, "and 2 more" in cause) == (True, False, True)
 
 

@@ -78,7 +78,7 @@ def test_the_real_log_passes():
     ("log", "why"),
     [
         (SkipsARecord, "lost a record"),
-        (SyncsNoSnapshot, "not made summary.1 durable"),
+        (SyncsNoSnapshot, "did not make summary.1 durable"),
         (CopiesItsTail, "free space"),
     ],
 )
