@@ -15,11 +15,15 @@ also need a majority, because a node without data may wait for one. If no node o
 data, an eventually consistent system may also wait for a majority of its initial members. A timeout counts only if
 the client waited long enough.
 
+A system that sheds load serves part of a burst and rejects the rest, which may by chance include every read or every
+write. A rejection with its ``overload_error`` therefore counts only if no concurrent request was served.
+
 Randomized elections can fail by chance, so the allowance is tripled if several new terms begin before it expires.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -63,7 +67,8 @@ class Outages:
     """Collects streaks of failed requests, and decides which of them are outages.
 
     Options: ``allowance_s``, ``read_operations`` (["read"]), ``local_operations`` (those that need no quorum, and
-    are followed separately), ``asks_all``, ``answers``, ``retries``, ``eventual``, and those of ``Health``.
+    are followed separately), ``asks_all``, ``answers``, ``retries``, ``eventual``, ``overload_error`` (a part of
+    the text of the error with which the system sheds load), and those of ``Health``.
     """
 
     def __init__(self, options: Mapping[str, Any]) -> None:
@@ -76,6 +81,7 @@ class Outages:
             names(options, "read_operations") if "read_operations" in options else ("read",)
         )
         self._local = frozenset(names(options, "local_operations"))
+        self._overload = self.options.get("overload_error") or None
         self._asks_one = not options.get("asks_all")
         self._fails_over = not options.get("answers", True) and options.get("retries", True)
         self._leaderless = options.get("leader") == ""
@@ -83,6 +89,8 @@ class Outages:
         self._closed: list[_Streak] = []
         self._served: dict[tuple[str, str | None], int] = {}
         """(kind, node or None) -> when a request was last served"""
+        self._busy: dict[str | None, int] = {}
+        """node or None -> when it last served a request that needs a quorum, if the system sheds load"""
         self._first_read: dict[str, int] = {}
         """node -> when it first served a read"""
         self._asked: set[str] = set()
@@ -100,15 +108,31 @@ class Outages:
             if kind == READS:
                 self._first_read.setdefault(op.node or node, op.time)
             for place in (None, node, op.node):
+                if self._overload and invoke.f not in self._local:
+                    self._busy[place] = op.time
+                    self._excuse_shed(place, invoke.time)
                 self._served[kind, place] = op.time
                 if self._open and (streak := self._open.pop((kind, place), None)) and self._is_long(streak):
                     self._closed.append(streak)
         elif not timed_out(op.error) or op.time - invoke.time >= self._patient:
             failure = _Failure(invoke.time, op.time, node, invoke.index, op.error)
             for place in (None, node) if self._asks_one else (None,):
+                if self.is_shed(op.error) and self._busy.get(place, -1) > invoke.time:
+                    continue
                 if (kind, place) not in self._open:
                     self._open[kind, place] = _Streak(kind, place, self._served.get((kind, place), 0))
                 self._open[kind, place].failures.append(failure)
+
+    def is_shed(self, error: Any) -> bool:
+        """Return whether ``error`` is the one with which the system sheds load."""
+        return self._overload is not None and self._overload in _text(error)
+
+    def _excuse_shed(self, place: str | None, sent: int) -> None:
+        """Drop the overload rejections that were concurrent with a served request, which was sent at ``sent``."""
+        for kind in (READS, WRITES):
+            if streak := self._open.get((kind, place)):
+                at = bisect_right(streak.failures, sent, key=lambda failure: failure.ended)
+                streak.failures[at:] = [f for f in streak.failures[at:] if not self.is_shed(f.error)]
 
     def _is_long(self, streak: _Streak) -> bool:
         return (
@@ -226,13 +250,12 @@ class Outages:
         nodes = sorted(quorum.voters)
         failed = [f for f in failures if f.ended > first and (f.node in quorum.voters or not self._asks_one)]
         since, until = failed[0].sent, max(failure.ended for failure in failed)
-        error = proof[-1].error
-        error_text = ": ".join(map(str, error)) if isinstance(error, list | tuple) else str(error or "")
+        error = _text(proof[-1].error)
         text = (
             f"{streak.node or 'the cluster'} served no {streak.kind} from {seconds(since)} to "
             f"{seconds(until)} ({plural(len(failed), 'request')} failed), although {listing(nodes)} had been "
-            f"up, connected and fault-free since at least {seconds(first)}. The limit is "
-            f"{seconds(due - first)}{f'; last error: {error_text}' if error_text else ''}"
+            f"up, connected and fault-free since at least {seconds(first)}. The grace period of "
+            f"{seconds(due - first)} ended at {seconds(due)}{f'; last error: {error}' if error else ''}"
         )
         data = {
             **({} if streak.node is None else {"node": streak.node}),
@@ -243,7 +266,11 @@ class Outages:
             "since_ns": since,
             "until_ns": until,
             "allowance_ns": due - first,
-            "error": error_text,
+            "error": error,
         }
         kind = UNAVAILABLE if streak.node is None else UNSERVED
         return Anomaly(kind, [failure.op for failure in proof[:SHOWN_MAX]], explanation=text, data=data)
+
+
+def _text(error: Any) -> str:
+    return ": ".join(map(str, error)) if isinstance(error, list | tuple) else str(error or "")

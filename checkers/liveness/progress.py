@@ -26,6 +26,7 @@ invoked once the bound has elapsed since the last heal (or since the start, in a
 tries other nodes by itself, this checker cannot see a dead one. checkers/liveness/startup.py finds it in the trace.
 
 Refusals caused by lock or lease contention (contention.py) do not count towards ``dead-key`` or ``slow-after-heal``.
+Load shedding (``overload_error``) does not depend on the key, so it does not count towards ``dead-key``.
 The verdict is unknown if the final phase ends in failures at every node, and no node served a quarter of its requests
 in that phase.
 
@@ -203,7 +204,7 @@ class Progress(Running):
         late = invoke.time - (self._heal.time if self._heal is not None else self._begin or 0) > self._bound
         subjects: list[tuple[dict[Hashable, _Silent | None], Any, bool]] = [
             (self._nodes, invoke.node, good or shows_life(op.error)),
-            (self._keys, None if contended else invoke.key, good),
+            (self._keys, None if contended or self._outages.is_shed(op.error) else invoke.key, good),
         ]
         for known, name, alive in subjects:
             if name is None:

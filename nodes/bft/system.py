@@ -13,6 +13,7 @@ from nodes.bft.invariants import CatchUp, Execution, Responses, Timeouts, Voting
 from nodes.bft.lies import LIES
 from nodes.bft.member import Member
 from nodes.bft.messages import BftMessage, BftRecord, command_bytes
+from nodes.bft.sessions import REFUSED
 from nodes.bft.testimony import HEIGHTS
 from nodes.description import Roles, System, builder
 from nodes.kv import FIELDS
@@ -82,6 +83,7 @@ SYSTEM = System(
     may_fail=liars_max,
     may_lie=liars_max,
     answers=answers,
+    judging=lambda _n, _config: {"overload_error": REFUSED["text"]},
     sign=sign,
     lies=LIES,
     make_keys=make_keys,

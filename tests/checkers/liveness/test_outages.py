@@ -264,3 +264,36 @@ def test_a_backup_is_not_blamed_for_the_silence_of_the_nodes_that_its_client_ask
     assert found(failing(["n1"], until=9000), KILL) >= NODE
     assert found(failing(["n1"], until=9000, error=moved_on), KILL) == set()
     assert found(failing(error=moved_on), KILL) == CLUSTER
+
+
+SHED = [11, "too many requests wait"]
+
+
+@pytest.mark.parametrize("kind", ["read", "write"])  # rejected before, or after, the other kind is served
+def test_load_shedding_is_no_outage_while_concurrent_requests_are_served(kind: str) -> None:
+    assert found(failing(fs=kind, error=SHED), asked=["n0"], asks_all=True) == CLUSTER
+    assert (
+        found(failing(fs=kind, error=SHED), asked=["n0"], asks_all=True, overload_error="too many") == set()
+    )
+
+
+def test_only_the_overload_error_is_excused() -> None:
+    for error in (REJECTED, TIMEOUT):
+        assert found(failing(fs="write", error=error), overload_error="too many") == CLUSTER
+
+
+def test_a_cluster_or_node_that_sheds_every_request_is_unavailable() -> None:
+    assert found(failing(error=SHED), overload_error="too many") == CLUSTER
+    assert found(failing(["n1"], error=SHED), overload_error="too many", leader="") == NODE
+
+
+def test_local_operations_do_not_excuse_load_shedding() -> None:
+    shed = failing(fs="write", error=SHED)
+    assert found(shed, overload_error="too many", local_operations=["read"]) == CLUSTER
+
+
+def test_the_explanation_says_when_the_grace_period_ended() -> None:
+    (outage,) = check(failing(fs="write")).anomalies
+    assert (
+        "since at least 1.010000 s. The grace period of 1.000000 s ended at 2.010000 s" in outage.explanation
+    )

@@ -109,6 +109,17 @@ def test_a_node_that_refuses_everything_says_nothing_of_a_key() -> None:
     assert types(h.judge(Progress())) == ["dead-key"]
 
 
+def test_load_shedding_says_nothing_about_a_key() -> None:
+    h = asked(0)
+    h.invoke(1, "read", key="x", node="n1")
+    h.ok(1, "read", 1, node="n1")
+    for _ in range(ASKED_MIN):
+        h.invoke(1, "read", key="y", node="n1")
+        h.op(1, "fail", "read", error=[11, "too many requests wait"])
+    assert types(h.judge(Progress(), overload_error="queue is full")) == ["dead-key"]
+    assert types(h.judge(Progress(), overload_error="too many requests")) == []
+
+
 @pytest.mark.parametrize(("served", "found"), [("write", []), ("read", ["dead-key"])])
 def test_nor_does_one_that_refuses_all_reads(served: str, found: list[str]) -> None:
     h = asked(0)
