@@ -7,7 +7,7 @@ and optionally ``end(host, port)``, which undoes it. Alternatively it defines a 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
 from traceback import walk_tb
@@ -41,7 +41,7 @@ def from_file(name: str) -> Family:
     namespace = file.settings
     found = namespace.get("FAMILY")
     if isinstance(found, Family):
-        return msgspec.structs.replace(found, name=name, applied=partial(_blaming_file, name, found))
+        return guarded(msgspec.structs.replace(found, name=name), name)
     if not callable(namespace.get("begin")):
         raise OwnFileError(f"{name}: the file must define either FAMILY or the function begin(host, port)")
     summary = (file.module.__doc__ or "").strip().partition("\n")[0]
@@ -56,21 +56,53 @@ def from_file(name: str) -> Family:
     )
 
 
+def guarded(family: Family, source: str) -> Family:
+    """Wrap a user's family so that its mistakes raise an OwnFileError that names ``source``, its file or module."""
+    return msgspec.structs.replace(family, applied=partial(_guarded, source, family))
+
+
 @asynccontextmanager
-async def _blaming_file(
-    name: str, family: Family, fault: Fault, port: FaultPort, stream: Draws
+async def _guarded(
+    source: str, family: Family, fault: Fault, port: FaultPort, stream: Draws
 ) -> AsyncIterator[Effect]:
-    """Apply a user's ``FAMILY``. Its own exceptions become OwnFileError; the harness's pass through."""
+    outside = None
     try:
         async with family.applied(fault, port, stream) as effect:
-            yield effect
+            _check_effect(source, effect, port)
+            try:
+                yield effect
+            except Exception as e:
+                outside = e
+                raise
     except Exception as e:
-        packages = {
-            frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in walk_tb(e.__traceback__)
-        }
-        if "harness" in packages:
+        if e is outside or isinstance(e, OwnFileError) or _is_port_failure(e):
             raise
-        raise OwnFileError(f"{name}: `applied` raised {failure(name, e)}") from e
+        raise OwnFileError(f"{source}: `applied` raised {failure(source, e)}") from e
+    _check_effect(source, effect, port)  # now with its evidence
+
+
+def _is_port_failure(error: Exception) -> bool:
+    """Return whether the harness raised ``error`` for another reason than a bad argument, such as an unknown node."""
+    return not isinstance(error, LookupError | TypeError | ValueError | AttributeError) and any(
+        frame.f_globals.get("__name__", "").startswith("harness.")
+        for frame, _ in walk_tb(error.__traceback__)
+    )
+
+
+def _check_effect(source: str, effect: object, port: FaultPort) -> None:
+    """Raise OwnFileError unless ``effect`` can be recorded in the history."""
+    if not isinstance(effect, Effect):
+        raise OwnFileError(f"{source}: `applied` yielded {type(effect).__name__}; expected an Effect")
+    if not (isinstance(effect.detail, dict) and isinstance(effect.evidence, dict)):
+        raise OwnFileError(f"{source}: the `detail` and `evidence` of an Effect must be dicts")
+    if isinstance(effect.targets, str) or not isinstance(effect.targets, Iterable):
+        raise OwnFileError(
+            f"{source}: the `targets` of an Effect must be a list of nodes, such as {[*port.nodes[:1]]}"
+        )
+    try:
+        msgspec.json.encode([effect.detail, effect.evidence])
+    except (TypeError, ValueError, RecursionError) as e:
+        raise OwnFileError(f"{source}: the Effect cannot be stored as JSON: {e}") from e
 
 
 def _applied(

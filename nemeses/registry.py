@@ -100,7 +100,7 @@ def _from_others(name: str) -> Family | None:
             raise ValueError(f"nemesis {name!r}: {entry.value} cannot be loaded: {e}") from e
         if not isinstance(family, Family):
             raise ValueError(f"nemesis {name!r}: {entry.value} is not a Family")  # noqa: TRY004  bad input
-        return family
+        return own.guarded(family, entry.value)
     return None
 
 

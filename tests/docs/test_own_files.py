@@ -133,8 +133,13 @@ FAMILY = Family("mine", "fails to heal", (Shape("one", "one node", 1),), applied
             "mine.py: `end` failed on n0 with IndexError: pop from empty list (line 2)",
         ),
         (BROKEN_FAMILY, {}, "mine.py: `applied` raised IndexError: pop from empty list (line 7)"),
+        (BROKEN_FAMILY.replace("[].pop()", "await port.kill('n99')"), {}, "KeyError: 'n99' (line 7)"),
+        (BROKEN_FAMILY.replace('Effect(["n0"], {})', ""), {}, "yielded NoneType; expected an Effect"),
+        (BROKEN_FAMILY.replace('["n0"]', '"n0"'), {}, "must be a list of nodes, such as ['n0']"),
+        (BROKEN_FAMILY.replace("{}", "None"), {}, "must be dicts"),
+        (BROKEN_FAMILY.replace("{}", "{'a': object()}"), {}, "mine.py: the Effect cannot be stored as JSON"),
     ],
-    ids=["end", "family"],
+    ids=["end", "family", "unknown-node", "no-effect", "targets", "detail", "not-json"],
 )
 def test_an_exception_in_a_fault_names_its_file(tmp_path, text, spec, words):
     spec = RunSpec(nemesis=[file(tmp_path, text)], time_limit=4.0, interval=1.0, seed=1, **spec)

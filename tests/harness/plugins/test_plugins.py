@@ -222,3 +222,15 @@ def test_a_storm_of_processes_ends(tmp_path: Path) -> None:
     )
     assert code == 1
     assert judged["raft-invariants"].verdict == "invalid"
+
+
+def test_an_exception_in_an_installed_family_names_its_entry_point(tmp_path, monkeypatch):
+    directory = package(tmp_path / "package", nemeses="broken = broken_family:FAMILY")
+    (directory / "broken_family.py").write_text(
+        "from splitbrain.faults import Family, Shape\n"
+        "FAMILY = Family('broken', 'fails', (Shape('one', 'one node', 1),), lambda *_: 1 / 0)\n"
+    )
+    monkeypatch.syspath_prepend(str(directory))
+    outcome = played(monkeypatch, RAFT, tmp_path / "run", nemesis=["broken"], time_limit=4.0)
+    assert outcome.verdict == "unknown"
+    assert any("broken_family:FAMILY: `applied` raised ZeroDivisionError" in r.why for r in outcome.results)
