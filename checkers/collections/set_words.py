@@ -120,8 +120,8 @@ def misread(found: Findings, kind: str, element: Element, read: Operation) -> No
         )
     else:
         text = (
-            f"{element.name()} disappeared during a remove and was not added again, but a later read by "
-            f"{who(read.invoke)} (invoked at {moment(read.invoke)}) returned it"
+            f"{element.name()} was missing from a read after a remove began and was not added again, but a "
+            f"later read by {who(read.invoke)} (invoked at {moment(read.invoke)}) returned it"
         )
     ops = element.witnesses([read]) + [i for m in element.removes[-2:] for i in m.indexes()]
     found.keep(kind, ops, text, element=element.value)

@@ -139,8 +139,8 @@ def _stayed(remove: _Remove, ignorant: list[str]) -> tuple[str, list[TraceEvent]
     text = f"Why the element is still present: {_undone(remove)}, and {listing(ignorant)} never learned of the remove"
     if forgot:
         text += (
-            f". {listing([event.node for event in forgot])} knew of the remove, but began dropping the "
-            f"tombstone at {seconds(forgot[0].time)}, before every node had received it"
+            f". {listing([event.node for event in forgot])} had received the remove, but started to discard "
+            f"tombstones at {seconds(forgot[0].time)}, before it had reached every node"
         )
     return text, [remove.event, *forgot]
 

@@ -94,4 +94,4 @@ def test_an_element_that_should_be_gone_is_told_to_somebody_who_was_not_there(tm
         rf"{headline[1]} is present, although process \d+ at n\d removed it \(\d+\.\d+ s\)", page
     )
     assert "never learned of the remove. n" in page
-    assert "began dropping the tombstone at" in page
+    assert "started to discard tombstones at" in page
