@@ -16,14 +16,16 @@ data, an eventually consistent system may also wait for a majority of its initia
 the client waited long enough.
 
 A system that sheds load serves part of a burst and rejects the rest, which may by chance include every read or every
-write. A rejection with its ``overload_error`` therefore counts only if no concurrent request was served.
+write. A rejection with its ``overload_error`` is therefore excused if a request was served within a quarter of the
+allowance before or after it. Nothing is excused once ``SHED_MAX`` requests were shed and as many others were served,
+because that is no longer chance.
 
 Randomized elections can fail by chance, so the allowance is tripled if several new terms begin before it expires.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -42,6 +44,8 @@ from checkers.words import listing, plural, seconds
 
 UNAVAILABLE, UNSERVED = "quorum-unavailable", "node-unavailable"
 READS, WRITES = "reads", "writes"
+SHED_MAX = 100
+"""load shedding that hits the same kind of request, or the same key, this many times in a row is not chance"""
 
 
 class _Failure(NamedTuple):
@@ -61,6 +65,8 @@ class _Streak(msgspec.Struct):
     node: str | None
     since: int
     failures: list[_Failure] = []
+    busy: list[int] = []
+    """if the system sheds load: when requests were served at this place, from just before the first failure on"""
 
 
 class Outages:
@@ -89,8 +95,6 @@ class Outages:
         self._closed: list[_Streak] = []
         self._served: dict[tuple[str, str | None], int] = {}
         """(kind, node or None) -> when a request was last served"""
-        self._busy: dict[str | None, int] = {}
-        """node or None -> when it last served a request that needs a quorum, if the system sheds load"""
         self._first_read: dict[str, int] = {}
         """node -> when it first served a read"""
         self._asked: set[str] = set()
@@ -107,32 +111,39 @@ class Outages:
         if served:
             if kind == READS:
                 self._first_read.setdefault(op.node or node, op.time)
-            for place in (None, node, op.node):
+            for place in dict.fromkeys((None, node, op.node)):
                 if self._overload and invoke.f not in self._local:
-                    self._busy[place] = op.time
-                    self._excuse_shed(place, invoke.time)
+                    for failing in filter(None, (self._open.get((k, place)) for k in (READS, WRITES))):
+                        failing.busy.append(op.time)
                 self._served[kind, place] = op.time
                 if self._open and (streak := self._open.pop((kind, place), None)) and self._is_long(streak):
                     self._closed.append(streak)
         elif not timed_out(op.error) or op.time - invoke.time >= self._patient:
             failure = _Failure(invoke.time, op.time, node, invoke.index, op.error)
             for place in (None, node) if self._asks_one else (None,):
-                if self.is_shed(op.error) and self._busy.get(place, -1) > invoke.time:
-                    continue
                 if (kind, place) not in self._open:
-                    self._open[kind, place] = _Streak(kind, place, self._served.get((kind, place), 0))
+                    busy = sorted(
+                        self._served[k, place] for k in (READS, WRITES) if (k, place) in self._served
+                    )
+                    self._open[kind, place] = _Streak(
+                        kind, place, self._served.get((kind, place), 0), [], busy
+                    )
                 self._open[kind, place].failures.append(failure)
 
     def is_shed(self, error: Any) -> bool:
         """Return whether ``error`` is the one with which the system sheds load."""
         return self._overload is not None and self._overload in _text(error)
 
-    def _excuse_shed(self, place: str | None, sent: int) -> None:
-        """Drop the overload rejections that were concurrent with a served request, which was sent at ``sent``."""
-        for kind in (READS, WRITES):
-            if streak := self._open.get((kind, place)):
-                at = bisect_right(streak.failures, sent, key=lambda failure: failure.ended)
-                streak.failures[at:] = [f for f in streak.failures[at:] if not self.is_shed(f.error)]
+    def _unexcused(self, streak: _Streak) -> list[_Failure]:
+        """Return the streak's failures, without those that load shedding explains."""
+        near, busy = self._allowance // RECOVERIES, streak.busy
+        kept = [
+            f
+            for f in streak.failures
+            if not self.is_shed(f.error)
+            or bisect_left(busy, f.ended - near) == bisect_right(busy, f.ended + near)
+        ]
+        return streak.failures if min(len(streak.failures) - len(kept), len(busy)) >= SHED_MAX else kept
 
     def _is_long(self, streak: _Streak) -> bool:
         return (
@@ -164,7 +175,7 @@ class Outages:
         return health
 
     def _outage(self, streak: _Streak, health: Health, faults: Timeline, begin: int) -> Anomaly | None:
-        failures = sorted(streak.failures, key=lambda failure: failure.op)
+        failures = sorted(self._unexcused(streak), key=lambda failure: failure.op)
         if streak.node is not None and not self._leaderless:
             # A rejection shows that the node lives.
             alive = max((failure.ended for failure in failures if shows_life(failure.error)), default=0)
@@ -200,7 +211,7 @@ class Outages:
 
     def _starts(self, failures: Sequence[_Failure], earliest: int) -> Iterator[int]:
         """Yield the times from which a quorum would have to be healthy for some of ``failures`` to be overdue."""
-        for number, failure in enumerate(failures[: len(failures) - ASKED_MIN + 1]):
+        for number, failure in enumerate(failures[: max(0, len(failures) - ASKED_MIN + 1)]):
             first = failure.sent - self._allowance
             if first >= earliest:
                 yield first

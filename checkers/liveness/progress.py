@@ -26,7 +26,7 @@ invoked once the bound has elapsed since the last heal (or since the start, in a
 tries other nodes by itself, this checker cannot see a dead one. checkers/liveness/startup.py finds it in the trace.
 
 Refusals caused by lock or lease contention (contention.py) do not count towards ``dead-key`` or ``slow-after-heal``.
-Load shedding (``overload_error``) does not depend on the key, so it does not count towards ``dead-key``.
+Rejections that shed load (``overload_error``) count towards ``dead-key`` only if there are ``SHED_MAX`` of them.
 The verdict is unknown if the final phase ends in failures at every node, and no node served a quarter of its requests
 in that phase.
 
@@ -44,7 +44,7 @@ import msgspec
 from checkers.faults import FINAL, MAIN, PHASE, Fault
 from checkers.history import Op
 from checkers.liveness.contention import Contention
-from checkers.liveness.outages import UNAVAILABLE, UNSERVED, Outages
+from checkers.liveness.outages import SHED_MAX, UNAVAILABLE, UNSERVED, Outages
 from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, Pace, is_served, timed_out
 from checkers.liveness.timeline import Timeline
 from checkers.lost_disks import EXCUSES
@@ -69,6 +69,8 @@ class _Silent(msgspec.Struct, gc=False):
     since: int
     """when the first operation that it did not serve began"""
     asked: int = 0
+    shed: int = 0
+    """how many of the requests were rejected because of overload"""
     rounds: int = 0
     """how many operations were invoked one after the other; those at the same time count once"""
     shown: list[int] = []
@@ -204,7 +206,7 @@ class Progress(Running):
         late = invoke.time - (self._heal.time if self._heal is not None else self._begin or 0) > self._bound
         subjects: list[tuple[dict[Hashable, _Silent | None], Any, bool]] = [
             (self._nodes, invoke.node, good or shows_life(op.error)),
-            (self._keys, None if contended or self._outages.is_shed(op.error) else invoke.key, good),
+            (self._keys, None if contended else invoke.key, good),
         ]
         for known, name, alive in subjects:
             if name is None:
@@ -214,6 +216,7 @@ class Progress(Running):
                 known[at] = None
             elif late and (silent := known.setdefault(at, _Silent(_shown(name), invoke.time))) is not None:
                 silent.asked += 1
+                silent.shed += self._outages.is_shed(op.error)
                 silent.rounds += invoke.time >= silent.until
                 silent.until = op.time
                 silent.error = _error_text(op.error)
@@ -359,7 +362,7 @@ class Progress(Running):
             s
             for s in known.values()
             if s is not None
-            and s.asked >= ASKED_MIN
+            and (s.asked - s.shed >= ASKED_MIN or s.shed >= SHED_MAX)
             # if most operations fail everywhere, a few failures are no sign of a dead node
             and 4 * s.asked * self._answered_since >= self._asked_count
             and (s.rounds >= ASKED_MIN or _silent(s.since, s.until))

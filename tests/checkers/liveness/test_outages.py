@@ -270,11 +270,24 @@ SHED = [11, "too many requests wait"]
 
 
 @pytest.mark.parametrize("kind", ["read", "write"])  # rejected before, or after, the other kind is served
-def test_load_shedding_is_no_outage_while_concurrent_requests_are_served(kind: str) -> None:
+def test_load_shedding_is_no_outage_while_other_requests_are_served(kind: str) -> None:
     assert found(failing(fs=kind, error=SHED), asked=["n0"], asks_all=True) == CLUSTER
     assert (
         found(failing(fs=kind, error=SHED), asked=["n0"], asks_all=True, overload_error="too many") == set()
     )
+
+
+def test_shedding_one_kind_of_request_for_long_is_an_outage() -> None:
+    options = {"asks_all": True, "overload_error": "too many"}
+    assert found(failing(fs="write", until=7600, error=SHED), **options) == set()  # 99 in a row
+    assert found(failing(fs="write", until=7800, error=SHED), **options) == CLUSTER  # 102
+
+
+def test_a_success_excuses_only_the_rejections_around_it() -> None:
+    def outcome(node: str, f: str, ms: int) -> Any:
+        return None if (f, ms) == ("read", 3010) else failing(error=SHED)(node, f, ms)
+
+    assert found(outcome, overload_error="too many") == CLUSTER
 
 
 def test_only_the_overload_error_is_excused() -> None:

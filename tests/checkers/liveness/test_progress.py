@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from checkers.liveness.availability import Availability
+from checkers.liveness.outages import SHED_MAX
 from checkers.liveness.progress import ASKED_MIN, SHOWN_MAX, Progress
 from checkers.record import Record
 from tests.checkers.histories import History, types
@@ -109,15 +110,16 @@ def test_a_node_that_refuses_everything_says_nothing_of_a_key() -> None:
     assert types(h.judge(Progress())) == ["dead-key"]
 
 
-def test_load_shedding_says_nothing_about_a_key() -> None:
+@pytest.mark.parametrize(("times", "found"), [(SHED_MAX - 1, []), (SHED_MAX, ["dead-key"])])
+def test_only_persistent_load_shedding_makes_a_key_dead(times: int, found: list[str]) -> None:
     h = asked(0)
     h.invoke(1, "read", key="x", node="n1")
     h.ok(1, "read", 1, node="n1")
-    for _ in range(ASKED_MIN):
+    for _ in range(times):
         h.invoke(1, "read", key="y", node="n1")
         h.op(1, "fail", "read", error=[11, "too many requests wait"])
     assert types(h.judge(Progress(), overload_error="queue is full")) == ["dead-key"]
-    assert types(h.judge(Progress(), overload_error="too many requests")) == []
+    assert types(h.judge(Progress(), overload_error="too many requests")) == found
 
 
 @pytest.mark.parametrize(("served", "found"), [("write", []), ("read", ["dead-key"])])
