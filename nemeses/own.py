@@ -7,9 +7,10 @@ and optionally ``end(host, port)``, which undoes it. Alternatively it defines a 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
+from pathlib import Path
 from traceback import walk_tb
 from typing import Any
 
@@ -56,53 +57,58 @@ def from_file(name: str) -> Family:
     )
 
 
-def guarded(family: Family, source: str) -> Family:
-    """Wrap a user's family so that its mistakes raise an OwnFileError that names ``source``, its file or module."""
-    return msgspec.structs.replace(family, applied=partial(_guarded, source, family))
+def guarded(family: Family, file: str) -> Family:
+    """Wrap a user's family so that its mistakes raise an OwnFileError that names ``file``."""
+    return msgspec.structs.replace(family, applied=partial(_guarded, file, family))
 
 
 @asynccontextmanager
 async def _guarded(
-    source: str, family: Family, fault: Fault, port: FaultPort, stream: Draws
+    file: str, family: Family, fault: Fault, port: FaultPort, stream: Draws
 ) -> AsyncIterator[Effect]:
     outside = None
     try:
         async with family.applied(fault, port, stream) as effect:
-            _check_effect(source, effect, port)
+            _check_recordable(file, effect, "detail")
+            _check_targets(file, getattr(effect, "targets", None))
             try:
                 yield effect
             except Exception as e:
                 outside = e
                 raise
     except Exception as e:
-        if e is outside or isinstance(e, OwnFileError) or _is_port_failure(e):
+        if e is outside or isinstance(e, OwnFileError) or not _is_mistake(e, file, port):
             raise
-        raise OwnFileError(f"{source}: `applied` raised {failure(source, e)}") from e
-    _check_effect(source, effect, port)  # now with its evidence
+        raise OwnFileError(f"{file}: `applied` raised {failure(file, e)}") from e
+    _check_recordable(file, effect, "evidence")
 
 
-def _is_port_failure(error: Exception) -> bool:
-    """Return whether the harness raised ``error`` for another reason than a bad argument, such as an unknown node."""
-    return not isinstance(error, LookupError | TypeError | ValueError | AttributeError) and any(
-        frame.f_globals.get("__name__", "").startswith("harness.")
-        for frame, _ in walk_tb(error.__traceback__)
-    )
+def _is_mistake(error: Exception, file: str, port: FaultPort) -> bool:
+    """Return whether the code in ``file`` caused ``error``, and not the harness that it called."""
+    called = None  # the harness function that the user's innermost frame called
+    for frame, _ in walk_tb(error.__traceback__):
+        if frame.f_globals.get("__name__", "").startswith("harness."):
+            called = called or frame
+        elif Path(frame.f_code.co_filename).name == Path(file).name:
+            called = None
+    return called is None or called.f_locals.get("node", port.nodes[0]) not in port.nodes
 
 
-def _check_effect(source: str, effect: object, port: FaultPort) -> None:
-    """Raise OwnFileError unless ``effect`` can be recorded in the history."""
-    if not isinstance(effect, Effect):
-        raise OwnFileError(f"{source}: `applied` yielded {type(effect).__name__}; expected an Effect")
-    if not (isinstance(effect.detail, dict) and isinstance(effect.evidence, dict)):
-        raise OwnFileError(f"{source}: the `detail` and `evidence` of an Effect must be dicts")
-    if isinstance(effect.targets, str) or not isinstance(effect.targets, Iterable):
-        raise OwnFileError(
-            f"{source}: the `targets` of an Effect must be a list of nodes, such as {[*port.nodes[:1]]}"
-        )
+def _check_targets(file: str, targets: object) -> None:
+    if isinstance(targets, Iterator):  # looking at it would use it up
+        return
+    if not isinstance(targets, Iterable) or not all(isinstance(node, str) for node in targets):
+        raise OwnFileError(f"{file}: the `targets` of the Effect must be a list of node names")
+
+
+def _check_recordable(file: str, effect: object, field: str) -> None:
+    """Raise OwnFileError unless this field of ``effect`` can be written to the history."""
+    if not hasattr(effect, field):
+        raise OwnFileError(f"{file}: `applied` yielded {type(effect).__name__}; expected an Effect")
     try:
-        msgspec.json.encode([effect.detail, effect.evidence])
+        msgspec.json.encode(getattr(effect, field))
     except (TypeError, ValueError, RecursionError) as e:
-        raise OwnFileError(f"{source}: the Effect cannot be stored as JSON: {e}") from e
+        raise OwnFileError(f"{file}: the `{field}` of the Effect cannot be stored as JSON: {e}") from e
 
 
 def _applied(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from difflib import get_close_matches
 from functools import cache
+from importlib import import_module
 from importlib.metadata import entry_points
 
 from nemeses import (
@@ -100,7 +101,7 @@ def _from_others(name: str) -> Family | None:
             raise ValueError(f"nemesis {name!r}: {entry.value} cannot be loaded: {e}") from e
         if not isinstance(family, Family):
             raise ValueError(f"nemesis {name!r}: {entry.value} is not a Family")  # noqa: TRY004  bad input
-        return own.guarded(family, entry.value)
+        return own.guarded(family, getattr(import_module(entry.module), "__file__", None) or entry.value)
     return None
 
 

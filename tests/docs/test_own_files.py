@@ -14,6 +14,7 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.checking import own_histories
 from harness.running.run import execute
+from harness.sim.cluster import SimCluster
 from nemeses import registry as nemeses
 from splitbrain_loader import OwnFileError
 from tests.checkers.histories import History
@@ -135,14 +136,28 @@ FAMILY = Family("mine", "fails to heal", (Shape("one", "one node", 1),), applied
         (BROKEN_FAMILY, {}, "mine.py: `applied` raised IndexError: pop from empty list (line 7)"),
         (BROKEN_FAMILY.replace("[].pop()", "await port.kill('n99')"), {}, "KeyError: 'n99' (line 7)"),
         (BROKEN_FAMILY.replace('Effect(["n0"], {})', ""), {}, "yielded NoneType; expected an Effect"),
-        (BROKEN_FAMILY.replace('["n0"]', '"n0"'), {}, "must be a list of nodes, such as ['n0']"),
-        (BROKEN_FAMILY.replace("{}", "None"), {}, "must be dicts"),
-        (BROKEN_FAMILY.replace("{}", "{'a': object()}"), {}, "mine.py: the Effect cannot be stored as JSON"),
+        (BROKEN_FAMILY.replace('["n0"]', "[0]"), {}, "must be a list of node names"),
+        (BROKEN_FAMILY.replace("[].pop()", "await port.at_once([lambda: 1 / 0])"), {}, "by zero (line 7)"),
+        (
+            BROKEN_FAMILY.replace("{}", "{'a': object()}"),
+            {},
+            "`detail` of the Effect cannot be stored as JSON",
+        ),
     ],
-    ids=["end", "family", "unknown-node", "no-effect", "targets", "detail", "not-json"],
+    ids=["end", "family", "unknown-node", "no-effect", "targets", "callback", "not-json"],
 )
 def test_an_exception_in_a_fault_names_its_file(tmp_path, text, spec, words):
     spec = RunSpec(nemesis=[file(tmp_path, text)], time_limit=4.0, interval=1.0, seed=1, **spec)
     outcome = execute(spec, tmp_path / "run", report=False)
     assert outcome.verdict == "unknown"
     assert any(words in result.why for result in outcome.results)
+
+
+def test_a_failure_of_the_harness_is_not_blamed_on_the_fault_that_called_it(tmp_path, monkeypatch):
+    family = file(tmp_path, BROKEN_FAMILY.replace("[].pop()", "await port.kill('n0')"))
+    kill = SimCluster.kill
+    monkeypatch.setattr(SimCluster, "kill", lambda _, node: kill(None, node))
+    with pytest.raises(AttributeError):
+        execute(
+            RunSpec(nemesis=[family], time_limit=4.0, interval=1.0, seed=1), tmp_path / "run", report=False
+        )

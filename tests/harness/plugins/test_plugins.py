@@ -224,7 +224,7 @@ def test_a_storm_of_processes_ends(tmp_path: Path) -> None:
     assert judged["raft-invariants"].verdict == "invalid"
 
 
-def test_an_exception_in_an_installed_family_names_its_entry_point(tmp_path, monkeypatch):
+def test_an_exception_in_an_installed_family_names_its_file(tmp_path, monkeypatch):
     directory = package(tmp_path / "package", nemeses="broken = broken_family:FAMILY")
     (directory / "broken_family.py").write_text(
         "from splitbrain.faults import Family, Shape\n"
@@ -233,4 +233,4 @@ def test_an_exception_in_an_installed_family_names_its_entry_point(tmp_path, mon
     monkeypatch.syspath_prepend(str(directory))
     outcome = played(monkeypatch, RAFT, tmp_path / "run", nemesis=["broken"], time_limit=4.0)
     assert outcome.verdict == "unknown"
-    assert any("broken_family:FAMILY: `applied` raised ZeroDivisionError" in r.why for r in outcome.results)
+    assert any("broken_family.py: `applied` raised ZeroDivisionError" in r.why for r in outcome.results)
