@@ -118,7 +118,7 @@ def op_of(form: Any, number: int, fields: Fields) -> Op:
     form = eased(form)
     kind = form.get("type")
     if not isinstance(kind, str) or kind not in TYPE_CODES:
-        raise NotAnOpError(f"expected the type invoke, ok, fail or info, got {given!r:.40}")
+        raise NotAnOpError(f"expected `type` to be invoke, ok, fail or info; got {given!r:.40}")
     process, f = form.get("process", 0), form.get("f", "txn")
     if isinstance(process, bool) or not isinstance(process, (int, str)):
         raise NotAnOpError(f"expected process to be an integer or a name, got {process!r:.40}")

@@ -111,7 +111,7 @@ class Demo:
             "bold",
         )
         self._expect_valid(sound)
-        say(f"\n2. The same build as five real processes, for {process_s:g} s", "bold")
+        say(f"\n2. The same build, running as five real processes for {process_s:g} s", "bold")
         live = replace(sound, name="demo-processes", env="process", time_limit=process_s, interval=3.0)
         self._expect_valid(live)
         what = f"{bug}: {BUGS[bug].defect}" if bug else "no bug enabled: using the correct build"

@@ -52,7 +52,7 @@ def test_check_takes_the_folder_of_a_test_of_jepsens(call: Call) -> None:
 def test_a_line_that_is_wrong_is_named(call: Call) -> None:
     data = written(OPS, "edn").replace(b":type :ok", b":type :oko", 1)
     Path("h.edn").write_bytes(data)
-    refused(call("check", "h.edn"), "h.edn:3:1: ", "expected the type invoke, ok, fail or info", "'oko'")
+    refused(call("check", "h.edn"), "h.edn:3:1: ", "expected `type` to be invoke, ok, fail or info", "'oko'")
 
 
 @pytest.mark.parametrize("form", ["edn", "elle-json", "jsonl", "columns"])
