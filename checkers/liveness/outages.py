@@ -16,9 +16,9 @@ data, an eventually consistent system may also wait for a majority of its initia
 the client waited long enough.
 
 A system that sheds load serves part of a burst and rejects the rest, which may by chance include every read or every
-write. A rejection with its ``overload_error`` is therefore excused if a request was served within a quarter of the
-allowance before or after it. Nothing is excused once ``SHED_MAX`` requests were shed and as many others were served,
-because that is no longer chance.
+write. A rejection with its ``overload_error`` is therefore excused if a request that needs a quorum was served within
+a quarter of the allowance before or after it. Nothing is excused once ``SHED_MAX`` requests were shed and as many
+others were served, because that is no longer chance.
 
 Randomized elections can fail by chance, so the allowance is tripled if several new terms begin before it expires.
 """
@@ -44,6 +44,7 @@ from checkers.words import listing, plural, seconds
 
 UNAVAILABLE, UNSERVED = "quorum-unavailable", "node-unavailable"
 READS, WRITES = "reads", "writes"
+REQUESTS = (READS, WRITES, f"local {READS}", f"local {WRITES}")
 SHED_MAX = 100
 """load shedding that hits the same kind of request, or the same key, this many times in a row is not chance"""
 
@@ -113,7 +114,7 @@ class Outages:
                 self._first_read.setdefault(op.node or node, op.time)
             for place in dict.fromkeys((None, node, op.node)):
                 if self._overload and invoke.f not in self._local:
-                    for failing in filter(None, (self._open.get((k, place)) for k in (READS, WRITES))):
+                    for failing in filter(None, (self._open.get((k, place)) for k in REQUESTS)):
                         failing.busy.append(op.time)
                 self._served[kind, place] = op.time
                 if self._open and (streak := self._open.pop((kind, place), None)) and self._is_long(streak):
@@ -178,7 +179,9 @@ class Outages:
         failures = sorted(self._unexcused(streak), key=lambda failure: failure.op)
         if streak.node is not None and not self._leaderless:
             # A rejection shows that the node lives.
-            alive = max((failure.ended for failure in failures if shows_life(failure.error)), default=0)
+            alive = max(
+                (failure.ended for failure in streak.failures if shows_life(failure.error)), default=0
+            )
             begin = max(begin, alive)
         begin = max(begin, streak.since)
         for start in self._starts(failures, begin):

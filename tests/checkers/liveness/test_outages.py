@@ -303,6 +303,14 @@ def test_a_cluster_or_node_that_sheds_every_request_is_unavailable() -> None:
 def test_local_operations_do_not_excuse_load_shedding() -> None:
     shed = failing(fs="write", error=SHED)
     assert found(shed, overload_error="too many", local_operations=["read"]) == CLUSTER
+    assert found(shed, overload_error="too many", local_operations=["write"]) == set()
+
+
+def test_an_excused_rejection_still_shows_that_a_node_is_alive() -> None:
+    def outcome(node: str, f: str, ms: int) -> Any:
+        return failing(["n1"], "write", error=SHED if ms % 400 == 10 else TIMEOUT)(node, f, ms)
+
+    assert found(outcome, overload_error="too many") == set()
 
 
 def test_the_explanation_says_when_the_grace_period_ended() -> None:
