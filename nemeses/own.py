@@ -7,7 +7,7 @@ and optionally ``end(host, port)``, which undoes it. Alternatively it defines a 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
 from pathlib import Path
@@ -70,7 +70,7 @@ async def _guarded(
     try:
         async with family.applied(fault, port, stream) as effect:
             _check_recordable(file, effect, "detail")
-            _check_targets(file, getattr(effect, "targets", None))
+            _check_targets(file, effect)
             try:
                 yield effect
             except Exception as e:
@@ -94,11 +94,12 @@ def _is_mistake(error: Exception, file: str, port: FaultPort) -> bool:
     return called is None or called.f_locals.get("node", port.nodes[0]) not in port.nodes
 
 
-def _check_targets(file: str, targets: object) -> None:
-    if isinstance(targets, Iterator):  # looking at it would use it up
-        return
-    if not isinstance(targets, Iterable) or not all(isinstance(node, str) for node in targets):
+def _check_targets(file: str, effect: object) -> None:
+    targets = getattr(effect, "targets", None)
+    if not isinstance(targets, Iterable):
         raise OwnFileError(f"{file}: the `targets` of the Effect must be a list of node names")
+    if isinstance(targets, list):
+        _check_recordable(file, effect, "targets")
 
 
 def _check_recordable(file: str, effect: object, field: str) -> None:

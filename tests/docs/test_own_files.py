@@ -136,7 +136,7 @@ FAMILY = Family("mine", "fails to heal", (Shape("one", "one node", 1),), applied
         (BROKEN_FAMILY, {}, "mine.py: `applied` raised IndexError: pop from empty list (line 7)"),
         (BROKEN_FAMILY.replace("[].pop()", "await port.kill('n99')"), {}, "KeyError: 'n99' (line 7)"),
         (BROKEN_FAMILY.replace('Effect(["n0"], {})', ""), {}, "yielded NoneType; expected an Effect"),
-        (BROKEN_FAMILY.replace('["n0"]', "[0]"), {}, "must be a list of node names"),
+        (BROKEN_FAMILY.replace('["n0"]', "0"), {}, "must be a list of node names"),
         (BROKEN_FAMILY.replace("[].pop()", "await port.at_once([lambda: 1 / 0])"), {}, "by zero (line 7)"),
         (
             BROKEN_FAMILY.replace("{}", "{'a': object()}"),
