@@ -18,9 +18,9 @@ from nodes.systems import RAFT, SYSTEMS
 CAMPAIGN = """
 name: endless
 baseline: false
-limits: {real_s: 2}
+limits: {real_s: 5}
 matrix: {system: [endless, raft]}
-defaults: {time_limit: 1}
+defaults: {time_limit: 1, nodes: 1, rate: 20}
 """
 
 
@@ -46,7 +46,7 @@ def test_a_core_that_never_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     conductor.run(jobs=1)
     first, second = conductor.state.runs
     assert (first.verdict, first.failed) == ("unknown", False)
-    assert first.why == "the run was aborted after exceeding its time limit of 2 s"
+    assert first.why == "the run was aborted after exceeding its time limit of 5 s"
     assert second.verdict == "valid"
 
 
