@@ -26,7 +26,8 @@ invoked once the bound has elapsed since the last heal (or since the start, in a
 tries other nodes by itself, this checker cannot see a dead one. checkers/liveness/startup.py finds it in the trace.
 
 Refusals caused by lock or lease contention (contention.py) do not count towards ``dead-key`` or ``slow-after-heal``.
-Rejections that shed load (``overload_error``) count towards ``dead-key`` only if there are ``SHED_MAX`` of them.
+Rejections that shed load (``overload_error``) count towards ``dead-key`` only if there are ``SHED_MAX`` of them. The
+same goes for a request that timed out and was sent at most half a second after another was shed.
 The verdict is unknown if the final phase ends in failures at every node, and no node served a quarter of its requests
 in that phase.
 
@@ -70,7 +71,7 @@ class _Silent(msgspec.Struct, gc=False):
     """when the first operation that it did not serve began"""
     asked: int = 0
     shed: int = 0
-    """how many of the requests were rejected because of overload"""
+    """how many of the requests failed because of overload"""
     rounds: int = 0
     """how many operations were invoked one after the other; those at the same time count once"""
     shown: list[int] = []
@@ -121,6 +122,7 @@ class Progress(Running):
         """fault -> time of the first success after its heal, without the pause before the final phase"""
         self._operations = self._answered = 0
         self._end = self._last_ok = 0
+        self._overloaded_until = -1
         self._begin: int | None = None
         self._outages = Outages(self.options)
         self._main: int | None = None
@@ -203,6 +205,9 @@ class Progress(Running):
             self._recovering.clear()
         elif not timed_out(op.error) or _silent(invoke.time, op.time):
             self._patient = True
+        if shed := self._outages.is_shed(op.error):
+            self._overloaded_until = op.time + SILENT_NS
+        overloaded = shed or (timed_out(op.error) and invoke.time <= self._overloaded_until)
         late = invoke.time - (self._heal.time if self._heal is not None else self._begin or 0) > self._bound
         subjects: list[tuple[dict[Hashable, _Silent | None], Any, bool]] = [
             (self._nodes, invoke.node, good or shows_life(op.error)),
@@ -216,7 +221,7 @@ class Progress(Running):
                 known[at] = None
             elif late and (silent := known.setdefault(at, _Silent(_shown(name), invoke.time))) is not None:
                 silent.asked += 1
-                silent.shed += self._outages.is_shed(op.error)
+                silent.shed += overloaded and known is self._keys
                 silent.rounds += invoke.time >= silent.until
                 silent.until = op.time
                 silent.error = _error_text(op.error)

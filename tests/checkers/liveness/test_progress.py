@@ -119,7 +119,7 @@ def test_only_persistent_load_shedding_makes_a_key_dead(times: int, found: list[
         h.invoke(1, "read", key="y", node="n1")
         h.op(1, "fail", "read", error=[11, "too many requests wait"])
     assert types(h.judge(Progress(), overload_error="queue is full")) == ["dead-key"]
-    assert types(h.judge(Progress(), overload_error="too many requests")) == found
+    assert types(h.judge(Progress(), overload_error="too many requests", asks_all=True)) == found
 
 
 @pytest.mark.parametrize(("served", "found"), [("write", []), ("read", ["dead-key"])])
@@ -389,3 +389,15 @@ def test_a_few_successes_among_the_final_requests_show_no_recovery(served: Any, 
         h.invoke(0, "read")
         h.op(0, "ok" if n in served else "fail", "read")
     assert h.judge(Progress()).verdict == verdict
+
+
+@pytest.mark.parametrize(("shedding", "found"), [(True, []), (False, ["dead-key"])])
+def test_timeouts_during_load_shedding_do_not_make_a_key_dead(shedding: bool, found: list[str]) -> None:
+    h = asked(0)
+    for _ in range(ASKED_MIN):
+        h.invoke(1, "read", key="y")
+        if shedding:
+            h.invoke(2, "read", key="x")
+            h.op(2, "fail", "read", error=[11, "too many requests wait"])
+        h.op(1, "fail", "read", error="no response in time")
+    assert types(h.judge(Progress(), overload_error="too many requests", asks_all=True)) == found
