@@ -26,10 +26,11 @@ invoked once the bound has elapsed since the last heal (or since the start, in a
 tries other nodes by itself, this checker cannot see a dead one. checkers/liveness/startup.py finds it in the trace.
 
 Refusals caused by lock or lease contention (contention.py) do not count towards ``dead-key`` or ``slow-after-heal``.
-Rejections that shed load (``overload_error``) count towards ``dead-key`` only if there are ``SHED_MAX`` of them. The
-same goes for a request that timed out and was sent at most half a second after another was shed.
+
 The verdict is unknown if the final phase ends in failures at every node, and no node served a quarter of its requests
-in that phase.
+in that phase. It is also unknown if a key looks dead, but overload explains the failures and there are fewer than
+``SHED_MAX`` of them. Overload explains a rejection with ``overload_error``. It also explains a timeout if any request
+was shed while this one was pending or up to half a second before it was sent.
 
 The checker "availability" measures rates and recovery times, and this one checks them. Memory grows with the number
 of faults, and of keys used since the last heal.
@@ -80,6 +81,11 @@ class _Silent(msgspec.Struct, gc=False):
     """the error of the last operation"""
     nodes: set[tuple[Hashable, str]] = set()
     """the node and the function of each of these operations"""
+
+    @property
+    def overloaded(self) -> bool:
+        """Whether overload explains so many of the failures that they prove nothing."""
+        return self.asked - self.shed < ASKED_MIN and self.shed < SHED_MAX
 
 
 class Progress(Running):
@@ -210,7 +216,7 @@ class Progress(Running):
         overloaded = shed or (timed_out(op.error) and invoke.time <= self._overloaded_until)
         late = invoke.time - (self._heal.time if self._heal is not None else self._begin or 0) > self._bound
         subjects: list[tuple[dict[Hashable, _Silent | None], Any, bool]] = [
-            (self._nodes, invoke.node, good or shows_life(op.error)),
+            (self._nodes, invoke.node, good or shed or shows_life(op.error)),
             (self._keys, None if contended else invoke.key, good),
         ]
         for known, name, alive in subjects:
@@ -254,7 +260,7 @@ class Progress(Running):
     def result(self) -> Result:
         applied = self._nemesis.faults()
         dead_nodes = [] if self.options.get("asks_all") else self._dead(self._nodes)
-        dead_keys = [key for key in self._dead(self._keys) if not all(map(self._is_refusing, key.nodes))]
+        silent_keys = [key for key in self._dead(self._keys) if not all(map(self._is_refusing, key.nodes))]
         recovery = {
             str(f.number): (self._first[f.number] - f.stop.time) / 1_000_000
             for f in applied
@@ -277,12 +283,18 @@ class Progress(Running):
         if not permanent:
             found += self._stopped()
             found += [self._silence("dead-node", "node", s) for s in dead_nodes]
-            found += [self._silence("dead-key", "key", s) for s in dead_keys]
+            found += [self._silence("dead-key", "key", s) for s in silent_keys if not s.overloaded]
         if not found and self._main is not None:
             found = self._outages.anomalies(applied, self._trace, self._main)
         if found:
             return Result("invalid", self.name, found, found[0].explanation, coverage)
         why = self._why_unknown()
+        if not why and not permanent and silent_keys:
+            key = silent_keys[0]
+            why = (
+                f"none of the last {plural(key.asked, 'operation')} on key {key.name} succeeded, but the system "
+                "was shedding load, so the key may only be overloaded. Run the test with fewer clients"
+            )
         if (
             permanent
             and self._answered
@@ -367,7 +379,7 @@ class Progress(Running):
             s
             for s in known.values()
             if s is not None
-            and (s.asked - s.shed >= ASKED_MIN or s.shed >= SHED_MAX)
+            and s.asked >= ASKED_MIN
             # if most operations fail everywhere, a few failures are no sign of a dead node
             and 4 * s.asked * self._answered_since >= self._asked_count
             and (s.rounds >= ASKED_MIN or _silent(s.since, s.until))

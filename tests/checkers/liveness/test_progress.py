@@ -110,16 +110,28 @@ def test_a_node_that_refuses_everything_says_nothing_of_a_key() -> None:
     assert types(h.judge(Progress())) == ["dead-key"]
 
 
-@pytest.mark.parametrize(("times", "found"), [(SHED_MAX - 1, []), (SHED_MAX, ["dead-key"])])
-def test_only_persistent_load_shedding_makes_a_key_dead(times: int, found: list[str]) -> None:
+@pytest.mark.parametrize(
+    ("times", "verdict"),
+    [(ASKED_MIN - 1, "valid"), (ASKED_MIN, "unknown"), (SHED_MAX - 1, "unknown"), (SHED_MAX, "invalid")],
+)
+def test_only_persistent_load_shedding_makes_a_key_dead(times: int, verdict: str) -> None:
     h = asked(0)
     h.invoke(1, "read", key="x", node="n1")
     h.ok(1, "read", 1, node="n1")
     for _ in range(times):
         h.invoke(1, "read", key="y", node="n1")
         h.op(1, "fail", "read", error=[11, "too many requests wait"])
-    assert types(h.judge(Progress(), overload_error="queue is full")) == ["dead-key"]
-    assert types(h.judge(Progress(), overload_error="too many requests", asks_all=True)) == found
+    assert types(h.judge(Progress(), overload_error="queue is full")) == ["dead-key"] * (times >= ASKED_MIN)
+    assert h.judge(Progress(), overload_error="too many requests", asks_all=True).verdict == verdict
+
+
+def test_a_node_that_sheds_load_is_not_dead() -> None:
+    h = asked(0)
+    for _ in range(ASKED_MIN):
+        h.invoke(1, "read", node="n1")
+        h.op(1, "fail", "read", error="queue is full")
+    assert types(h.judge(Progress())) == ["dead-node"]
+    assert h.judge(Progress(), overload_error="queue is full").verdict == "valid"
 
 
 @pytest.mark.parametrize(("served", "found"), [("write", []), ("read", ["dead-key"])])
@@ -391,8 +403,8 @@ def test_a_few_successes_among_the_final_requests_show_no_recovery(served: Any, 
     assert h.judge(Progress()).verdict == verdict
 
 
-@pytest.mark.parametrize(("shedding", "found"), [(True, []), (False, ["dead-key"])])
-def test_timeouts_during_load_shedding_do_not_make_a_key_dead(shedding: bool, found: list[str]) -> None:
+@pytest.mark.parametrize(("shedding", "verdict"), [(True, "unknown"), (False, "invalid")])
+def test_a_key_that_times_out_during_load_shedding_never_passes(shedding: bool, verdict: str) -> None:
     h = asked(0)
     for _ in range(ASKED_MIN):
         h.invoke(1, "read", key="y")
@@ -400,4 +412,6 @@ def test_timeouts_during_load_shedding_do_not_make_a_key_dead(shedding: bool, fo
             h.invoke(2, "read", key="x")
             h.op(2, "fail", "read", error=[11, "too many requests wait"])
         h.op(1, "fail", "read", error="no response in time")
-    assert types(h.judge(Progress(), overload_error="too many requests", asks_all=True)) == found
+    result = h.judge(Progress(), overload_error="too many requests", asks_all=True)
+    assert result.verdict == verdict
+    assert "on key y" in result.why
