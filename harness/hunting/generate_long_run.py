@@ -127,7 +127,10 @@ def _flooded_with_writes(space: SearchSpace, spec: RunSpec, stated: Container[st
 
 
 def _slowed(spec: RunSpec, times: int) -> RunSpec:
-    """Return the run on a network that is ``times`` slower than the nodes' timeouts assume."""
+    """Return the run on a network that is ``times`` slower than the nodes' timeouts assume.
+
+    The client timeout grows with the square of ``times``: a decision takes more rounds, and each round takes longer.
+    """
     assert spec.recovery_s is not None
     latency = spec.options.get("latency", {})
     slower = {name: latency[name] * times for name in ("mean_us", "min_us") if name in latency}
@@ -136,7 +139,7 @@ def _slowed(spec: RunSpec, times: int) -> RunSpec:
         recovery_s=min(3600.0, spec.recovery_s * times),
         time_limit=spec.time_limit * times,
         rate=spec.rate / times,
-        op_timeout=min(600.0, max(spec.op_timeout, ROUNDS * spec.recovery_s) * times),
+        op_timeout=min(600.0, max(spec.op_timeout, ROUNDS * spec.recovery_s * times / 2) * times),
         options={**spec.options, "latency": latency | slower},
     )
 

@@ -34,6 +34,18 @@ def test_some_tendermint_runs_miss_the_first_timeout_for_several_snapshot_interv
         )
 
 
+def test_tendermint_clients_on_a_slow_network_wait_until_the_timeouts_have_grown() -> None:
+    space = search_space(RunSpec(system="bft"))
+    slow = 0
+    for run in (drawn(space, seed) for seed in range(1500)):
+        config, delay_ms = run.options["config"], run.options["latency"]["mean_us"] / 1000
+        rounds = (delay_ms - config["propose_ms"]) / config["growth_ms"]
+        if rounds > 4:
+            slow += 1
+            assert 1000 * run.op_timeout >= min(600_000, (rounds + 1) * 3 * delay_ms), run.seed
+    assert slow >= 3
+
+
 @pytest.mark.parametrize("recovery_s", [0.5, 11.0, 30.0])
 def test_faults_on_the_leader_of_a_real_cluster_outlast_its_failover(recovery_s: float) -> None:
     base = RunSpec(env="process", recovery_s=recovery_s)
