@@ -53,7 +53,9 @@ OPTIONS: dict[str, OptionType] = {
     **dict.fromkeys(("catch_up_s", "drift_ppm", "grace_ms", "lease_s", "skew_ms"), NUMBER),
     **dict.fromkeys(("max_convergence_s", "max_recovery_s", "patience_s", "settle_s", "startup_s"), NUMBER),
     **dict.fromkeys(("allowance_s", "failover_s", "may_lie", "standstill_s"), NUMBER),
-    **dict.fromkeys(("eventual", "half_connected", "monotonic_replicas", "simulated"), TRUTH),
+    **dict.fromkeys(
+        ("eventual", "half_connected", "holds_requests", "monotonic_replicas", "simulated"), TRUTH
+    ),
     **dict.fromkeys(("contact_s", "founders", "healthy_after_s", "replace_after_s", "voters"), NUMBER),
     "may_fail": COUNTS,
     **dict.fromkeys(("local_operations", "read_operations"), TEXTS),
@@ -106,7 +108,7 @@ READ: dict[str, tuple[str, ...]] = {
     "catch-up": (*QUORUM, "catch_up_s", "settle_s"),
     "causal": ("initial", "level"),
     "causal-register": ("initial",),
-    "convergence": ("max_convergence_s", "nodes", "null_is_empty", "ordered_reads"),
+    "convergence": ("holds_requests", "max_convergence_s", "nodes", "null_is_empty", "ordered_reads"),
     "crdt": ("crdt", "initial", "monotonic_replicas", "skew_ms"),
     "elections": (
         "allowance_s",

@@ -29,6 +29,7 @@ import msgspec
 
 from checkers.faults import FINAL, PHASE
 from checkers.history import Op
+from checkers.liveness.positions import NEVER
 from checkers.operations import Operation
 from checkers.replicas.in_flight import TAKES_EFFECT_S, InFlight, separates
 from checkers.result import Anomaly, Result
@@ -77,6 +78,7 @@ class Convergence(Running):
 
     Options: ``ordered_reads``: lists must also agree in order. ``max_convergence_s``: the time allowed for
     convergence (default: unlimited). ``null_is_empty`` (true): a read of null agrees with a read of an empty list.
+    ``holds_requests`` (false): an update with an unknown outcome may take effect at any later time.
     """
 
     name = "convergence"
@@ -86,6 +88,7 @@ class Convergence(Running):
         super().__init__(options)
         self._ordered = self.flag("ordered_reads", default=False)
         self._null_is_empty = self.flag("null_is_empty", default=True)
+        self._holds_requests = self.flag("holds_requests", default=False)
         bound = self.options.get("max_convergence_s")
         self._bound = None if bound is None else int(number(self.options, "max_convergence_s", 0) * SECOND)
         self._final: int | None = None
@@ -293,7 +296,7 @@ class Convergence(Running):
         waiting = [invoke for invoke, _ in self.open.values() if canonical(invoke.key) == key]
         after = int(TAKES_EFFECT_S * SECOND)
         return self._during.get(key, []) + [
-            InFlight(op, max(op.time, self._healed) + after)
+            InFlight(op, NEVER if self._holds_requests else max(op.time, self._healed) + after)
             for op in (*self._unknown.get(key, ()), *waiting)
             if op.f != "read"
         ]

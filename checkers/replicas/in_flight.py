@@ -5,6 +5,7 @@ recovers. Two reads that differ only by such updates do not prove divergence, un
 updates completed before the other read began.
 
 An update counts as in flight until ``TAKES_EFFECT_S`` after its invocation or the last heal, whichever is later.
+With the option ``holds_requests`` there is no such limit.
 """
 
 from __future__ import annotations

@@ -83,7 +83,8 @@ SYSTEM = System(
     may_fail=liars_max,
     may_lie=liars_max,
     answers=answers,
-    judging=lambda _n, _config: {"overload_error": REFUSED["text"]},
+    # A request may wait in one member's pool until that member proposes, and an idle cluster has no new proposer.
+    judging=lambda _n, _config: {"overload_error": REFUSED["text"], "holds_requests": True},
     sign=sign,
     lies=LIES,
     make_keys=make_keys,

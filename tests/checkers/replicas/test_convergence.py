@@ -243,7 +243,7 @@ def test_backups_that_refuse_reads_are_not_compared(error: list[Any], verdict: s
 def test_an_update_of_unknown_outcome_may_take_effect_between_final_reads(
     update: tuple[str, int], outcome: Any, answers: tuple[Any, Any], verdict: str
 ) -> None:
-    def judged(at_ms: int) -> Result:
+    def judged(at_ms: int, **options: Any) -> Result:
         h = History()
         h.invoke(7, *update)
         if outcome is not None:
@@ -253,9 +253,10 @@ def test_an_update_of_unknown_outcome_may_take_effect_between_final_reads(
         h.phase("final", at_ms=at_ms)
         for process, value in enumerate(answers):
             read(h, f"n{process}", value, at_ms + 10 * process)
-        return h.judge(Convergence())
+        return h.judge(Convergence(), **options)
 
     assert judged(11_000).verdict == verdict
+    assert judged(600_000, holds_requests=True).verdict == verdict
     assert judged(11_001).verdict == "invalid"  # so long after the heal it would have taken effect
 
 
