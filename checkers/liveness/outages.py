@@ -21,7 +21,6 @@ a quarter of the allowance before or after it. Nothing is excused once ``SHED_MA
 others were served, because that is no longer chance.
 
 Randomized elections can fail by chance, so the allowance is tripled if several new terms begin before it expires.
-It is also tripled if Tendermint needs more than two rounds for a height, because its timeouts may have to grow first.
 """
 
 from __future__ import annotations

@@ -103,9 +103,8 @@ class Health:
         self._starts: dict[str, list[TraceEvent]] = {}
         self._epoch = str(options.get("epoch", "term"))
         self._term = 0
-        self._round = (0, 0)
         self._elections: list[int] = []
-        """when each new term began or, in a system without a leader, each round from a height's third on"""
+        """when each new term began"""
 
     def observe(self, event: TraceEvent) -> None:
         """Process the next trace event."""
@@ -132,23 +131,18 @@ class Health:
             self.positions.receive(event)
 
     def _observe_role(self, event: TraceEvent) -> None:
-        term, round_ = event.data.get(self._epoch), event.data.get("round")
-        if self._leader:
-            _set(self._tenures, event.node, event.time, on=event.data.get("role") == self._leader)
-            if type(term) is int and term > self._term:
-                self._term = term
-                self._elections.append(event.time)
-        elif type(term) is int and type(round_) is int and round_ > 1 and (term, round_) > self._round:
-            self._round = term, round_
+        if not self._leader:
+            return
+        _set(self._tenures, event.node, event.time, on=event.data.get("role") == self._leader)
+        term = event.data.get(self._epoch)
+        if type(term) is int and term > self._term:
+            self._term = term
             self._elections.append(event.time)
 
     def extended(self, first: int, last: int) -> int:
-        """Return where an allowance from ``first`` to ``last`` must begin: earlier, if it saw several elections,
-        or the third or a later round of one height.
-        """
+        """Return where an allowance from ``first`` to ``last`` must begin: earlier, if it saw several elections."""
         elections = bisect_right(self._elections, last) - bisect_right(self._elections, first)
-        contested = elections > 1 if self._leader else elections > 0
-        return last - CONTESTED * (last - first) if contested else first
+        return last - CONTESTED * (last - first) if elections > 1 else first
 
     def running(self, first: int, last: int) -> frozenset[str]:
         """Return the nodes that the trace shows to have run from ``first`` to ``last`` without a break."""

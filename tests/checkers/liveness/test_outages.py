@@ -104,21 +104,6 @@ def test_elections_that_keep_failing_get_three_allowances() -> None:
     assert found(failing(until=4400), KILL, *terms) == CLUSTER
 
 
-def test_rounds_that_keep_failing_get_three_allowances() -> None:
-    def rounds(*begun: tuple[int, int]) -> list[Event]:
-        return [
-            ("n0", "role", {"role": "proposer", "height": height, "round": round_}, 1100 + 300 * n)
-            for n, (height, round_) in enumerate(begun)
-        ]
-
-    options: dict[str, Any] = {"leader": "", "epoch": "height", "asks_all": True}
-    stalled = rounds(*((1, n) for n in range(2, 18)))
-    assert found(failing(until=4000), KILL, *stalled, **options) == set()
-    assert found(failing(until=4400), KILL, *stalled, **options) == CLUSTER
-    deciding = rounds(*((n, 1) for n in range(1, 17)))
-    assert found(failing(until=4000), KILL, *deciding, **options) == CLUSTER
-
-
 def test_silence_without_any_fault_is_an_outage() -> None:
     assert found(failing(until=9000), may_fail=0) == CLUSTER
 
