@@ -83,7 +83,7 @@ SYSTEM = System(
     may_fail=liars_max,
     may_lie=liars_max,
     answers=answers,
-    # A request may wait in one member's pool until that member proposes, and an idle cluster has no new proposer.
+    # A request may wait in one member's pool for many ticks, until that member forwards or proposes it.
     judging=lambda _n, _config: {"overload_error": REFUSED["text"], "holds_requests": True},
     sign=sign,
     lies=LIES,
