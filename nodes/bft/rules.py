@@ -7,8 +7,9 @@ Differences from the paper:
 
 - Messages are not relayed to everyone. Each member resends its own to peers that report no progress.
 - A member votes nil in any round that it would otherwise leave without voting.
-- Timeouts go on growing from height to height until the oldest waiting request is decided. Otherwise, on slow links,
-  a Byzantine proposer could win every height with an empty batch, before honest proposals arrive in time.
+- The propose and prevote timeouts go on growing from height to height until the member's oldest waiting request is
+  decided. Otherwise, on slow links, a Byzantine proposer could win every height with an empty batch, before honest
+  proposals arrive in time. The precommit timeout depends on the round alone, so that members enter rounds together.
 - A locked member prevotes a proposal only if the proposal's ``valid_round`` is at least the locked round. This
   applies even to the locked value (lines 23 and 29).
 - Prevotes include the proposal's ``valid_round``, and a quorum must agree on it.
@@ -68,7 +69,7 @@ class Rules:
         self.token = 0
         self.carried = 0
         """the rounds that timed out here at earlier heights, while the oldest waiting request was not decided;
-        timeouts grow by them
+        the propose and prevote timeouts grow by them
         """
         self.role = ""
         self._out: list[Effect] = []
@@ -356,7 +357,8 @@ class Rules:
         if self.timed.get(name) == self.round:
             return False
         self.timed[name] = self.round
-        delay_ns = (base_ms + (self.carried + self.round) * self.config.growth_ms) * MS
+        carried = 0 if name == PRECOMMIT else self.carried
+        delay_ns = (base_ms + (carried + self.round) * self.config.growth_ms) * MS
         self._out.append(SetTimer(name, delay_ns, delay_ns))
         return True
 

@@ -91,6 +91,16 @@ def test_timeouts_that_expire_while_the_others_are_idle_are_not_carried_over():
     assert core.carried == 0
 
 
+def test_members_leave_a_round_together_although_their_timeouts_have_grown_differently():
+    chain = Chain()
+    chain.away.add("n1")  # the first proposer
+    chain.members["n2"].core.carried = 9
+    chain.ask("c", 1, write(1))
+    assert chain.timers["n2", "propose"] > chain.timers["n0", "propose"]
+    chain.pass_time("propose", "n0", "n2", "n3")
+    assert chain.timers["n2", PRECOMMIT] == chain.timers["n0", PRECOMMIT] == chain.config.vote_ms * MS
+
+
 @pytest.mark.parametrize(("size", "proposals", "forwards"), [(1, 20, 5), (256 << 10, 4, 3)])
 def test_large_messages_are_repeated_less_often(size, proposals, forwards):
     chain = Chain(lost=lambda *_: True)
