@@ -66,6 +66,8 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
     if opening and "nodes" not in stated:
         spec.nodes = LIVE_NODES
     system = described(spec) if spec.simulated and spec.recovery_s is not None else None
+    if system is not None and system.timeouts_grow and "op_timeout" not in stated:
+        spec.op_timeout = min(600.0, max(spec.op_timeout, ROUNDS * (spec.recovery_s or 0.0)))
     any_rate = "rate" not in stated  # the special runs below choose their own
     if any_rate and system is not None and system.serves is None and draws.chance(FLOOD_PPM):
         return _flooded(spec, stated)
@@ -85,8 +87,6 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
     if space.may_lose is not None and space.may_lose < minority(spec.nodes):
         return spec
     unhealed = msgspec.structs.replace(spec, heal="quorum")
-    if system is not None and system.timeouts_grow:
-        unhealed.op_timeout = min(600.0, max(spec.op_timeout, ROUNDS * (spec.recovery_s or 0.0)))
     return unhealed if not first and draws.chance(UNHEALED_PPM) and runnable(unhealed) else spec
 
 

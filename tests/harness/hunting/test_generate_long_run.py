@@ -34,6 +34,12 @@ def test_some_tendermint_runs_miss_the_first_timeout_for_several_snapshot_interv
         )
 
 
+def test_tendermint_clients_wait_for_several_rounds() -> None:
+    space = search_space(RunSpec(system="bft"))
+    for run in (drawn(space, seed) for seed in range(60)):
+        assert run.op_timeout >= 2.9 * run.recovery_s, run.seed
+
+
 def test_tendermint_clients_on_a_slow_network_wait_until_the_timeouts_have_grown() -> None:
     space = search_space(RunSpec(system="bft"))
     slow = 0
