@@ -259,8 +259,9 @@ def _cause(case: Case, found: Findings) -> str:
         ended = f"; the last one had ended {words.duration(min(gaps))} earlier" if gaps else ""
         return f"No fault was active at the time ({when}){ended}."
     moment, last = incident.damaged, incident.suspects[0]
+    # A fault that starts after ``moment`` can still prolong an outage, or destroy an earlier, unreplicated write.
+    order = "before" if (last.start or 0) > moment else "after" if last.gap(moment) else "when"
     if incident.type in SILENCES:
-        order = "after" if last.stop is not None and last.stop < moment else "when"
         healed = (
             incident.type.endswith("-unavailable") and last.stop is not None and last.stop < incident.seen
         )
@@ -269,8 +270,6 @@ def _cause(case: Case, found: Findings) -> str:
     if not last.gap(moment):
         text = f"while {words.listing(descriptions)}"
     else:
-        # The responsible fault may start after ``moment``: it can destroy an earlier, unreplicated write.
-        order = "before" if (last.start or 0) > moment else "after"
         text = f"at {words.seconds(moment)} s, {order} {descriptions[0]}"
     return f"This {'first ' if is_first(found.incidents) else ''}happened {text}."
 

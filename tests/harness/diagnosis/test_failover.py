@@ -133,6 +133,24 @@ def test_an_outage_is_told_whole_and_blamed_on_the_fault_that_lasted(tmp_path, r
     assert lines[3].startswith("There was no leader after 2.000 s; n1 remained")
 
 
+def test_an_outage_that_precedes_the_fault_is_not_said_to_begin_with_it(tmp_path):
+    run = Run()
+    run.does(100 * MS, 101 * MS, "n1", "write", 1)
+    vain = run.does(1 * S, 2 * S, "n1", "write", 2, type_="info")
+    run.fault(0, 2500 * MS, "start")
+    vain += run.does(8 * S, 9 * S, "n1", "write", 3, type_="info")
+    run.fault(0, 10 * S, "stop")
+    data = {
+        "requests": "writes",
+        "quorum": NODES[1:],
+        "healthy_since_ns": 0,
+        "since_ns": S,
+        "until_ns": 9 * S,
+    }
+    lines = run.write(tmp_path, invalid("progress", Anomaly("quorum-unavailable", vain, data=data)))
+    assert lines[2].startswith("The outage began at 0.101 s, before n0 was cut off")
+
+
 @pytest.mark.parametrize("sign", ["usage", None])
 def test_a_node_that_reports_no_start_is_up_after_its_restart(tmp_path, sign):
     run = Run()
