@@ -46,7 +46,12 @@ def named(model: str | None, workload: str | None) -> tuple[str | None, str | No
     from workloads import registry as workloads  # noqa: PLC0415
 
     name = OTHERS.get(name, name)
-    if name in workloads.names() or (name in registry.names() and name not in MEASURES):
+    if name in MEASURES and name not in workloads.names():
+        raise UsageError(
+            f"check: the {name} checker assesses a test run and cannot tell whether a history is correct; "
+            "see the run's report for its result"
+        )
+    if name in workloads.names() or name in registry.names():
         return None, name
     if is_model:
         return name, None

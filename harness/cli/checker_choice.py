@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +23,7 @@ from checkers.stepwise import Stepwise
 from checkers.testimony import Testimony
 from checkers.unused import Checked, Options, settle
 from harness.cli import guesses, inference, run_folder
-from harness.cli.aliases import MEASURES, checker_of_model
+from harness.cli.aliases import checker_of_model
 from harness.cli.check_request import Found, Request
 from harness.cli.histories import opened
 from harness.errors import UsageError, refused_file
@@ -62,7 +62,12 @@ def judge(request: Request) -> Found:
         )
         write_page(request.report, ops, results, history=request.history, command=command, trace=trace)
     names = tuple(check.names.get(result.checker, result.checker) for result in results)
-    notes = (*(() if check.of_run else guesses.described(request, found, given)), *ops.notes, *found.notes)
+    context = (
+        run_folder.other_failures(_folder(request.history), [result.checker for result in results])
+        if check.of_run
+        else guesses.described(request, found, given)
+    )
+    notes = (*context, *ops.notes, *found.notes)
     return Found(
         path, names, results, inference.operations(ops), loaded - started, checked - loaded, notes, ops, trace
     )
@@ -73,7 +78,7 @@ class _Check:
 
     def __init__(self, request: Request, path: Path, read: Callable[[Options], History]) -> None:
         self.read = read
-        self.of_run = run_options(request.history)
+        self.of_run = run_options(request.history, given_options(request.option or ()))
         self.trace = request.trace or trace_beside(request.history)
         self._request, self._path = request, path
         self.names: dict[str, str] = {}
@@ -163,12 +168,12 @@ def choose_checkers(
 
 def _sees(request: Request) -> dict[str, Callable[[Op], bool]]:
     """Return which ops each checker sees, if the history is of a combination of workloads."""
-    if request.workload is not None:
+    folder = _folder(request.history)
+    workload = run_folder.workload_of(folder) if run_folder.is_run(folder) else None
+    if request.workload is not None and not (workload and workload.sees):
         from workloads.registry import WORKLOADS  # noqa: PLC0415 (imported lazily)
 
         workload = WORKLOADS.get(request.workload)
-    else:
-        workload = run_folder.workload_of(request.history) if run_folder.is_run(request.history) else None
     return workload.sees if workload is not None else {}
 
 
@@ -237,10 +242,14 @@ def workload_of(history: Path, path: Path, ops: History) -> str:
     return inference.workload_of(path, ops)
 
 
-def run_options(history: Path) -> dict[str, Any]:
+def run_options(history: Path, given: Iterable[str] = ()) -> dict[str, Any]:
     """Return the checker options recorded in the run folder ``history``, or {} if it is not a run folder."""
-    folder = history if history.is_dir() else history.parent
-    return run_folder.options_of(folder) if run_folder.is_run(folder) else {}
+    folder = _folder(history)
+    return run_folder.options_of(folder, given) if run_folder.is_run(folder) else {}
+
+
+def _folder(history: Path) -> Path:
+    return history if history.is_dir() else history.parent
 
 
 def given_options(given: Sequence[str]) -> dict[str, Any]:
@@ -271,7 +280,7 @@ def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[s
             return (workload,)
     except ValueError as e:
         raise UsageError(f"check: --workload: {e}") from e
-    if workload not in workloads.names() and workload in registry.names() and workload not in MEASURES:
+    if workload not in workloads.names() and workload in registry.names():
         if is_traced(workload) and not traced:
             raise UsageError(
                 f"check: --workload: {workload!r} needs a trace; pass --trace FILE or a run directory"

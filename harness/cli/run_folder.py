@@ -1,14 +1,21 @@
-"""Reads the workload and checker options from a run folder, even if the tested system is not installed."""
+"""Reads the workload, checker options and results of a run, even if the tested system is not installed."""
 
 from __future__ import annotations
 
+from collections.abc import Container, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from harness.storage.store import RUN_FILE
+import msgspec
+
+from checkers.result import Result
+from harness.storage.store import RESULTS_FILE, RUN_FILE
 
 if TYPE_CHECKING:
     from workloads.port import Workload
+
+TIME_LIMITS = frozenset({"allowance_s", "catch_up_s", "failover_s", "patience_s", "settle_s"})
+"""Checkers choose one limit from several of these options, so a recorded one could override the user's."""
 
 
 def is_run(folder: Path) -> bool:
@@ -26,18 +33,38 @@ def workload_of(folder: Path) -> Workload | None:
         return None
 
 
-def options_of(folder: Path) -> dict[str, Any]:
-    """Return the options that the run gave to its checkers."""
+def options_of(folder: Path, given: Iterable[str] = ()) -> dict[str, Any]:
+    """Return the options that the run gave to its checkers, except those that would override ``given`` ones."""
     from harness.running.replay import load_spec  # noqa: PLC0415
+    from harness.storage.provenance import recorded_options  # noqa: PLC0415
 
     spec, made_by = load_spec(folder)
     workload = workload_of(folder)
+    derived = recorded_options(made_by, folder / RUN_FILE)
+    if not derived:  # an earlier release stored this run
+        derived = {"nodes": spec.member_names(), **_roles(spec.system if spec.bin is None else "", made_by)}
+    if not TIME_LIMITS.isdisjoint(given):
+        derived = {name: value for name, value in derived.items() if name not in TIME_LIMITS}
     return {
+        **derived,
         **(workload.judging if workload is not None else {}),
-        "nodes": spec.member_names(),
-        **_roles(spec.system if spec.bin is None else "", made_by),
         **spec.options.get("checker", {}),
     }
+
+
+def other_failures(folder: Path, checked: Container[str]) -> list[str]:
+    """Return a note for each checker, except those in ``checked``, that found the run invalid."""
+    try:
+        stored = msgspec.json.decode((folder / RESULTS_FILE).read_bytes())
+        results = msgspec.convert(stored["results"], list[Result])
+    except (OSError, msgspec.MsgspecError, KeyError, TypeError):
+        return []
+    return [
+        f"the original run failed the {result.checker} checker, which is not part of this check; "
+        "see the run's report"
+        for result in results
+        if result.verdict == "invalid" and result.checker not in checked
+    ]
 
 
 def _roles(system: str, made_by: dict[str, Any]) -> dict[str, str]:

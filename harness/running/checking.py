@@ -41,6 +41,11 @@ OWN_CATCH_UP_S = 2.0
 
 def options_of(planned: Plan) -> dict[str, Any]:
     """Build the options of this run's checkers."""
+    return {**derived_options(planned), **planned.workload.judging, **planned.spec.options.get("checker", {})}
+
+
+def derived_options(planned: Plan) -> dict[str, Any]:
+    """Return the checker options that follow from the system and the run's settings."""
     spec, system = planned.spec, planned.system
     patience_s = PATIENCE * (spec.recovery_s or 0.0)
     allowance = allowance_s(planned)
@@ -76,8 +81,6 @@ def options_of(planned: Plan) -> dict[str, Any]:
         **(system.judging(len(spec.node_names()), planned.config) if system is not None else {}),
         **_rounds_option(planned),
         **_failover_option(planned),
-        **planned.workload.judging,
-        **spec.options.get("checker", {}),
     }
 
 

@@ -32,7 +32,7 @@ from harness.planning.environment import Observer
 from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.running import phases
-from harness.running.checking import Monitors, judge, options_of, own_histories, watchers
+from harness.running.checking import Monitors, derived_options, judge, options_of, own_histories, watchers
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch, online_checkers
@@ -40,7 +40,7 @@ from harness.running.self_checks.audit import Tally, trust, uncovered, unseen
 from harness.running.self_checks.ledger import Ledger
 from harness.running.storm_results import storm_results
 from harness.storage.history_cache import write_twin
-from harness.storage.provenance import made_by, named_files
+from harness.storage.provenance import made_by, named_files, options_entry
 from harness.storage.store import RESULTS_FILE, RUN_FILE, write_atomic
 from harness.storage.trace_file import Elections, TraceFile
 from nemeses.disk import LOST
@@ -121,7 +121,8 @@ class Recording:
         spec = planned.spec
         if folder is not None:
             folder.mkdir(parents=True, exist_ok=True)
-            described = {**msgspec.to_builtins(spec), "made_by": {**made_by(), **named_files(spec)}}
+            origin = {**made_by(), **named_files(spec), **options_entry(derived_options(planned))}
+            described = {**msgspec.to_builtins(spec), "made_by": origin}
             write_atomic(folder / RUN_FILE, msgspec.yaml.encode(described))
             planned.schedule.dump(folder / "schedule.yaml")
         self._planned = planned

@@ -1,4 +1,4 @@
-"""Identifies the build that produced a run: versions and a hash of the sources."""
+"""Records what produced a run (``made_by`` in ``run.yaml``): the build, the user's files and the checker options."""
 
 from __future__ import annotations
 
@@ -13,6 +13,8 @@ from typing import Any
 
 import msgspec
 
+from checkers.options import ANYTHING, OPTIONS
+from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.store import file_sha256
 from nodes.description import LED, Roles
@@ -20,6 +22,7 @@ from splitbrain_loader import instructions, modules_beside, names
 
 PACKAGES = tuple(sorted((*names.PACKAGES, "splitbrain", "splitbrain_loader")))
 """the packages whose code can affect a run"""
+CHECKER_OPTIONS = "checker_options"
 RELATIVE_FILE = re.compile(r"\w[\w.-]{0,99}(/\w[\w.-]{0,99}){0,9}")
 
 
@@ -93,3 +96,40 @@ def recorded_roles(made_by: Mapping[str, Any]) -> Roles:
         return msgspec.convert(made_by.get("roles", {}), Roles)
     except msgspec.ValidationError:
         return LED
+
+
+def options_entry(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the entry of ``made_by`` that lets ``check`` use these checker options without loading the system.
+
+    A system may pass any object to its own checkers. Values that could not be read back are left out.
+    """
+    return {
+        CHECKER_OPTIONS: {
+            name: value
+            for name, value in options.items()
+            if _is_plain(value) and OPTIONS.get(name, ANYTHING).fits(value)
+        }
+    }
+
+
+def _is_plain(value: Any, depth: int = 8) -> bool:
+    """Return whether ``value`` is plain data, nested at most ``depth`` levels deep."""
+    if type(value) is dict:
+        return all(type(key) is str for key in value) and _is_plain([*value, *value.values()], depth)
+    if type(value) in (list, tuple):
+        return depth > 0 and all(_is_plain(item, depth - 1) for item in value)
+    if type(value) is str:
+        return value.isprintable()
+    return value is None or type(value) in (bool, int, float)
+
+
+def recorded_options(made_by: Mapping[str, Any], path: Path) -> dict[str, Any]:
+    """Return the options that ``options_entry`` recorded in ``path``. Raises UsageError if they are malformed."""
+    options, where = made_by.get(CHECKER_OPTIONS, {}), f"{path}: made_by.{CHECKER_OPTIONS}"
+    if not isinstance(options, dict):
+        raise UsageError(f"{where}: expected a mapping, got {options!r}")
+    for name, value in options.items():
+        wanted = OPTIONS.get(name, ANYTHING)
+        if not wanted.fits(value):
+            raise UsageError(f"{where}.{name}: expected {wanted.what}, got {value!r}")
+    return options
