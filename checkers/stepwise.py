@@ -17,6 +17,8 @@ from checkers.result import Anomaly, Result, Verdict
 
 SECOND = 1_000_000_000
 MS = 1_000_000
+FOREVER_S = 1e9
+"""longer time limits, such as infinity, are reduced to this one, which can be converted to nanoseconds"""
 KEPT_MAX = 5
 """anomalies of each type that are kept; the rest are only counted"""
 
@@ -154,7 +156,7 @@ def number(options: Mapping[str, Any], name: str, default: float) -> float:
     value = options.get(name, default)
     if isinstance(value, bool) or not isinstance(value, int | float) or not value >= 0:
         raise ValueError(f"option {name}: expected a number of at least 0, got {value!r}")
-    return value
+    return min(value, FOREVER_S) if name.endswith("_s") else value
 
 
 def integer(event: TraceEvent, name: str) -> int:

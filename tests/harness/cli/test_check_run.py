@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from checkers.options import READ
 from harness.cli.aliases import MEASURES
 from harness.storage.provenance import options_entry, recorded_options
 from tests.command_line import refused
@@ -86,3 +87,13 @@ def test_a_failed_checker_that_is_not_repeated_is_named(call):
 @pytest.mark.usefixtures("raft_run")
 def test_a_checker_of_the_test_itself_is_not_called_unknown(call):
     refused(call("check", str(RUN), "--checker", "availability"), "assesses a test run")
+
+
+@pytest.mark.usefixtures("raft_run")
+def test_an_enormous_time_limit_gives_a_verdict(call):
+    for checker, options in READ.items():
+        for option in options:
+            if option.endswith("_s"):
+                called = call("check", str(RUN), "--checker", checker, "--option", f"{option}=1e300")
+                assert "OverflowError" not in called.err, (checker, option)
+    assert "verdict: " in call("check", str(RUN), "--checker", "catch-up", "--option", "settle_s=1e300").out
