@@ -80,7 +80,7 @@ def _read_addresses(folder: str) -> list[Address]:
             raise Refused(MALFORMED, text)
         return [_parse_address(member["client"]) for member in described["members"].values()]
     except (ValueError, KeyError, TypeError, AttributeError) as e:
-        text = f"{path}: expected the list of nodes that `splitbrain fleet up` writes: {e!r}"
+        text = f"{path}: expected a node list written by `splitbrain fleet up`: {e!r}"
         raise Refused(MALFORMED, text) from e
 
 

@@ -37,11 +37,11 @@ def _wrong_claim(board: Board) -> str:
     for leases in (board.claims.on_tasks, board.claims.on_locks):
         for name, claim in leases.items():
             if claim.until <= board.now or 0 < claim.deadline < claim.until:
-                return f"the claim on {name!r} still exists after its lease has expired"
+                return f"the claim on {name!r} still existed after its lease had expired"
             if claim.token > board.changes.revision:
-                return f"the token of {name!r} is greater than the board's revision"
+                return f"the token of {name!r} was greater than the board's revision"
         if leases.ends != sorted([(claim.until, name) for name, claim in leases.items()]):
-            return "the lease index is inconsistent with the claims, so a claim may never expire"
+            return "the lease index was inconsistent with the claims, so a claim might never have expired"
     return ""
 
 
@@ -49,21 +49,18 @@ def _wrong_task(board: Board) -> str:
     tasks = board.graph.tasks
     for name, task in tasks.items():
         if (task.state == "claimed") != (name in board.claims.on_tasks):
-            return f"task {name!r} is in state {task.state}, which is inconsistent with the board's claims"
+            return f"the state of task {name!r} ({task.state}) was inconsistent with the board's claims"
         if not task.added <= task.revision <= board.changes.revision:
-            return f"task {name!r} has revision {task.revision}; expected {task.added} to {board.changes.revision}"
+            return f"task {name!r} had revision {task.revision}; expected {task.added} to {board.changes.revision}"
         if 0 < task.not_before <= board.now:
-            return f"task {name!r} is still delayed after its backoff has ended"
+            return f"task {name!r} was still delayed after its backoff had ended"
         blocked = task.not_before > 0
         for other in task.after:
             if other not in tasks or name not in board.graph.needed_by.get(other, ()):
-                return f"task {name!r} is not among the dependents of {other!r}"
+                return f"task {name!r} depended on {other!r}, but was not listed among that task's dependents"
             blocked |= tasks[other].state != "done"
         if task.state not in ("failed", "cancelled") and blocked != (task.state == "waiting"):
-            return (
-                f"task {name!r} is in state {task.state}, which is inconsistent with the states of its "
-                "dependencies"
-            )
+            return f"the state of task {name!r} ({task.state}) was inconsistent with the states of its dependencies"
     return ""
 
 
@@ -75,9 +72,9 @@ def _wrong_index(board: Board) -> str:
     for state, index in graph.ranks.items():
         found = ranks[state]
         if index != sorted(found) or graph.names[state] != sorted([name for _, _, name in found]):
-            return f"the index of {state} tasks is inconsistent with the task table"
+            return f"the index of {state} tasks was inconsistent with the task table"
     if graph.delayed != sorted([(task.not_before, n) for n, task in graph.tasks.items() if task.not_before]):
-        return "the index of tasks in backoff is inconsistent with the task table"
+        return "the index of tasks in backoff was inconsistent with the task table"
     if changes.revision not in changes or changes.revision + 1 in changes:
-        return f"the last recorded change does not have revision {changes.revision}"
+        return f"the last recorded change did not have revision {changes.revision}"
     return ""

@@ -225,7 +225,7 @@ def _frame(body: bytes) -> bytes:
 
 def _pack_str(text: str) -> bytes:
     data = text.encode()
-    assert len(data) < 32, "msgpack encodes longer strings differently"
+    assert len(data) < 32, "the string must be shorter than 32 bytes to be encoded as a msgpack fixstr"
     return bytes([0xA0 | len(data)]) + data
 
 

@@ -102,10 +102,10 @@ class CoreChanges:
         due_ns = now_ns - core.config.replace_after_ms * MS
         state, since_ns = seen.states.get(voter, ("gone", seen.started_ns))
         if state != "gone" or since_ns > due_ns:
-            why = f"{core.id} removes {voter} before it has been marked dead for the full replace_after_ms"
+            why = f"{core.id} removed {voter} before that voter had been considered dead for replace_after_ms"
             raise ViolationError("VoterLost", why)
         if max(seen.elected_ns, seen.answered_ns.get(voter, LONG_AGO)) > due_ns:
-            why = f"{core.id} removes {voter} before it has been unreachable for the full replace_after_ms"
+            why = f"{core.id} removed {voter} before that voter had been unreachable for replace_after_ms"
             raise ViolationError("VoterLost", why)
 
     def _added(self, core: Hybrid, seen: _Seen, node: str, now_ns: int) -> None:
@@ -113,11 +113,11 @@ class CoreChanges:
         state, since_ns = seen.states.get(node, ("alive", seen.started_ns))
         if state != "alive" or max(since_ns, seen.elected_ns) > now_ns - config.healthy_after_ms * MS:
             raise ViolationError(
-                "SuccessorHealthy", f"{core.id} adds {node}, which has not been healthy for long enough"
+                "SuccessorHealthy", f"{core.id} added {node}, which had not been healthy for long enough"
             )
         if now_ns - seen.polled_ns.get(node, LONG_AGO) > config.fresh_ms(core.gossip.core.members.size) * MS:
             raise ViolationError(
-                "SuccessorHealthy", f"{core.id} adds {node}, which it has not heard from recently"
+                "SuccessorHealthy", f"{core.id} added {node} without having heard from it recently"
             )
 
 
@@ -135,10 +135,7 @@ class Contact:
             self._heard_ns[name] = LONG_AGO
         recently = now.monotonic_ns - self._heard_ns[name] < core.config.raft.election_ms_max * MS
         if recently and any(type(effect) is Reply and effect.body.get("cut_off") for effect in effects):
-            why = (
-                f"{name} claims to be cut off and rejects a request, although it has just heard "
-                "from the leader"
-            )
+            why = f"{name} rejected a request and claimed to be cut off, although it had just heard from the leader"
             raise ViolationError("ContactUsed", why)
         for event in given if type(given) is list else (given,):
             view = event.message if type(event) is Receive else None

@@ -138,10 +138,10 @@ class _Process:
             elif type(record) is Decided:
                 decided, top = record.certificate, top + 1
                 assert decided.height == top, (
-                    f"the node's compacted log is missing the decision for height {top}"
+                    f"the node's compacted log was missing the decision for height {top}"
                 )
                 assert value_of(decided.batch, decided.state) == decided.value, (
-                    f"the node's compacted log is missing the batch for height {top}"
+                    f"the node's compacted log was missing the batch for height {top}"
                 )
             else:
                 said = record.statement if type(record) is Spoke else record.certificate
@@ -151,21 +151,21 @@ class _Process:
                 assert all((Spoke, height, claim) in kept for claim in at.logged) and (
                     at.lock is None or (Locked, height, _claim(at.lock)) in kept
                 ), (
-                    f"the node's compacted log is missing its votes or its lock for height {height}, "
-                    f"which is still undecided (the last decided height is {top})"
+                    f"log compaction dropped the node's votes or lock for the undecided height {height} "
+                    f"(the last decided height was {top})"
                 )
 
     def _certified(self, proof: Certificate, kind: str) -> None:
         signers = self.at(proof.height).heard.get(_claim(proof), set()).intersection(proof.signatures)
         assert proof.kind == kind and len(signers) >= self.quorum, (
-            f"the node acts as if it had a quorum of {kind}s, but it has received only {len(signers)} "
+            f"the node acted as if it had a quorum of {kind}s, but it had received only {len(signers)} "
             f"votes ({_name(proof)})"
         )
 
     def _speak(self, said: Statement) -> None:
         """A node signs its statements in order, one for each step, and each by its rule in the paper."""
         at, place = self.at(said.height), (said.round, ORDER[said.kind])
-        assert place > at.last, f"the node signs a {_name(said)} although it is already past that step"
+        assert place > at.last, f"the node signed a {_name(said)} although it was already past that step"
         at.last, at.logged[_claim(said)] = place, UNSYNCED
         self.unsynced.append((at, _claim(said)))
         if said.round:
@@ -173,28 +173,27 @@ class _Process:
         if said.value is None:
             voters = self._voters(at, PREVOTE, said.round) if said.kind == PRECOMMIT else self.quorum
             assert voters >= self.quorum or self._passed(at, said.round), (
-                f"the node signs a {_name(said)} after receiving only {voters} prevotes"
+                f"the node signed a {_name(said)} after receiving only {voters} prevotes"
             )
         elif said.kind == PRECOMMIT:  # line 36
             assert at.lock is not None and (at.lock.round, at.lock.value) == (said.round, said.value), (
-                f"the node signs a {_name(said)} without first logging a lock on that value"
+                f"the node signed a {_name(said)} without first logging a lock on that value"
             )
         else:  # lines 14 to 33
             proposer = self.members[(said.height + said.round) % len(self.members)]
             proposed = at.heard.get((PROPOSAL, said.round, said.value, said.valid_round), ())
             assert said.by == proposer if said.kind == PROPOSAL else proposer in proposed, (
-                f"the node signs a {_name(said)}, although the proposer, {proposer}, did not propose that "
-                "value"
+                f"the node signed a {_name(said)}, although proposer {proposer} had not proposed that value"
             )
             assert said.valid_round >= at.locked_round, (
-                f"the node signs a {_name(said)} with valid round {said.valid_round}, although it is locked "
-                f"in the later round {at.locked_round}"
+                f"the node signed a {_name(said)} with valid round {said.valid_round}, although it was "
+                f"locked in the later round {at.locked_round}"
             )
             assert said.valid_round == NO_ROUND or any(
                 claim[:3] == (PREVOTE, said.valid_round, said.value) and len(by) >= self.quorum
                 for claim, by in at.heard.items()
             ), (
-                f"the node signs a {_name(said)} without a quorum of prevotes in valid round {said.valid_round}"
+                f"the node signed a {_name(said)} without a quorum of prevotes in valid round {said.valid_round}"
             )
 
     @staticmethod
@@ -210,34 +209,36 @@ class _Process:
         at = self.at(height)
         assert any(claim[1] >= round_ and not token for claim, token in at.logged.items()) or self._passed(
             at, round_ - 1
-        ), f"the node enters round {round_} of height {height}, but no quorum has finished the previous round"
+        ), (
+            f"the node entered round {round_} of height {height} before a quorum had finished the previous round"
+        )
 
     def send(self, effect: Send) -> None:
         """A statement or an offer leaves only once it is durable, and a batch only if it is valid and whole."""
         message = effect.message
         if type(message) is Offer:
             assert self.snapshots.get(message.height, 0) <= max(self.stored, effect.after or 0), (
-                f"the node offers its snapshot for height {message.height} before logging it durably"
+                f"the node offered its snapshot for height {message.height} before logging it durably"
             )
         elif type(message) is Certificate and message.kind == PREVOTE:
             self.at(message.height).shared.add((effect.to, message.round))
         elif type(message) is Proposal and message.statement.by != self.core.id:
             assert (
                 message.statement.height < self.core.height or message.statement.value in self.core.values
-            ), f"the node forwards an invalid {_name(message.statement)}"
+            ), f"the node forwarded an invalid {_name(message.statement)}"
         said = message.statement if type(message) is Proposal else message
         if type(said) is Statement and said.by == self.core.id:
             token = self.at(said.height).logged.get(_claim(said), UNSYNCED)
             assert token <= self.stored or token <= (effect.after or 0), (
-                f"the node sends its {_name(said)} before logging it durably"
+                f"the node sent its {_name(said)} before logging it durably"
             )
         elif type(message) is Certificate and message is not self.sent:
             self.sent = message
             assert len(message.signatures) >= self.quorum, (
-                f"the node sends a {_name(message)} without a quorum"
+                f"the node sent a {_name(message)} without a quorum"
             )
             assert value_of(message.batch, message.state) == message.value, (
-                f"the node sends the {_name(message)} with a batch that does not match the signed hash"
+                f"the node sent the {_name(message)} with a batch that did not match the signed hash"
             )
 
     def settle(self) -> None:
@@ -246,21 +247,21 @@ class _Process:
         at, valid = self.at(core.height), core.valid
         state = (core.height, core.round, core.locked_round, NO_ROUND if valid is None else valid.round)
         assert core.locked_round == at.locked_round, (
-            f"at height {core.height}, the node's locked round is {core.locked_round}, but its log records "
-            f"round {at.locked_round}"
+            f"at height {core.height}, the node's locked round was {core.locked_round}, but its log "
+            f"recorded round {at.locked_round}"
         )
         assert (core.round, ORDER.get(core.step, 0)) >= at.last, (
-            f"the node has returned to an earlier step after voting in round {at.last[0]}"
+            f"the node returned to an earlier step after voting in round {at.last[0]}"
         )
         for (round_, kind), said in core.tally.agreed.items():
             assert said.value not in core.values or (kind == PREVOTE and round_ <= state[3]), (
-                f"the node has received a {_name(said)} from a quorum, but does not act on it"
+                f"the node received a {_name(said)} from a quorum, but did not act on it"
             )
         if valid is not None and len(ended := core.tally.said(core.round, PRECOMMIT)) >= self.quorum:
             to = self.members[(core.height + core.round + 1) % len(self.members)]  # Lemma 6
             knows = to == core.id or any((said.by, said.value) == (to, valid.value) for said in ended)
             assert knows or (to, valid.round) in at.shared, (
-                f"the node ends round {core.round} without sending its certificate to the next proposer "
+                f"the node ended round {core.round} without sending its certificate to the next proposer "
                 f"({_name(valid)})"
             )
         if state == before:
@@ -270,16 +271,16 @@ class _Process:
             self.heights = {height: kept for height, kept in self.heights.items() if height >= core.height}
         else:
             assert state[1] >= before[1] and state[3] >= before[3], (
-                "the node's round or valid round decreases"
+                "the node's round or valid round decreased"
             )
         assert state[3] >= state[2], (
-            f"the node's valid round {state[3]} is older than its locked round {state[2]}"
+            f"the node's valid round {state[3]} was older than its locked round {state[2]}"
         )
         if core.round:
             self._reached(core.height, core.round)
         if valid is not None:
             assert valid.height == core.height, (
-                f"the node is at height {core.height}, but its valid value is from height {valid.height}"
+                f"the node was at height {core.height}, but its valid value was from height {valid.height}"
             )
             self._certified(valid, PREVOTE)
 
@@ -351,11 +352,11 @@ class Execution:
                 self._answer(effect)
             elif type(effect) is Trace and effect.kind == "restored":
                 assert effect.data["height"] > height, (
-                    f"the node restores a stale snapshot; it has already decided height {height}"
+                    f"the node restored a stale snapshot after it had already decided height {height}"
                 )
                 height, loaded = effect.data["height"], True
         assert ledger.height == height, (
-            f"the node has decided height {height}, but its ledger is at height {ledger.height}"
+            f"the node had decided height {height}, but its ledger was at height {ledger.height}"
         )
         if loaded or height != before:
             self._heights[node] = height
@@ -364,12 +365,12 @@ class Execution:
     def _vote(self, core: Any, said: Statement) -> None:
         if said.kind != PROPOSAL and said.value is not None and said.value not in self._valid:
             assert said.value in core.values, (
-                f"the node signs a {_name(said)}, but does not consider that value valid"
+                f"the node signed a {_name(said)}, but did not consider that value valid"
             )
             self._validate(core, said, *core.values[said.value])
 
     def _decide(self, core: Any, height: int, decided: Certificate) -> None:
-        assert decided.height == height, f"the node decides height {decided.height}; expected height {height}"
+        assert decided.height == height, f"the node decided height {decided.height}; expected height {height}"
         if height != self._top + 1:
             return  # "bft-agreement" compares it with the first decision
         # The record omits a batch that the log has already.
@@ -389,30 +390,34 @@ class Execution:
         """valid(v) of the paper, for the height after ``_top``."""
         if said.value in self._valid:
             return
-        what, last = f"the node accepts a {_name(said)}", dict[str, int]()
+        what, last = f"the node accepted a {_name(said)}", dict[str, int]()
         assert value_of(batch, state) == said.value, (
-            f"{what}, although the batch does not match the signed hash"
+            f"{what}, although the batch did not match the signed hash"
         )
         for command in batch:
             before = last.get(command.client, self._last.get(command.client))
             assert before is None or before < command.msg_id, (
-                f"{what}, although request {command.identity} is out of order: "
-                f"the client's previous request was {before}"
+                f"{what}, although request {command.identity} was out of order: the client's previous "
+                f"request was {before}"
             )
             assert (
                 core.ledger.machine.refuse(command.body) is None
                 and rejection(command.client, command.body) is None
                 and kernel.is_msg_id(command.msg_id)
                 and command.body.keys().isdisjoint(("msg_id", "signature"))
-            ), f"{what}, although the batch contains the malformed request {command.identity}"
+            ), f"{what}, although the batch contained the malformed request {command.identity}"
             last[command.client] = command.msg_id
         executed, most = sum(not command.refused for command in batch), core.config.batch_max
-        assert executed <= most, f"{what}, although the batch has {executed} requests and the limit is {most}"
+        assert executed <= most, (
+            f"{what}, although the batch had {executed} requests and the limit was {most}"
+        )
         assert executed in (most, len(batch)), (
-            f"{what}, although the batch rejects requests without being full"
+            f"{what}, although the batch was not full and still marked requests as rejected"
         )
         known = self._snapshot is None or state in ("", self._snapshot)
-        assert known, f"{what}, although its snapshot digest differs from that of the honest nodes"
+        assert known, (
+            f"{what}, although the value's snapshot digest did not match the snapshot of the honest nodes"
+        )
         self._valid.add(str(said.value))
 
     def _compare(self, ledger: Any, *, loaded: bool) -> None:
@@ -426,12 +431,12 @@ class Execution:
             self._states.pop(height - REMEMBERED, None)
         theirs, their_snapshot = self._states.get(height, (None, snapshot))
         assert checksum == theirs or None in (checksum, theirs), (
-            f"the node's state at height {height} differs from that of the other honest nodes"
+            f"the node's state at height {height} differed from that of the other honest nodes"
         )
         # A node that has loaded a snapshot knows that it will be certified.
         if not ledger.certified or ledger.certified[-1].proof.height <= height:
             assert snapshot == their_snapshot, (
-                f"the node's snapshot at height {height} differs from that of the other nodes"
+                f"the node's snapshot at height {height} differed from that of the other nodes"
             )
 
     def _answer(self, reply: Reply) -> None:
@@ -441,20 +446,20 @@ class Execution:
             return
         name, passed = f"{reply.client}:{reply.msg_id}", self._last.get(reply.client)
         assert passed is not None and passed >= reply.msg_id, (
-            f"the node responds to request {name}, which has not been decided"
+            f"the node responded to request {name} before the request was decided"
         )
         if code in (kernel.TEMPORARILY_UNAVAILABLE, kernel.ABORT):
             assert request not in self._answers, (
-                f"the node reports that request {name} was not executed, but it was"
+                f"the node wrongly reported that request {name} had not been executed"
             )
         elif request in self._answers:
             first = self._answers[request] = self._answers[request] or reply.body
             assert first == reply.body, (
-                f"the node's response to request {name} differs from an earlier response by an honest node"
+                f"the node's response to request {name} differed from an earlier response by an honest node"
             )
         else:
             assert len(self._answers) >= REMEMBERED, (
-                f"the node responds to request {name}, which was not executed"
+                f"the node returned a result for request {name}, although the request had not been executed"
             )
 
 
@@ -477,7 +482,7 @@ class Responses:
                 what = type(m).__name__.lower()
                 response = effect.to, what, m.height, getattr(m, "number", 0)
                 assert response not in self._sent[node], (
-                    f"the node sends the same {what} to {effect.to} twice in one tick (height {m.height})"
+                    f"the node sent the same {what} to {effect.to} twice in one tick (height {m.height})"
                 )
                 self._sent[node].add(response)
 
@@ -523,26 +528,27 @@ class CatchUp:
                     lag.served.add(effect.to)
                 elif kind is ChunkRequest:
                     assert not ticks or m.height >= lag.height, (
-                        "the node requests a snapshot for a height that it has already passed"
+                        "the node requested a snapshot for a height that it had already passed"
                     )
                     if m.height != lag.fetching:
                         lag.fetching, lag.owing = m.height, {}
                     lag.owing[effect.to] = m.number
         if type(event) is Receive and type(m := event.message) is Status and m.height > core.height:
             assert event.src in lag.asked or len(lag.asked) > f, (
-                "the node is behind, but asks too few peers for the missing decisions"
+                "the node was behind, but asked too few peers for the missing decisions"
             )
         elif type(event) is Receive and type(m) is ChunkRequest and event.src not in lag.served:
             held = filter(None, (*core.ledger.certified, core.ledger.pending))
             assert not any(s.height == m.height and 0 <= m.number < len(s.chunks) for s in held), (
-                f"the node does not send a requested chunk of its snapshot for height {m.height}"
+                f"the node did not send a requested chunk of its snapshot for height {m.height}"
             )
         elif ticks and lag.fetching >= core.height:
             assert len(lag.owing) > f, (
-                "the snapshot download could stall: it depends on at most f peers, which may be Byzantine"
+                "the node requested snapshot chunks from too few peers, so Byzantine peers could have "
+                "stalled the download"
             )
         if lag.decided:
-            assert core.height not in lag.decided, f"the node ignores the decision for height {core.height}"
+            assert core.height not in lag.decided, f"the node ignored the decision for height {core.height}"
             lag.decided = {height for height in lag.decided if height > core.height}
         lag.height = core.height
 
@@ -612,7 +618,7 @@ class Timeouts:
         forwards = any(type(effect) is Send and type(effect.message) is Requests for effect in effects)
         wait.ticks = 0 if forwards or wait.request is None or len(core.members) == 1 else wait.ticks + 1
         assert wait.ticks <= BACKOFF_MAX or len(_encode(core.pool.next(1))) >= REPEAT_BYTES, (
-            f"the node has not forwarded any pending request for {wait.ticks} ticks"
+            f"the node did not forward any pending request for {wait.ticks} ticks"
         )
 
     @staticmethod
@@ -629,6 +635,6 @@ class Timeouts:
         if delay_ns is not None and core.step == PROPOSE:
             grown = (delay_ns // MS - config.propose_ms) // config.growth_ms - core.round
             assert wait.must_grow <= grown <= len(wait.expired), (
-                f"the node has increased its timeout {grown} times before height {core.height}; expected "
+                f"the node increased its timeout {grown} times before height {core.height}; expected "
                 f"{wait.must_grow:d} to {len(wait.expired)} increases (at most one per timed-out round)"
             )

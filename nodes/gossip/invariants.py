@@ -193,10 +193,10 @@ class _Node:
                     self._check_new(record, request)
                     made.add(record)
             elif type(record) is Born:
-                _require((record.origin, 1) not in made.updates, "the node reuses a writer ID")
+                _require((record.origin, 1) not in made.updates, "the node reused a writer ID")
                 _require(
                     record.young or len(self._core.members.names) == 1,
-                    "the node starts empty but does not wait for its initial sync",
+                    "the node started empty but did not wait for its initial sync",
                 )
             self._add(record)
         if new:
@@ -213,13 +213,13 @@ class _Node:
         dot, before = record.dot, logged.have.get(record.origin, 0)
         _require(
             dot in cluster.made.updates,
-            "the node logs update {}, which the originating node never created or has lost",
+            "the node logged update {}, but the originating node had either lost that update or never created it",
             dot,
         )
         original, at = cluster.made.updates[dot]
         _require(
             _content(record) == _content(original),
-            "the node logs update {} with contents that differ from the writer's copy",
+            "the node logged update {} with contents that differed from the writer's copy",
             dot,
         )
         self._touched[at] = record
@@ -233,32 +233,32 @@ class _Node:
 
     def _check_obsolete(self, dot: Dot, have: Have | None) -> None:
         holds = self._cluster.made.may_be_absent(dot, have)
-        _require(holds, "the node is missing update {}, although it has no update that overwrites it", dot)
+        _require(holds, "the node had neither update {} nor a later update that overwrote it", dot)
 
     def _check_new(self, update: Update, request: dict[str, Any]) -> None:
         """Check an update that the node has made for a client."""
         dot, seen = update.dot, self._logged.slot(place(update)).values()
-        _require(dot not in self._cluster.made.updates, "the node reuses update ID {}", dot)
+        _require(dot not in self._cluster.made.updates, "the node reused update ID {}", dot)
         self._time.check(update, max((old.stamp for old in seen), default=0))
         over: Have = {}
         for old in seen:
             merge(over, (*old.over, old.dot))
             _require(
                 update.stamp > old.stamp,
-                "the timestamp of update {} is not later than that of update {}, which its writer had seen",
+                "the node gave update {} a timestamp no later than that of the preceding update {}",
                 dot,
                 old.dot,
             )
         _require(
             dict(update.over) == over,
-            "update {} does not overwrite exactly the updates that its writer had seen",
+            "the list of updates overwritten by update {} did not match the updates that the node had seen",
             dot,
         )
         if update.f == "count":
             total = request["delta"] + sum(old.value for old in seen)
             _require(
                 update.value == total,
-                "the value of update {} is not its writer's previous total plus the delta",
+                "the value of counter update {} did not equal the node's previous total plus the delta",
                 dot,
             )
 
@@ -266,21 +266,23 @@ class _Node:
         """Check that the state in memory is what the log describes."""
         logged, replica = self._logged, self._replica
         log = replica.log
-        _require(log.have == logged.have, "the node's version vector does not match its log")
-        _require(replica.origin == logged.origin, "the node's writer ID does not match its log")
+        _require(log.have == logged.have, "the node's version vector did not match its log")
+        _require(replica.origin == logged.origin, "the node's writer ID did not match its log")
         _require(
             replica.young == logged.young,
-            "the node and its log disagree on whether the initial sync is pending",
+            "the node's in-memory state and its log disagreed on whether the initial sync was pending",
         )
         if not self._touched and self._standing not in (-1, log.standing):
-            raise AssertionError("the node's values changed, but it logged nothing")
+            raise AssertionError("the node changed its data without logging the change")
         for at, update in self._touched.items():
             held = {rival.dot for rival in replica.data.rivals(update)}
             if wrong := sorted(held ^ logged.slot(at).keys()):
                 raise AssertionError(
-                    f"update {text(wrong[0])} is current in the node's memory, but not in its log"
+                    f"the node held update {text(wrong[0])} in memory, but the log showed it as missing "
+                    "or overwritten"
                     if wrong[0] in held
-                    else f"update {text(wrong[0])} is current in the node's log, but not in memory"
+                    else f"update {text(wrong[0])} was logged and never overwritten, but was missing from "
+                    "the node's memory"
                 )
         self._touched.clear()
         self._standing = log.standing
@@ -295,11 +297,11 @@ class _Node:
             new.add(record)
         for part in ("origin", "young", "have", "live"):
             _require(
-                getattr(old, part) == getattr(new, part), f"compaction changes `{part}` in the node's log"
+                getattr(old, part) == getattr(new, part), f"compaction changed `{part}` in the node's log"
             )
         _require(
             old.left.items() <= new.left.items(),
-            "compaction changes the log's record of which members have left or joined",
+            "compaction changed the log's record of which members had left or joined",
         )
 
     # --- durability ---------------------------------------------------------------------------------------
@@ -319,7 +321,7 @@ class _Node:
             for update in message.updates:
                 if update.origin == origin and update.seq > stored.get(origin, 0):
                     raise AssertionError(
-                        f"the node sends its update {text(update.dot)} before logging it durably"
+                        f"the node sent its update {text(update.dot)} before logging it durably"
                     )
         if isinstance(message, Compare | Missing):
             have = message.have
@@ -328,12 +330,12 @@ class _Node:
                 have = {name: min(seq, self._logged.have.get(name, 0)) for name, seq in have.items()}
             _require(
                 covers(stored, have.items()),
-                "the node reports updates as stored before they are durable",
+                "the node reported updates as stored before they were durable",
             )
         elif isinstance(message, Ping | Ack) and stored != self._logged.have:
             _require(
                 message.held != self._replica.log.checksum,
-                "the node's checksum covers updates that are not durable",
+                "the node's checksum covered updates that were not durable",
             )
 
     # --- clients ------------------------------------------------------------------------------------------
@@ -341,35 +343,39 @@ class _Node:
     def _check_reply(self, request: dict[str, Any], reply: Reply, *, updated: bool) -> None:
         kind, key, logged = request["type"], request.get("key"), self._logged
         if reply.body["type"] == "error" and reply.body["code"] != KEY_DOES_NOT_EXIST:
-            _require(not updated, "the node rejects a request that it has executed")
+            _require(not updated, "the node rejected a request that it had executed")
             return
         _require(
-            not (logged.young and kind in NEED_DATA), f"the node serves `{kind}` before its initial sync"
+            not (logged.young and kind in NEED_DATA), f"the node served `{kind}` before its initial sync"
         )
         is_durable = not self._unstored or self._unstored[-1][0] <= (reply.after or 0)
-        _require(is_durable, f"the node responds to `{kind}` before its updates are durable")
+        _require(is_durable, f"the node responded to `{kind}` before its updates were durable")
         if kind == "read":
             self._check_read(key, request.get("crdt"), reply.body)
         elif kind == "remove":
             _require(
                 not logged.slot(("or-set", key, canonical(request["element"]))),
-                "the element is still present after a remove",
+                "the node acknowledged `remove`, but the element was still in the set",
             )
         else:
-            _require(updated, f"the node acknowledges `{kind}` without logging it")
+            _require(updated, f"the node acknowledged `{kind}` without logging it")
 
     def _check_read(self, key: Any, crdt: str | None, reply: dict[str, Any]) -> None:
         logged = self._logged
         if key is None and crdt is None:
             crdt = "pn-counter" if logged.holds("pn-counter", None) else "or-set"
             _require(
-                _same(reply["messages"], logged.read("messages", None)), "a read contradicts the node's log"
+                _same(reply["messages"], logged.read("messages", None)),
+                "the result of a read did not match the node's log",
             )
         crdt = crdt or next((kind for kind in READ_FIRST if logged.holds(kind, key)), "lww-register")
         if crdt == "lww-register" and not logged.holds(crdt, key):
-            _require("value" not in reply, "a read returns a value for a key that does not exist")
+            _require("value" not in reply, "a read returned a value for a key that did not exist")
         else:
-            _require(_same(reply.get("value"), logged.read(crdt, key)), "a read contradicts the node's log")
+            _require(
+                _same(reply.get("value"), logged.read(crdt, key)),
+                "the result of a read did not match the node's log",
+            )
 
     # --- repair and garbage collection --------------------------------------------------------------------
 
@@ -380,7 +386,7 @@ class _Node:
                 holds = self._cluster.made.may_be_absent(dot, report.have)
                 _require(
                     holds,
-                    "the node reports update {} as overwritten, but lacks the update that overwrote it",
+                    "the node reported update {} as overwritten, but lacked the update that overwrote it",
                     dot,
                 )
 
@@ -396,8 +402,8 @@ class _Node:
                     stored = cluster.stored.get(member, {})
                     if member != self._core.id and not cluster.made.is_obsolete(dot, stored):
                         raise AssertionError(
-                            f"the node garbage-collects update {text(dot)} before {member} has stored the update "
-                            "that overwrote it"
+                            f"the node garbage-collected update {text(dot)} before {member} had stored "
+                            "the update that overwrote it"
                         )
         self._overwritten = kept
 
@@ -408,7 +414,7 @@ class _Node:
         is_whole = len(reports) >= WAITING_MAX or named == sum(logged.have.values()) - len(logged.live)
         _require(
             is_whole,
-            "the node gives a peer the wrong count of overwritten updates",
+            "the node gave a peer the wrong count of overwritten updates",
         )
 
     def _check_departed(self, event: Any, reports: list[Missing]) -> None:
@@ -421,7 +427,7 @@ class _Node:
             awaited = self._logged.have | self._replica.log.unmet_needs()
             _require(
                 all(report.have == awaited for report in reports),
-                "the node sends a version vector that does not match its stored and pending updates",
+                "the node sent a version vector that did not match its stored and pending updates",
             )
             if lags or event.message.ask_replaced or not had_handed_off:
                 self._check_reports(reports)
@@ -439,7 +445,9 @@ class _Node:
                 and not any(origin == dot[0] and first <= dot[1] <= last for origin, first, last in spans)
                 and not any(place(u) == made.updates[dot][1] and covers(dict(u.over), (dot,)) for u in kept)
             ):
-                raise AssertionError(f"the node has left without telling {peer} that {text(dot)} was deleted")
+                raise AssertionError(
+                    f"the node left the cluster without telling {peer} that update {text(dot)} had been deleted"
+                )
 
     def _traced(self, trace: Trace, event: Any, now: Now) -> None:
         if trace.kind == "member":
@@ -452,7 +460,7 @@ class _Node:
                     continue
                 if self._cluster.stored.get(member, {}).get(origin, 0) < int(seq):
                     raise AssertionError(
-                        f"the node garbage-collects tombstone {trace.data['id']} before {member} has stored it"
+                        f"the node garbage-collected tombstone {trace.data['id']} before {member} had stored it"
                     )
 
 
@@ -513,31 +521,34 @@ class _InitialSync:
         for peer in ahead:
             if members.of(peer)[1] not in GONE:
                 raise AssertionError(
-                    f"the node ends its initial sync without the data that {peer} has offered"
+                    f"the node ended its initial sync without the data that {peer} had offered"
                 )
         has_data = len(ahead) < len(self._offers)
         _require(
             has_data or self._are_most(empty),
-            "the node ends its initial sync without copying a peer's data or confirming that a "
-            "majority of nodes is empty",
+            "the node ended its initial sync without copying a peer's data or confirming that a majority "
+            "of nodes was empty",
         )
         silent = {*members.names} - empty - self._offers.keys()
         if has_data:
             silent = {name for name in silent.intersection(members.near) if members.of(name)[1] not in GONE}
         if silent and not self._has_waited():
-            raise AssertionError(f"the node ends its initial sync before {min(silent)} had time to respond")
+            raise AssertionError(f"the node ended its initial sync before {min(silent)} had time to respond")
         if not has_data and members.is_founder(members.me) and len(self._asked) < ASKED_MAX:
             for name in neighbours(self._core.config.overlay, members.names, members.me):
                 is_spare = not members.is_founder(name) and members.of(name) == (0, "left")
                 if is_spare and name in silent and name not in self._asked:
                     raise AssertionError(
-                        f"the node starts a new cluster without asking whether {name} already belongs to one"
+                        f"the node started a new cluster without asking whether {name} already belonged to one"
                     )
 
     def check_pending(self) -> None:
         if self._has_waited() and not self._offers and not self._core.membership.left:
             is_new = self._are_most(self._empty(self._said_ms))
-            _require(not is_new, "the node is still waiting for data, although most nodes have none")
+            _require(
+                not is_new,
+                "the node kept waiting for its initial sync, although a majority of nodes had no data",
+            )
 
 
 class _Time:
@@ -566,14 +577,14 @@ class _Time:
             is_own = abs(update.stamp - max(now.wall_ns, seen_ns)) <= slack_ns
             _require(
                 is_own,
-                "the node is the only member, but does not use its own clock to timestamp update {}",
+                "the node was the only member, but did not use its own clock to timestamp update {}",
                 update.dot,
             )
         elif self._is_known and self._earliest_ns is not None:
             is_timely = update.stamp + slack_ns >= min(now.wall_ns, now.monotonic_ns + self._earliest_ns)
             _require(
                 is_timely,
-                "the timestamp of update {} is earlier than the time on every known clock",
+                "the timestamp of update {} was earlier than the time on every known clock",
                 update.dot,
             )
 
@@ -614,8 +625,8 @@ class _View:
                 self._check_refuted(claim, src, {core.id, src} if is_cut_off else set(), effects)
                 if claim.state in GONE and not core.given_up:
                     raise AssertionError(
-                        "the node learns that it was declared dead or removed, but does not schedule a check for "
-                        "overwritten updates"
+                        "the node learned that it had been declared dead or removed, but did not "
+                        "schedule a check for overwritten updates"
                     )
 
     def _check_refuted(self, claim: Claim, src: str, owed: set[str], effects: Sequence[Effect]) -> None:
@@ -623,14 +634,14 @@ class _View:
         incarnation, state = self._core.members.of(claim.member)
         if (incarnation, RANK[state]) <= (claim.incarnation, RANK[claim.state]):
             raise AssertionError(
-                f"the node does not override an outdated or false `{claim.state}` claim about itself"
+                f"the node did not refute an outdated or false `{claim.state}` claim about itself"
             )
         for effect in effects if owed else ():
             if type(effect) is Send and effect.to == src and isinstance(effect.message, WITH_CLAIMS):
                 owed -= {told.member for told in effect.message.claims}
         if owed:
             raise AssertionError(
-                f"the node refutes a claim from {src}, but does not tell {src} the state of {min(owed)}"
+                f"the node refuted a claim from {src}, but did not tell {src} the state of {min(owed)}"
             )
 
     def changed(self, claim: dict[str, Any], event: Any, now: Now) -> None:
@@ -641,8 +652,8 @@ class _View:
             announced[member] = max(incarnation, announced.get(member, 0))
         elif state != "left" and incarnation > announced.get(member, 0):
             raise AssertionError(
-                f"the node considers {member} {state} in incarnation {incarnation}, but {member} never "
-                "announced that incarnation"
+                f"the node marked {member} as {state} in incarnation {incarnation}, but {member} had "
+                "never announced that incarnation"
             )
         was_removed = member in self._removed
         self._removed.discard(member)
@@ -652,11 +663,13 @@ class _View:
             return
         if before is not None and (incarnation, RANK[state]) < (before[0], RANK[before[1]]):
             raise AssertionError(
-                f"the node's view of {member} regresses from {before[1]} (incarnation {before[0]}) to "
+                f"the node's view of {member} regressed from {before[1]} (incarnation {before[0]}) to "
                 f"{state} (incarnation {incarnation})"
             )
         if state in ("suspect", "dead"):
-            _require(not was_removed, f"the node considers {member} {state} after removing it")
+            _require(
+                not was_removed, f"the node marked {member} as {state} after removing it from the cluster"
+            )
             self._check_accusation(claim, before, event, now)
 
     def _check_accusation(
@@ -670,17 +683,17 @@ class _View:
                 before[1] not in GONE if before else self._core.members.is_founder(member)
             ):
                 is_shared = any(by != claim["from"] for _, by in accusers)
-                _require(is_shared, f"the node marks {member} as dead although only one node has accused it")
+                _require(is_shared, f"the node marked {member} as dead based on a report from only one node")
         elif claim["state"] == "suspect":
             _require(
                 member in self.unanswered.values(),
-                f"the node suspects {member}, although no probe of {member} has gone unanswered",
+                f"the node suspected {member}, although no probe of {member} had gone unanswered",
             )
         else:
             config = self._core.config
             due = now.monotonic_ns - config.suspicion_mult * config.probe_interval_ms * MS
             is_due = before is not None and before[:2] == (incarnation, "suspect") and before[2] <= due
-            _require(is_due, f"the node declares {member} dead before the suspicion timeout has expired")
+            _require(is_due, f"the node declared {member} dead before the suspicion timeout had expired")
 
     def check_period(self, timer: str, effects: Sequence[Effect]) -> None:
         """Check that a periodic task does its work and is scheduled again."""
@@ -698,14 +711,14 @@ class _View:
                 if timer == PROBE and type(message) is Ping and message.seq:
                     self.unanswered = {message.seq: effect.to}
         if not again:
-            raise AssertionError(f"the node does not restart its `{timer}` timer")
+            raise AssertionError(f"the node did not restart its `{timer}` timer")
         if sent is None:
             for name in core.members.near:
                 state = core.members.of(name)[1]
                 if name != core.id and (state in GONE) == (timer == RECONNECT):
                     raise AssertionError(
-                        f"the node contacts no peer when its `{timer}` timer fires, "
-                        f"although {name} ({state}) is a valid target"
+                        f"the node contacted no peer when its `{timer}` timer fired, although {name} "
+                        f"({state}) was a valid target"
                     )
 
 

@@ -127,7 +127,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--ports-file",
         type=Path,
         metavar="FILE",
-        help="write the ports that the node listens on to this file",
+        help="write the node's listening ports to this file",
     )
     tcp.add_argument(
         "--cluster", default="splitbrain", metavar="ID", help="reject peers with a different cluster ID"
@@ -200,7 +200,7 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
         raise ValueError(f"--peers does not list {given.node}; add it there, or pass --peer-port")
     absent = sorted(peer for peer, address in book.items() if not address[1])
     if absent:
-        raise ValueError(f"--peers: cannot connect to port 0, which is given for {', '.join(absent)}")
+        raise ValueError(f"--peers: expected a nonzero port for {', '.join(absent)}")
     known = tuple(sorted((given.node, *book)))
     members = tuple(sorted(filter(None, (given.members or "").split(",")))) or tuple(sorted(seeds)) or known
     strangers = sorted(set(members) - set(known))

@@ -26,8 +26,8 @@ def appended(node: Node, reign: Reign, entries: Sequence[Entry]) -> None:
         passed = (core.now_ns - at_ns) // MS
         if not time <= entry.time <= time + passed + 1:
             why = (
-                f"{core.id} moves the log's timestamp from {time} ms to {entry.time} ms, although "
-                f"{passed} ms have elapsed"
+                f"{core.id} moved the log's timestamp from {time} ms to {entry.time} ms, although the "
+                f"elapsed time was {passed} ms"
             )
             raise ViolationError("TimeFlows", why)
         reign.stamp = entry.time, core.now_ns
@@ -39,10 +39,7 @@ def sent_forward(node: Node, send: Send, _: Sequence[Any]) -> None:
     m: Any = send.message
     core, key = node.core, (m.client, m.client_msg_id)
     if not m.since or (key in node.arrivals and (m.term, m.since) not in node.arrivals[key]):
-        why = (
-            f"{core.id} forwards request {m.client}:{m.client_msg_id} without the request's arrival time "
-            "on the leader's clock"
-        )
+        why = f"{core.id} forwarded request {m.client}:{m.client_msg_id} with a missing or incorrect arrival time"
         raise ViolationError("CopiesExpire", why)
     if _has_effect(core, m.body):
         node.started.add(key)
@@ -55,8 +52,8 @@ def accepted_copy(core: Raft, m: Forward) -> None:
     late = m.term < core.term or entry.time - m.since > most
     if late and m.term and m.since and (entry.client, entry.msg_id) == (m.client, m.client_msg_id):
         why = (
-            f"{core.id} appends request {entry.identity} after it has expired (forwarded in term {m.term} at "
-            f"{m.since} ms, appended in term {core.term} at {entry.time} ms)"
+            f"{core.id} appended request {entry.identity} after it had expired (forwarded in term "
+            f"{m.term} at {m.since} ms, appended in term {core.term} at {entry.time} ms)"
         )
         raise ViolationError("CopiesExpire", why)
 
@@ -79,7 +76,10 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
     if reply.get("code") == kernel.TEMPORARILY_UNAVAILABLE and (
         key in node.started or (origin and copies and _has_effect(core, copies[0][0]))
     ):
-        why = f"{core.id} reports that request {client}:{msg_id} failed, although a copy of it may still take effect"
+        why = (
+            f"{core.id} reported that request {client}:{msg_id} had failed, although a copy of the "
+            "request could still take effect"
+        )
         raise ViolationError("RefusalIsFinal", why)
     node.started.discard(key)
     if reign is not None and key in reign.routes:
@@ -100,15 +100,18 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
         else:
             is_recorded = session[0] > msg_id or (session[0] == msg_id and session[1] == reply)
         if not is_recorded:
-            why = f"{core.id} gives {client}:{msg_id} a response that is not recorded in the client's session"
+            why = (
+                f"{core.id} responded to request {client}:{msg_id} without recording the response in the "
+                "client's session"
+            )
             raise ViolationError("SessionKept", why)
         reign.served.append(key)
         return
     if core.commit < commit:
         raise ViolationError(
             "ReadConfirmed",
-            f"{core.id} serves the read {client}:{msg_id} at index {core.commit}, although index {commit} had "
-            "already been committed",
+            f"{core.id} served the read {client}:{msg_id} at index {core.commit}, although index {commit} "
+            "had already been committed",
         )
     if is_alone(core, core.members) or is_alone(core, node.members):
         return
@@ -117,8 +120,8 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
         reign.confirm(core, node.members)
     if reign.confirmed <= last_round and core.now_ns >= reign.lease_end_ns(core):
         why = (
-            f"{core.id} serves the read {client}:{msg_id} although it has no lease and no majority has "
-            "confirmed its leadership since the read arrived"
+            f"{core.id} served the read {client}:{msg_id} without holding a lease or reconfirming its "
+            "leadership with a majority"
         )
         raise ViolationError("ReadConfirmed", why)
 

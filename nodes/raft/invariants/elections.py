@@ -19,11 +19,11 @@ def rejected(node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool) 
     core, what = node.core, f"a stale {type(m).__name__} message (term {m.term}) from {src}"
     if not any(type(e) is Send and e.to == src and getattr(e.message, "term", 0) > m.term for e in effects):
         raise ViolationError(
-            "StaleRejected", f"{core.id} does not report its own higher term in response to {what}"
+            "StaleRejected", f"{core.id} did not report its own higher term in response to {what}"
         )
     acts = core.commit != node.commit or any(type(e) in (Persist, SetTimer) for e in effects)
     if alone and acts and not (node.role is LEADER and membership.may_change_members(core, effects)):
-        raise ViolationError("StaleRejected", f"{core.id} is in term {node.term}, but acts on {what}")
+        raise ViolationError("StaleRejected", f"{core.id} was in term {node.term}, but acted on {what}")
 
 
 def voted(node: Node) -> None:
@@ -50,28 +50,27 @@ def asked(node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequen
     if granted and not worthy:
         raise ViolationError(
             "VoteDeserved",
-            f"{core.id} grants {what}, although it must refuse because of its log, term or earlier vote",
+            f"{core.id} granted {what}, although its own log, term or earlier vote required it to refuse",
         )
     if free and worthy and not granted:
         raise ViolationError(
             "VoteDeserved",
-            f"{core.id} denies {what}, although the candidate is eligible and no active leader "
-            "prevents the vote",
+            f"{core.id} denied {what}, although the candidate was eligible and should have received the vote",
         )
     if core.lacks_state and core.role is CANDIDATE and is_alone(core, core.members):
         return  # it campaigns in the same step, to share its log
     if free and m.term <= node.term and (answer is None or answer.term != core.term):
-        raise ViolationError("StaleRejected", f"{core.id} denies {what} without reporting its own term")
+        raise ViolationError("StaleRejected", f"{core.id} denied {what} without reporting its own term")
     if free and kind is Vote and m.term > core.term:
         raise ViolationError(
             "TermAdopted",
-            f"{core.id} denies {what}, but stays in term {core.term} instead of adopting the higher term",
+            f"{core.id} denied {what}, but stayed in term {core.term} instead of adopting the higher term",
         )
     resets = any(type(e) is SetTimer and e.name == "election" for e in effects)
     if resets and not (granted and kind is Vote) and node.role is not LEADER and not core.lacks_state:
-        raise ViolationError("TimerRuns", f"{core.id} postpones its own election when asked to grant {what}")
+        raise ViolationError("TimerRuns", f"{core.id} postponed its own election when asked to grant {what}")
     if kind is PreVote and (core.term, core.vote) != (node.term, node.vote):
-        raise ViolationError("VoteKept", f"{core.id} changes its term or vote when asked to grant {what}")
+        raise ViolationError("VoteKept", f"{core.id} changed its term or vote when asked to grant {what}")
 
 
 def sent_vote(node: Node, send: Send, events: Sequence[Any]) -> None:
@@ -84,12 +83,12 @@ def sent_vote(node: Node, send: Send, events: Sequence[Any]) -> None:
     kind = RequestVote if type(m) is Vote else RequestPreVote
     requests = [request for request in requests if type(request) is kind and request.term == term]
     if not requests:
-        why = f"{node.core.id} grants {send.to} an unrequested {type(m).__name__} for term {term}"
+        why = f"{node.core.id} granted {send.to} an unrequested {type(m).__name__} for term {term}"
         raise ViolationError("VoteDeserved", why)
     if type(m) is Vote:
         persistence.promised(node, send, (term, send.to))
     if not any(getattr(request, "asked", False) for request in requests):
-        leases.unbound(node, f"grants {send.to} a {type(m).__name__}")
+        leases.unbound(node, f"granted {send.to} a {type(m).__name__}")
     node.cluster.votes.setdefault((type(m), send.to, term), set()).add(node.core.id)
 
 
@@ -100,12 +99,12 @@ def sent_request_vote(node: Node, send: Send, events: Sequence[Any]) -> None:
     if m.asked:
         if not any(type(e) is Receive and e.message == TakeOver(m.term - 1) for e in events):
             why = (
-                f"{core.id} takes over in term {m.term} without a transfer request from the previous "
-                "term's leader"
+                f"{core.id} started a leadership transfer election in term {m.term} without a request "
+                "from the previous leader"
             )
             raise ViolationError("LeaseRespected", why)
         return
-    leases.unbound(node, "stands for election")
+    leases.unbound(node, "stood for election")
     if len(events) == 1 and core.edition >= 1:
         _has_majority(node.cluster, core, PreVote, m.term)
 
@@ -121,7 +120,7 @@ def counted_votes(cluster: Cluster, core: Raft) -> None:
     ):
         if counted and (wrong := counted - _given(cluster, core, kind, term)):
             why = (
-                f"{core.id} counts a {kind.__name__} from {min(wrong)} for term {term}, but {min(wrong)} "
+                f"{core.id} counted a {kind.__name__} from {min(wrong)} for term {term}, but {min(wrong)} "
                 "never granted it"
             )
             raise ViolationError("VotesGiven", why)
@@ -132,7 +131,7 @@ def _has_majority(cluster: Cluster, core: Raft, kind: type, term: int) -> None:
     given = sorted(_given(cluster, core, kind, term).intersection(voters))
     if 2 * len(given) <= len(voters):
         why = (
-            f"{core.id} acts as if it had won the {kind.__name__} for term {term}, but only {given} of "
+            f"{core.id} acted as if it had won the {kind.__name__} for term {term}, but only {given} of "
             f"{sorted(voters)} granted it"
         )
         raise ViolationError("VotesGiven", why)

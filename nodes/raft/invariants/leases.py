@@ -22,10 +22,7 @@ def sent_heartbeat(node: Node, send: Send, _: Sequence[Any]) -> None:
             reign.round = m.round
             reign.began.append((m.round, node.core.now_ns))
         if m.commit > reign.acknowledged.get(send.to, 0):
-            why = (
-                f"{node.core.id} tells {send.to} to commit entry {m.commit}, which {send.to} has not "
-                "acknowledged"
-            )
+            why = f"{node.core.id} told {send.to} to commit entry {m.commit}, which {send.to} had not acknowledged"
             raise ViolationError("CommitIsMatched", why)
 
 
@@ -42,8 +39,8 @@ def sent_heartbeat_reply(node: Node, send: Send, events: Sequence[Any]) -> None:
             break
     else:
         why = (
-            f"{core.id} acknowledges heartbeat round {m.round} of term {m.term}, but received no such "
-            "heartbeat"
+            f"{core.id} acknowledged heartbeat round {m.round} of term {m.term}, but had not received "
+            "that heartbeat"
         )
         raise ViolationError("ReadConfirmed", why)
     if send.after is None and core.edition >= 1 and len(events) == 1:
@@ -57,7 +54,7 @@ def bound(node: Node) -> None:
     if not _at(core, node.bound_ns - 1, core._hears_a_leader):
         raise ViolationError(
             "LeaseRespected",
-            f"{core.id} is willing to vote before the lease that it granted to the leader has expired",
+            f"{core.id} was ready to vote for another node before the leader's lease had expired",
         )
 
 
@@ -80,9 +77,9 @@ def confirmed(node: Node, reign: Reign) -> None:
     end_ns = max(core.now_ns, reign.lease_end_ns(core))
     if _at(core, end_ns, core._holds_lease) and not is_alone(core, core.members):
         why = (
-            f"{core.id} keeps its read lease after asking another node to take over as leader"
+            f"{core.id} kept its read lease after asking another node to take over as leader"
             if reign.handed_over
-            else f"{core.id} holds a read lease that no majority granted"
+            else f"{core.id} held a read lease that had not been granted by a majority"
         )
         raise ViolationError("LeaseGranted", why)
 

@@ -21,15 +21,15 @@ def reconfigured(node: Node, alone: bool) -> None:
         uncommitted = sum(entry.members is not None for entry in core.log.slice(core.commit + 1))
         if len({*before} ^ {*after}) > 1 or uncommitted > 1:
             why = (
-                f"{core.id} changes the voters from {before} to {after}, but must change only one voter at a "
-                f"time (uncommitted configurations: {uncommitted})"
+                f"{core.id} changed the voters from {before} to {after}, but only one voter may change at "
+                f"a time (uncommitted configurations: {uncommitted})"
             )
             raise ViolationError("OneChange", why)
         healthy = [name for name in after if reign.is_healthy(core, name)]
         if alone and len(after) < len(before) and 2 * len(healthy) <= len(after):
             why = (
-                f"{core.id} reduces the voters to {after}, of which only {healthy} are responsive and "
-                "have usable snapshots"
+                f"{core.id} reduced the voters to {after}, of which only {healthy} were responsive and "
+                "had usable snapshots"
             )
             raise ViolationError("QuorumKept", why)
         reign.confirm(core, node.members)
@@ -44,12 +44,12 @@ def latest_members(core: Raft) -> None:
     latest = next(filter(None, logged), None) or core.configurations.at(log.start)[1]
     if names(members) != names(latest):
         why = (
-            f"{core.id} uses the configuration (voters, learners) = {names(members)}, but the latest "
-            f"one in its log is {names(latest)}"
+            f"{core.id} used the configuration (voters, learners) = {names(members)}, but the latest one "
+            f"in its log was {names(latest)}"
         )
         raise ViolationError("LatestMembers", why)
     if core.quorum != len(members.voters) // 2 + 1:
-        why = f"{core.id} treats {core.quorum} nodes as a majority of {sorted(members.voters)}"
+        why = f"{core.id} treated {core.quorum} nodes as a majority of {sorted(members.voters)}"
         raise ViolationError("LatestMembers", why)
 
 
@@ -58,7 +58,9 @@ def reaches(cluster: Cluster, core: Raft, peer: str) -> None:
     if not core.configurations.book or core.address(peer) or peer in cluster.left:
         return
     if peer in cluster.nodes and peer in cluster.nodes[peer].members:
-        raise ViolationError("Reachable", f"{core.id} responds to {peer}, but does not know its address")
+        raise ViolationError(
+            "Reachable", f"{core.id} tried to respond to {peer} without knowing that node's address"
+        )
 
 
 def may_change_members(core: Raft, effects: Sequence[Any]) -> bool:
@@ -71,7 +73,7 @@ def responded(core: Raft, reign: Reign, peer: str, m: HeartbeatReply, alone: boo
     if not core.edition and peer in core.peers:
         reign.versions.setdefault(peer, m)
     if alone and core.edition < min(m.agreed, core.last_edition) and peer in core.peers:
-        why = f"{core.id} stays at protocol version {core.edition}, although {peer} uses version {m.agreed}"
+        why = f"{core.id} stayed at protocol version {core.edition}, although {peer} used version {m.agreed}"
         raise ViolationError("VersionAgreed", why)
 
 
@@ -82,5 +84,5 @@ def stays_at_first_version(core: Raft, reign: Reign) -> None:
     waited = core.now_ns - reign.since_ns > core.config.election_ms_max * MS
     if waited and core.last_edition and 2 * fresh > len(voters) and all(m.edition for m in versions.values()):
         raise ViolationError(
-            "VersionAgreed", f"{core.id} does not upgrade a new cluster from protocol version 0"
+            "VersionAgreed", f"{core.id} did not upgrade a new cluster from protocol version 0"
         )

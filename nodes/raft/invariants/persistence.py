@@ -17,7 +17,7 @@ def written(node: Node, write: Persist) -> None:
     if write.compacts:
         for record in write.records:
             if (members := getattr(record, "members", None)) is not None and not members.voters:
-                raise ViolationError("LatestMembers", f"{core.id} stores a configuration without voters")
+                raise ViolationError("LatestMembers", f"{core.id} stored a configuration without voters")
         if write.compacts == "begins":
             snapshots.same_state(node.cluster, core)
             if core.snapshots.incoming is None:  # its own snapshot replaces the one that it was receiving
@@ -57,8 +57,8 @@ def promised(node: Node, send: Send, vote: tuple[int, str] | None) -> None:
         or node.hard_token > (send.after or node.stored)
     ):
         why = (
-            f"{node.core.id} sends a message ({type(m).__name__}, term {m.term}) before its term and "
-            "vote are durable"
+            f"{node.core.id} sent a message ({type(m).__name__}, term {m.term}) before its term and vote "
+            "were durable"
         )
         raise ViolationError("DurableFirst", why)
 
@@ -71,7 +71,7 @@ def started(cluster: Cluster, core: Raft, before: Node | None) -> Node:
     term, vote = before.durable_hard
     if core.term < term or (core.term == term and vote not in (None, core.vote)):
         why = (
-            f"{core.id} had stored term {term} (voted for {vote}), but restarts in term {core.term} "
+            f"{core.id} had stored term {term} (voted for {vote}), but restarted in term {core.term} "
             f"(voted for {core.vote})"
         )
         raise ViolationError("VoteKept", why)
@@ -79,7 +79,7 @@ def started(cluster: Cluster, core: Raft, before: Node | None) -> Node:
     if not before.log_writes and had != has:
         why = (
             f"the durable log of {core.id} ended at index {had[0]} (term {had[1]}), but after a restart "
-            f"it ends at index {has[0]} (term {has[1]})"
+            f"it ended at index {has[0]} (term {has[1]})"
         )
         raise ViolationError("LogKept", why)
     if core.config.reads == "lease" and before.bound_ns > core.now_ns:

@@ -23,7 +23,9 @@ def sent_appended(node: Node, send: Send, _: Sequence[Any]) -> None:
     durable = send.after or node.stored
     for token, first, _last, _term in node.log_writes:
         if token > durable and first <= index:
-            raise ViolationError("DurableFirst", f"{core.id} acknowledges entry {index} before it is durable")
+            raise ViolationError(
+                "DurableFirst", f"{core.id} acknowledged entry {index} before it was durable"
+            )
     persistence.promised(node, send, None)
     leader = node.cluster.leaders.get(m.term)
     if leader is not None and leader.term == m.term == core.term:
@@ -34,8 +36,8 @@ def sent_appended(node: Node, send: Send, _: Sequence[Any]) -> None:
             or (index >= log.start and index >= other.start and log[index].term != other[index].term)
         ):
             why = (
-                f"{core.id} acknowledges entry {index} in term {m.term}, but its log does not match the log of "
-                f"leader {leader.id} at that index"
+                f"{core.id} acknowledged entry {index} in term {m.term}, but its log did not match the "
+                f"log of leader {leader.id} at that index"
             )
             raise ViolationError("MatchIsTrue", why)
 
@@ -47,10 +49,7 @@ def repairs(core: Raft, peer: str, m: Appended, effects: Sequence[Any]) -> None:
     resumes = min([progress.next - 1, *(append.prev_index for append in sent)])
     earliest = core.log.start if core.lacks_state else 0  # it has no snapshot to send for earlier entries
     if m.rejected > progress.match and resumes > max(m.index, progress.match, earliest):
-        why = (
-            f"{core.id} resumes replication after entry {resumes}, although {peer} has rejected "
-            f"entry {m.rejected}"
-        )
+        why = f"{core.id} resumed replication after entry {resumes}, although {peer} had rejected entry {m.rejected}"
         raise ViolationError("RepairAdvances", why)
 
 
@@ -59,12 +58,15 @@ def counted_copies(core: Raft, reign: Reign) -> None:
     for peer, progress in core.followers.items():
         if progress.match > reign.acknowledged.get(peer, 0):
             why = (
-                f"{core.id} counts entry {progress.match} as replicated on {peer}, which has not "
-                "acknowledged it"
+                f"{core.id} counted entry {progress.match} as replicated on {peer}, although {peer} had "
+                "not acknowledged it"
             )
             raise ViolationError("MatchIsTrue", f"{why} in term {core.term}")
     if core._own_match() > reign.stored:
-        why = f"{core.id} counts its own copy of entry {core._own_match()}, which it has not stored"
+        why = (
+            f"{core.id} counted itself as a replica of entry {core._own_match()}, although it had not "
+            "stored that entry"
+        )
         raise ViolationError("MatchIsTrue", f"{why} in term {core.term}")
 
 
@@ -77,7 +79,7 @@ def committed(node: Node, events: Sequence[Any]) -> None:
         and commit > max(node.commit, node.cluster.matched.get((core.id, core.term), 0))
         and (len(events) == 1 or core.term == node.term)
     ):
-        why = f"{core.id} commits entry {commit} without having matched it against its leader's log"
+        why = f"{core.id} committed entry {commit} without having matched it against its leader's log"
         raise ViolationError("CommitIsMatched", why)
     node.cluster.commit = max(node.cluster.commit, commit)
     if core.machine is not node.machine:
@@ -86,7 +88,10 @@ def committed(node: Node, events: Sequence[Any]) -> None:
     elif commit > core.log.start:
         entry, sessions = core.log[commit], core.sessions
         if entry.body and entry.time == sessions.now and not sessions.has_seen(entry.client, entry.msg_id):
-            why = f"{core.id} applied entry {commit}, but has no session for {entry.identity}"
+            why = (
+                f"{core.id} applied entry {commit}, but did not record request {entry.identity} in the "
+                "client's session"
+            )
             raise ViolationError("SessionKept", why)
         if node.edition and node.role is not LEADER and node.reign is None:
             snapshots.bounded(core)
@@ -94,6 +99,6 @@ def committed(node: Node, events: Sequence[Any]) -> None:
     if remember(node.cluster.summaries, commit, summary) != summary:
         raise ViolationError(
             "SameState",
-            f"{core.id}'s state at index {commit} differs from the state that another node had at that index",
+            f"{core.id}'s state at index {commit} differed from the state that another node had at that index",
         )
     node.commit, node.machine = commit, core.machine

@@ -21,7 +21,7 @@ def sent_snapshot(node: Node, send: Send, _: Sequence[Any]) -> None:
     core = node.core
     if m.piece.index > core.commit:
         why = (
-            f"{core.id} sends a snapshot taken at index {m.piece.index}, but has applied entries only up "
+            f"{core.id} sent a snapshot taken at index {m.piece.index}, but had applied entries only up "
             f"to index {core.commit}"
         )
         raise ViolationError("SameState", why)
@@ -35,7 +35,7 @@ def sent_snapshot_arrived(node: Node, send: Send, _: Sequence[Any]) -> None:
         return
     if (m.term, m.index) == node.chunk[:2] and m.number < node.chunk[2]:
         why = (
-            f"{node.core.id} goes back from chunk {node.chunk[2]} to chunk {m.number} while receiving the "
+            f"{node.core.id} went back from chunk {node.chunk[2]} to chunk {m.number} while receiving the "
             f"snapshot at index {m.index}"
         )
         raise ViolationError("RepairAdvances", why)
@@ -47,7 +47,7 @@ def bounded(core: Raft) -> None:
     log, config = core.log, core.config
     entries, size = core.commit - log.start, log.bytes_between(log.start, core.commit)
     if entries > 2 * config.log_entries_max or size > 2 * config.log_bytes_max:
-        why = f"{core.id} keeps too much of its applied log in memory ({entries} entries, {size} bytes)"
+        why = f"{core.id} kept too many applied log entries in memory ({entries} entries, {size} bytes)"
         raise ViolationError("LogBounded", why)
 
 
@@ -60,14 +60,14 @@ def same_state(cluster: Cluster, core: Raft) -> None:
     state = crc32(_encode((core.machine.figures, core.machine.tables, sessions.now, live)))
     if remember(cluster.states, at, state) != state:
         why = (
-            f"{core.id}'s data or sessions at index {at} differ from those of the node that took a snapshot at "
-            "that index"
+            f"{core.id}'s data or sessions at index {at} differed from those of the node that took a "
+            "snapshot at that index"
         )
         raise ViolationError("SameState", why)
     members = names(core.configurations.at(at)[1])
     if members[0] and (known := remember(cluster.configurations, at, members)) != members:
         why = (
-            f"{core.id} has the configuration (voters, learners) = {members} at index {at}, but "
-            f"another node had {known} at that index"
+            f"{core.id} had the configuration (voters, learners) = {members} at index {at}, but another "
+            f"node had {known} at that index"
         )
         raise ViolationError("LatestMembers", why)

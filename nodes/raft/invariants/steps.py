@@ -86,7 +86,7 @@ class RaftState:
             client, msg_id = reign.served.pop()
             if reign.routes.pop((client, msg_id), None):
                 why = (
-                    f"{name} does not send the response to {client}:{msg_id} through every node that "
+                    f"{name} did not send the response to {client}:{msg_id} through every node that "
                     "received the request"
                 )
                 raise ViolationError("RoutesAnswered", why)
@@ -101,17 +101,19 @@ class RaftState:
                 elections.counted_votes(cluster, core)
             if "election" not in node.timers and not core.lacks_state and elections.must_stand(core):
                 raise ViolationError(
-                    "TimerRuns", f"{name} is eligible for election, but has no election timer"
+                    "TimerRuns", f"{name} was eligible for election, but had no election timer"
                 )
         elif "heartbeat" not in node.timers:
-            raise ViolationError("TimerRuns", f"{name} is the leader, but has no heartbeat timer")
+            raise ViolationError("TimerRuns", f"{name} was the leader, but had no heartbeat timer")
         elif core.pre_votes is not None:
-            raise ViolationError("VotesGiven", f"{name} is the leader, but collects pre-votes")
+            raise ViolationError(
+                "VotesGiven", f"{name} was still collecting pre-votes after becoming the leader"
+            )
         elif core.successor != reign.successor:
             reign.successor = core.successor
             if alone and core.successor and not reign.is_healthy(core, core.successor):
                 why = (
-                    f"{name} transfers leadership to {core.successor}, which is unresponsive or has "
+                    f"{name} transferred leadership to {core.successor}, which was unresponsive or had "
                     "damaged snapshots"
                 )
                 raise ViolationError("QuorumKept", why)
@@ -161,14 +163,14 @@ def _received(node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool)
         and not membership.may_change_members(core, effects)
     ):
         why = (
-            f"{core.id} is in term {node.term}, but acts on a stale {kind.__name__} message (term "
+            f"{core.id} was in term {node.term}, but acted on a stale {kind.__name__} message (term "
             f"{m.term}) from {src}"
         )
         raise ViolationError("StaleRejected", why)
     if m.term > core.term:
         why = (
-            f"{core.id} stays in term {core.term} although {src} sent it a message with the higher term "
-            f"{m.term} ({kind.__name__})"
+            f"{core.id} stayed in term {core.term} after receiving a message ({kind.__name__}) with the "
+            f"higher term {m.term} from {src}"
         )
         raise ViolationError("TermAdopted", why)
 

@@ -346,7 +346,7 @@ ALONE = ("--node", "n0", "--peers", "n0=127.0.0.1:0", "--data", "/nowhere/at/all
         (
             ("--node", "n0", "--peers", "n0=h:1,n1=h:0", "--data", "d"),
             {},
-            "--peers: cannot connect to port 0, which is given for n1",
+            "--peers: expected a nonzero port for n1",
         ),
         (ALONE, {"SPLITBRAIN_KEY": ""}, "peer connections need a shared secret (in SPLITBRAIN_KEY"),
         ((*ALONE, "--join", "n1"), {}, "--join: expected NAME=HOST:PORT"),
