@@ -86,8 +86,8 @@ def unused(
             found += _of_update(answers, values, model, users, guessed=guessed)
         elif model == "counter" and answers.echoes and not len(values.answered("read")):
             what = (
-                f"nothing was checked: no read succeeded, and {f} seems to return its argument rather than the "
-                "new total"
+                f"nothing was checked because no read succeeded. The {f} operation seems to return its "
+                "argument rather than the new total"
             )
             found.append(Unused(what, frozenset({"unknown"}), Then.ASK, [{"returns": {f: NEW}}], quiet=True))
     if model in REGISTERS:
@@ -196,7 +196,7 @@ def _of_update(
     elif None not in words and not values.written.keys() & map(canonical, answers.values):
         yield Unused(f"{answers}, although the op's type is ok", ANY, Then.ASK, ignore=ignore)
     elif kind == "acquire" and model in FENCED and _are_tokens(answers):
-        what = f"{answers}, which look like fencing tokens"
+        what = f"{answers}; these values look like fencing tokens"
         yield Unused(what, NOT_INVALID, Then.USE if guessed else Then.TELL, [{"model": FENCED[model]}])
     elif (
         kind in ("add", "inc", "dec")
@@ -215,7 +215,7 @@ def _of_update(
     elif model in REGISTERS or model == "append-list":
         yield _of_state(answers, values)
     else:
-        yield Unused(f"{answers}, which is not checked")
+        yield Unused(f"{answers}, but these results are not checked")
 
 
 def _of_booleans(
@@ -229,7 +229,10 @@ def _of_booleans(
     elif kind in ("add", "delete") and model != "set" and not COUNTERS & {*users}:
         then = Then.HINT if not varies else Then.USE if guessed else Then.TELL
         yield Unused(
-            f"{answers}, which may indicate whether the set changed", NOT_INVALID, then, [{"model": "set"}]
+            f"{answers}; these results may indicate whether the set changed",
+            NOT_INVALID,
+            then,
+            [{"model": "set"}],
         )
 
 
@@ -265,7 +268,7 @@ def _of_state(answers: _Answers, values: _Values) -> Unused:
     types = {type(value) for value in written.values()} | ({list} if kind == "append" else set())
     is_flag = kind == "cas" and (has_flag or not isinstance(first, dict))
     if not counts and not is_flag and not types & {type(value) for value in answers.values}:
-        return Unused(f"{answers}, which is not checked")
+        return Unused(f"{answers}, but these results are not checked")
     meanings = [PREVIOUS, *([NEW] if kind in ("append", "cas") else []), *([SUCCESS] if counts else [])]
     readings = [{"returns": {f: meaning}} for meaning in meanings]
     zeros = [type(value) in (int, str) and value in ZEROS for value in answers.values]

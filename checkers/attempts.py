@@ -95,4 +95,4 @@ def stated_model(history: History, model: object, *, guessed: bool) -> Iterator[
     if guessed and known and all(synonym(history.fs[f], known) for f in used):
         yield Unused(what, ANY, Then.USE, [{"model": name}])
     else:
-        yield Unused(f"{what}, which is not used")
+        yield Unused(f"{what}, but this check does not use it")

@@ -278,8 +278,7 @@ def _fill_write_values(history: History, pairs: Pairs, puts: list[str]) -> Histo
     if unknown.any():
         op = history[int(pairs.begin[np.argmax(unknown)])]
         raise MalformedHistoryError(
-            f"op {op.index}: the value of this {op.f} is unknown: it is recorded in neither the invocation "
-            "nor a response"
+            f"op {op.index}: the value of this {op.f} was not recorded in the invocation or in a response"
         )
     result = copy(history)
     nothing = done & silent & (kind[pairs.end] == NIL) & (history.f[pairs.begin] == history.code_of(REMOVE))

@@ -29,7 +29,7 @@ def stated(history: History, checkers: Sequence[str], model: Model | None) -> It
     if _can_begin(checkers, model, initial):
         yield Unused(what, ANY, Then.USE, [{"initial": initial}])
     else:
-        yield Unused(f"{what}, which this check cannot use", ANY, Then.ASK, ignore={"fields": {field: None}})
+        yield Unused(f"{what}, but this check cannot use it", ANY, Then.ASK, ignore={"fields": {field: None}})
 
 
 def _can_begin(checkers: Sequence[str], model: Model | None, initial: Any) -> bool:
@@ -55,8 +55,8 @@ def of_registers(history: History) -> Iterator[Unused]:
         return
     if early:
         what = (
-            "keys have values before any write, and no read returns nil, so the data may be left over from an "
-            "earlier run"
+            "the data may be left over from an earlier run: keys had values before any write, and no read "
+            "returned nil"
         )
         yield Unused(what, INVALID, Then.ASK, [{"prefilled": True}], quiet=True)
     empty = history.strings.index("") if "" in history.strings else -1

@@ -202,7 +202,10 @@ def problem_of(name: str, case: Case) -> str:
             )
         witnesses = [a for a in result.anomalies if a.op_indexes or a.trace_indexes]
         if case.anomaly and not (witnesses and all(a.explanation for a in result.anomalies)):
-            return f"{how}: no anomaly points to any ops or events, or an anomaly has no explanation"
+            return (
+                f"{how}: every anomaly must have an explanation, and at least one must refer to an op or "
+                "event"
+            )
     return ""
 
 

@@ -195,9 +195,9 @@ class Accountability(Testimony):
                     "unproved",
                     [],
                     [by[stmt.by]],
-                    f"{stmt.by} cast {stmt} at height {height} without proof. "
-                    f"That value had no quorum of prevotes in round {stmt.valid_round} "
-                    f"({listing(sorted(voters)) or 'nobody'} prevoted for it)",
+                    f"{stmt.by} cast {stmt} at height {height} without proof. That value did not receive a "
+                    f"quorum of prevotes in round {stmt.valid_round} ({listing(sorted(voters)) or 'nobody'} "
+                    "prevoted for it)",
                     node=stmt.by,
                     height=height,
                 )
@@ -220,7 +220,7 @@ class Accountability(Testimony):
     def _examine(self, chain: Chain, event: TraceEvent, first: Statement, second: Statement) -> None:
         """Report ``framed`` if a member's accusation cites two statements that are forged or do not conflict."""
         if offence(first, second) is None and offence(second, first) is None:
-            why = "an honest node may sign both statements"
+            why = "an honest node could have signed both statements"
         elif not (chain.signed(first) and chain.signed(second)):
             why = "at least one of the statements was not signed by the accused node"
         else:

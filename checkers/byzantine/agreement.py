@@ -218,7 +218,7 @@ class BftAgreement(Testimony):
         if not self._events:
             unknown = "no honest node decided anything"
         elif not self._compared:
-            unknown = "no height was decided by two honest nodes"
+            unknown = "no two honest nodes decided the same height"
         return self._verdict(coverage, unknown or self._unverified, self._unproposed())
 
     def _unproposed(self) -> list[Anomaly]:

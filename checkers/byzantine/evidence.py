@@ -100,8 +100,8 @@ def _proved(guilty: Guilty) -> Conviction:
             raise NotProvedError(f"{guilty.member} did not sign {signed.text!r}")
     if chain != other or offence(first, second) != guilty.offence:
         raise NotProvedError(
-            f"the statements that {guilty.member} signed do not prove {guilty.offence}: an honest node may "
-            "sign both"
+            f"the statements that {guilty.member} signed do not prove {guilty.offence}: an honest node "
+            "could have signed both"
         )
     return Conviction(guilty.offence, first, second)
 

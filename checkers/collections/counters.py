@@ -216,7 +216,9 @@ class PnCounter(Running):
             elif not key.tried[0] <= done.value <= key.tried[1] and self._count_anomaly(read, self.found):
                 bounds = f"between {key.tried[0]} and {key.tried[1]}"
                 self._report(
-                    self.found, read, f"given the additions invoked so far, the value must be {bounds}"
+                    self.found,
+                    read,
+                    f"given the additions invoked so far, the value should have been {bounds}",
                 )
             key.late[node] = read
             return

@@ -301,7 +301,7 @@ class Kafka(Running):
         assert done is not None
         text = (
             f"{_describe_operation(seen)} polled message {_value(send.value)} of key {log.key}, although "
-            f"{who(done)} had failed to send that message at {moment(done)}"
+            f"the send by {who(done)} had failed at {moment(done)}"
         )
         self._report("G1a", [seen, Witness(send.invoke, done)], text)
 

@@ -190,7 +190,7 @@ class Queue(Running):
         self._counts["repeated"] += 1
         if self._once and self.found.room("duplicated"):
             text = (
-                f"{took}. It has now been dequeued {how_often(value.taken)}, but was enqueued only "
+                f"{took}. By then it had been dequeued {how_often(value.taken)} but enqueued only "
                 f"{how_often(value.tries)}"
             )
             ops = [invoke.index, op.index] + ([value.put.index] if value.put is not None else [])

@@ -120,7 +120,7 @@ def misread(found: Findings, kind: str, element: Element, read: Operation) -> No
         )
     else:
         text = (
-            f"{element.name()} was missing from a read after a remove began and was not added again, but a "
+            f"{element.name()} was missing from a read after a remove began. It was not added again, but a "
             f"later read by {who(read.invoke)} (invoked at {moment(read.invoke)}) returned it"
         )
     ops = element.witnesses([read]) + [i for m in element.removes[-2:] for i in m.indexes()]

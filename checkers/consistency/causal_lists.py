@@ -129,7 +129,11 @@ def _judge_reads(micro: Micro, past: Past, collector: AnomalyCollector) -> None:
         path = [first, *(edge[1] for edge in past.path(first, then))]
         reader, known = int(micro.txn[m]), " < ".join(f"T{at + 1}" for at in range(len(path)))
         name = f"T{len(path)}" if then == reader else f"T{len(path) + 1}"
-        flaw = "is missing T1's append" if then == reader else f"has T1's append after T{len(path)}'s"
+        flaw = (
+            "is missing T1's append"
+            if then == reader
+            else f"shows the append by T1 after the append by T{len(path)}"
+        )
         sentence = (
             f"{name} read {named(micro.key_of(m))} as {shown(micro.value_of(m) or [])}. That list {flaw}, "
             f"although the reads and the process order imply {known}."
@@ -187,7 +191,7 @@ class _Reasons:
         m = int(reads_from.reads[np.searchsorted(reads_from.high, at[0], "right")])
         reader = micro.operation(int(micro.txn[m]))
         seen = f"{who(reader.invoke)} (op {reader.indexes()[-1]}) read {named(micro.key_of(m))}"
-        order = f"with {first}'s append before {second}'s"
+        order = f"which shows that {first} appended before {second}"
         return f"{seen} as {self._shown(m, edge)}, {order}", micro.key_of(m)
 
     def _shown(self, m: int, edge: Edge) -> str:

@@ -61,7 +61,10 @@ class CausalRegister(Running):
         if linked:
             link = op.value.get("link")
             if link not in ("init", register.position):
-                text = f"links to position {link!r}, but the previous operation was at position {register.position!r}"
+                text = (
+                    f"linked to position {link!r}, but the previous operation was at position "
+                    f"{register.position!r}"
+                )
                 self._report("broken-link", register, invoke, op, text)
             register.position = op.value.get("position")
         if invoke.f == "write":
@@ -71,7 +74,10 @@ class CausalRegister(Running):
                 self._report("unexpected-write", register, invoke, op, text)
             register.value = value
         elif value is not None and value != register.value:
-            text = f"read {canonical(value).decode()}, but the current value is {canonical(register.value).decode()}"
+            text = (
+                f"read {canonical(value).decode()}, but the current value was "
+                f"{canonical(register.value).decode()}"
+            )
             self._report("unexpected-read", register, invoke, op, text)
         register.last = op
 

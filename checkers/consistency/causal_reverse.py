@@ -98,7 +98,8 @@ class CausalReverse(Running):
         text = (
             f"{who(op)} read the value {canonical(write.value).decode()} at {moment(op)}, but missed "
             f"{plural(len(missing), 'value')} ({shown}) written earlier. The write of "
-            f"{canonical(write.value).decode()} began at {moment(write)}, after each missing value was acknowledged"
+            f"{canonical(write.value).decode()} began at {moment(write)}, after every missing write had "
+            "been acknowledged"
         )
         ops = [invoke.index, op.index, write.index, *(done.index for _, done in missing[:SHOWN])]
         self.found.keep("causal-reverse", ops, text)

@@ -380,7 +380,8 @@ class Sessions(Running):
         rank = max(demand.rank for demand in cycle)
         if rank == SHOWN:
             key.left_out = (
-                "the list reads and compare-and-sets on this key imply contradictory version orders"
+                "the version orders inferred from list reads and compare-and-sets on this key contradict "
+                "each other"
             )
             return
         kind = GUARANTEES[rank - 1]

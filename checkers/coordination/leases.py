@@ -206,9 +206,9 @@ class Leases(Running):
             or ttl_ms < 0
         ):
             raise MalformedHistoryError(
-                f"op {op.index}: a grant needs the field lease in its response, and a non-negative ttl_ms in "
-                f"its invocation or response; got the invocation {invoke.value!r} and the response "
-                f"{op.value!r}"
+                f"op {op.index}: a grant must return a `lease` field, and either the invocation or the "
+                f"response must have a non-negative `ttl_ms`; got the invocation {invoke.value!r} and the "
+                f"response {op.value!r}"
             )
         ttl = int(ttl_ms * MS)
         lease = _Lease(

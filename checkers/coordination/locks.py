@@ -138,7 +138,10 @@ class Lock(Running):
             return
         earlier = lock.given.setdefault(token, hold)
         if earlier is not hold:
-            text = f"obtained token {token}, already issued to {who(earlier.done)} at {moment(earlier.done)}"
+            text = (
+                f"obtained token {token}, which had already been issued to {who(earlier.done)} at "
+                f"{moment(earlier.done)}"
+            )
             self._report("duplicate-token", hold.invoke, hold.done, earlier, text)
         elif before is not None and before.token is not None and token < before.token:
             text = (

@@ -387,15 +387,15 @@ class Tasks(Running):
         early = claim.done.time < failed + backoff * 9 // 10 - MS
         if early and self._fault_free.clocks_undisturbed(failed) and not self._plan.may_have_restarted(name):
             text = (
-                f"{given}, although an attempt failed at {seconds(failed)} and the task's backoff is "
+                f"{given}, although an attempt had failed at {seconds(failed)} and the task's backoff is "
                 f"{seconds(backoff)}"
             )
             self._report("retried-too-soon", task, text, last.failure, claim.invoke, claim.done)
 
     def _report_early_claim(self, other: _Task, task: _Task, claim: _Claim) -> None:
         text = (
-            f"{who(claim.done)} claimed the task at {seconds(claim.done.time)}, although it depends on "
-            f"{_name(other)}, which was not finished"
+            f"{who(claim.done)} claimed the task at {seconds(claim.done.time)}, although the task depended "
+            f"on {_name(other)}, which was not finished"
         )
         self._report("claimed-too-early", task, text, claim.invoke, claim.done)
 
@@ -539,8 +539,8 @@ class Tasks(Running):
             holder, token = self._holders.get(identity(entry.get("holder"))), entry.get("token")
             if state == CLAIMED and holder is not None and not holder.unknown and token not in holder.tokens:
                 text = (
-                    f"{who(op)} saw at {seconds(op.time)} that {entry['holder']} held the task with token {token}, "
-                    "but none of that worker's claims returned this token"
+                    f"{who(op)} saw at {seconds(op.time)} that {entry['holder']} held the task with token "
+                    f"{token}, but that worker never received this token from a claim"
                 )
                 self._report("held-by-nobody", task, text, invoke, op)
         if only is None:
@@ -606,7 +606,11 @@ class Tasks(Running):
             for task in changed:
                 if self._plan.is_in_cycle(identity(task.name), self._open_tasks):
                     self._report(
-                        "cycle-accepted", task, f"{accepted}, so the task now depends on itself", invoke, op
+                        "cycle-accepted",
+                        task,
+                        f"{accepted}, which made the task depend on itself",
+                        invoke,
+                        op,
                     )
 
     def _check_removal(self, invoke: Op, begin: int, op: Op, end: int, accepted: str) -> None:
@@ -691,9 +695,9 @@ class Tasks(Running):
             )
         if not self._fenced:
             yield (
-                "fencing was not tested: no stale result for an unfinished task reached a node that was serving "
-                "requests. Increase freeze_percent, concurrency or time_limit, and let the client follow "
-                "redirects to the leader"
+                "fencing was not tested: no available node received a stale result for an unfinished task. "
+                "Increase freeze_percent, concurrency or time_limit, and let the client follow redirects "
+                "to the leader"
             )
 
 
@@ -709,7 +713,7 @@ def _proof(gone: Op) -> str:
     return (
         f"a listing by {who(gone)} at {at} showed that the claim had ended"
         if gone.f == "tasks"
-        else f"its {gone.f} was accepted at {at}"
+        else f"the worker's {gone.f} request had been accepted at {at}"
     )
 
 

@@ -226,8 +226,8 @@ class Watch(Running):
             self.found.keep(
                 "phantom-event",
                 [index],
-                f"an event at revision {revision} reports {_describe_change(change, name)}, but no such write "
-                "was acknowledged at that revision or was in flight",
+                f"an event at revision {revision} reported {_describe_change(change, name)}, but no such "
+                "write was in flight or had been acknowledged at that revision",
                 revision=revision,
                 key=name,
             )
@@ -237,8 +237,8 @@ class Watch(Running):
             self.found.keep(
                 "wrong-event",
                 [written.op.index, index],
-                f"an event at revision {revision} reports {_describe_change(change, written.name)}, but the "
-                f"operation acknowledged at that revision (op {written.op.index}) was "
+                f"an event at revision {revision} reported {_describe_change(change, written.name)}, but "
+                f"the operation acknowledged at that revision (op {written.op.index}) was "
                 f"{_describe_change(written.change, written.name)}",
                 revision=revision,
                 key=written.name,
@@ -351,8 +351,8 @@ class Watch(Running):
                 self.found.keep(
                     "conflicting-event",
                     [seen[1], op.index],
-                    f"for revision {revision}, one response reports {_describe_change(seen[0], name)} (op "
-                    f"{seen[1]}) and another reports {_describe_change(change, name)} (op {op.index})",
+                    f"for revision {revision}, one response reported {_describe_change(seen[0], name)} (op "
+                    f"{seen[1]}) and another reported {_describe_change(change, name)} (op {op.index})",
                     revision=revision,
                     key=name,
                 )

@@ -142,7 +142,7 @@ def _read(file: Path, name: str, meant: Meant) -> History:
 
         if not hasattr(module(name), "records"):
             raise ValueError(
-                f"the options fields and types do not apply to the format {name}, whose fields are fixed"
+                f"the options `fields` and `types` do not apply to the format {name}, whose fields are fixed"
             )
         fields = Fields(meant.fields, meant.types, meant.names)
         found = _records.read(file, module(name).records(file, fields), fields)

@@ -226,7 +226,7 @@ class Fields:
             option = flags({OPTION: self.named}, {OPTION: proposed or dict.fromkeys(unread)})
             raise MalformedHistoryError(
                 f"{path}:1:1: no op has a field for {', '.join(lacking)} (fields not read: "
-                f"{', '.join(unread)}). Map these fields with {option}; null ignores a field"
+                f"{', '.join(unread)}). Map these fields with {option}; to ignore a field, map it to null"
             )
 
     def _proposed(self) -> dict[str, str | None]:

@@ -213,8 +213,8 @@ class _Reader:
         kind = next((kind for kind in ("info", "fail", UNCLEAR, ABSENT, "false") if kind in kinds), "ok")
         if kind == "false" and f == "read":
             what = (
-                "reads whose success flag is false are treated as failed, but false may mean that no value was "
-                "found"
+                "a read is treated as failed if its success flag is false, but the flag may only mean that "
+                "no value was found"
             )
             self._unused[what] = Unused(
                 what, VALID, Then.ASK, [{"types": {"false": "ok"}}], {"types": {"false": "fail"}}

@@ -185,8 +185,8 @@ class _Report:
         missing = next((pair for pair in self._read if pair not in self._written), None)
         if missing is not None and self._written:
             raise MalformedHistoryError(
-                f"{path}:1:1: a read of key {missing[0]} returned {missing[1]!r}, which no client in this "
-                "file wrote; pass the report directory, which has the operations of all clients"
+                f"{path}:1:1: a read of key {missing[0]} returned {missing[1]!r}, but no client in this "
+                "file wrote that value; pass the report directory to include the operations of all clients"
             )
 
     def translate(self, form: Form) -> None:

@@ -50,7 +50,7 @@ def model_of(options: Mapping[str, Any], given: Model | None = None) -> Model:
     if not isinstance(model, Model):
         model = model_named(str(model))
     if options.get("prefilled") and "initial" in options:
-        raise ModelError("the options initial and prefilled are mutually exclusive; set only one of them")
+        raise ModelError("the options `initial` and `prefilled` are mutually exclusive; set only one of them")
     model = beginning(model, options["initial"]) if "initial" in options else model
     model = returning(model, options.get("returns", {}))
     return prefilled(model) if options.get("prefilled") else model

@@ -353,8 +353,8 @@ class Leadership(Stepwise):
                     continue
                 text = (
                     f"{node} started elections at {seconds(alone[0][0])} and {seconds(alone[1][0])}, "
-                    f"although it had been cut off from every majority since {seconds(first)}. It cannot "
-                    "have won a pre-vote, and its higher term will force the leader to step down"
+                    f"although it had been cut off from every majority since {seconds(first)}. It could not "
+                    "have won a pre-vote, and its higher term would force the leader to step down"
                 )
                 data = {"node": node, "term": alone[1][2], "fault": fault.number}
                 yield Anomaly("isolated-candidate", [], [event for _, event, _ in alone], text, data)

@@ -316,8 +316,8 @@ class Progress(Running):
             return f"no operations were invoked {since}"
         if self._contended >= self._asked_count:
             return (
-                f"no operation succeeded {since}, but every lock or lease that clients requested may have been held "
-                "by other clients"
+                f"no operation succeeded {since}, but other clients may have been holding all of the "
+                "requested locks or leases"
             )
         if self._heal is not None and self._end >= self._heal.time + self._bound:
             if self._patient:  # only with permanent faults; otherwise this is an anomaly

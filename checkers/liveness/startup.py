@@ -72,9 +72,9 @@ def _exception(events: list[TraceEvent]) -> Anomaly:
     where = (
         f"in {frames[-1]['file']}:{frames[-1]['line']}"
         if frames
-        else "while its effects (such as sends and disk writes) were being executed"
+        else "while performing effects such as sends and disk writes"
     )
-    again = f" It was raised {len(events)} times in total." if len(events) > 1 else ""
+    again = f" The exception was raised {len(events)} times in total." if len(events) > 1 else ""
     text = f"{first.node} crashed at {seconds(first.time)} with an exception {where}: {why}.{again}"
     data = {"node": first.node, "exception": why, "count": len(events), "traceback": lines}
     return Anomaly("exception", [], [event.index for event in events[:SHOWN_MAX]], text, data)

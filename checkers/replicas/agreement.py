@@ -380,7 +380,7 @@ class Agreement(Stepwise):
         if not self._events:
             why = "no correct node decided anything"
         elif not self._compared and not self._alone:
-            why = "no index was decided by two correct nodes"
+            why = "no two correct nodes decided the same index"
         return self._verdict(coverage, why, found)
 
     def _strays(self) -> list[Anomaly]:

@@ -129,20 +129,20 @@ def _set(case: Case, value: Any, *, removable: bool) -> Iterator[Wrong]:
                 after = " after every remove of that element" if taken else ""
                 yield Wrong(
                     "missing-update",
-                    f"{_describe(kept[0])} was acknowledged{after}, but the element is missing",
+                    f"{_describe(kept[0])} was acknowledged{after}, but the element was missing",
                     kept[:1],
                 )
         elif taken and (seen := _all_seen(element, tried, taken, case.shown)) is not None:
             yield Wrong(
                 "resurrected-element",
-                f"{_text(shown[element])} is present, although {who(seen.invoke)} removed it "
+                f"{_text(shown[element])} was present, although {who(seen.invoke)} had removed it "
                 f"({moment(seen.invoke)}) on a replica that had seen every add of that element",
                 [tried[0], seen],
                 {"element": shown[element]},
             )
     for element, original in shown.items():
         if element not in adds:
-            yield Wrong("phantom-element", f"{_text(original)} is present, but was never added")
+            yield Wrong("phantom-element", f"{_text(original)} was present, but was never added")
 
 
 def _all_seen(
@@ -245,7 +245,7 @@ def last_writer_wins(case: Case, value: Any) -> Iterator[Wrong]:
     if value is None:
         yield Wrong(
             "missing-update",
-            f"{_describe(winners[-1])} was acknowledged, but the register is empty",
+            f"{_describe(winners[-1])} was acknowledged, but the register was empty",
             winners[-1:],
         )
         return
@@ -308,21 +308,21 @@ def multi_value(case: Case, value: Any) -> Iterator[Wrong]:
             if over is not None and not any(identity(u.invoke.value) == ident for u in others):
                 yield Wrong(
                     "superseded-value",
-                    f"{_describe(update)} is still present, although {_describe(over)} had seen that value and "
-                    "should have replaced it",
+                    f"the value from {_describe(update)} was still present, although {_describe(over)} had "
+                    "seen that value and should have replaced it",
                     [update, over],
                 )
         elif all(_follows(u, update) is False for u in others):
             yield Wrong(
                 "missing-update",
-                f"{_describe(update)} is missing. No other write had seen that value, so none could have "
-                "replaced it",
+                f"the value from {_describe(update)} was missing. No other write had seen that value, so "
+                "none could have replaced it",
                 [update],
             )
     known = {identity(u.invoke.value) for u in case.updates}
     for ident, original in shown.items():
         if ident not in known:
-            yield Wrong("phantom-element", f"{_text(original)} is present, but was never written")
+            yield Wrong("phantom-element", f"{_text(original)} was present, but was never written")
 
 
 def _follows(later: Update, earlier: Update) -> bool | None:

@@ -252,8 +252,8 @@ class Membership(Stepwise):
             event, time = known.lapse
             text = (
                 f"{known.observer} learned at {seconds(known.time)} that {known.member} had rejoined "
-                f"(incarnation {known.incarnation}), but after a restart it went back to treating "
-                f"{known.member} as gone, from {seconds(time)} onward"
+                f"(incarnation {known.incarnation}), but then restarted and treated {known.member} as gone "
+                f"again from {seconds(time)} onward"
             )
             data = {"member": known.member, "observer": known.observer}
             found.append(Anomaly("older-incarnation", [], [known.event, event], text, data))
@@ -270,7 +270,7 @@ class Membership(Stepwise):
             sorted({process.event, dead_event, view.event}),
             f"{member} {process.how} at {seconds(process.time)}, and {observer} marked it dead at "
             f"{seconds(dead_at)} (incarnation {view.dead_incarnation}). While {member} was still down, "
-            f"{observer} marked it alive again at {seconds(view.time)}{details}, although its incarnation "
+            f"{observer} marked it alive again at {seconds(view.time)}{details}, although the incarnation "
             f"number ({view.incarnation}) had not increased",
             member=member,
             observer=observer,
@@ -447,14 +447,14 @@ class Membership(Stepwise):
                 source = f", reported by {view.source}" if view.source not in ("", observer) else ""
                 claim = f"incarnation {view.incarnation}{source}"
                 details.append(
-                    f"{observer} has considered it {view.state} since {seconds(view.time)} ({claim})"
+                    f"{observer} had considered it {view.state} since {seconds(view.time)} ({claim})"
                 )
         text = (
-            f"{member} has been running since {seconds(process.time)}, but at the end of the run "
+            f"{member} had been running since {seconds(process.time)}, but at the end of the run "
             f"({seconds(end)}), {who} considered it dead: {listing(details, 4)}"
             if process.up
-            else f"{member} {process.how} and has been down since {seconds(process.time)}, but at the end of the "
-            f"run ({seconds(end)}), {who} still considered it alive: {listing(details, 4)}"
+            else f"{member} {process.how} and had been down since {seconds(process.time)}, but at the end of "
+            f"the run ({seconds(end)}), {who} still considered it alive: {listing(details, 4)}"
         )
         events = [v.event for v in wrong.values() if v is not None]
         kind = "live-seen-dead" if process.up else "dead-seen-alive"

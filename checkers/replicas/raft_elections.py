@@ -85,7 +85,7 @@ class ElectionRules(Stepwise):
                 "LeaderCampaigned",
                 [index],
                 f"{n.name}, the leader of term {n.lead_term}, became a candidate at {seconds(time)} without "
-                "stepping down, so it is campaigning against itself",
+                "stepping down, so it was campaigning against itself",
                 term=term,
                 node=n.name,
             )
@@ -120,9 +120,9 @@ class ElectionRules(Stepwise):
         if needed and (len(terms) < needed or terms[needed - 1] != committed[needed - 1]):
             first = self._entries.held(n.terms, needed) + 1
             have = (
-                f"ends at index {len(terms)}"
+                f"ended at index {len(terms)}"
                 if len(terms) < first
-                else f"has {self._entries.name(first, terms[first - 1])} at index {first}"
+                else f"had {self._entries.name(first, terms[first - 1])} at index {first}"
             )
             lost, entries = self._entries.span(first, needed)
             event, by = self._entries.committed_by(first)
@@ -158,10 +158,10 @@ class ElectionRules(Stepwise):
         self._note(
             "ElectionRestriction",
             [index],
-            f"{n.name} voted in term {term} at {seconds(time)} for {candidate.name}, whose log ends with entry "
-            f"{theirs[1]} of term {theirs[0]}. The voter's own log ends with entry {own[1]} of term {own[0]} "
-            "and is more up-to-date (terms are compared first), so the candidate may be missing committed "
-            "entries",
+            f"{n.name} voted in term {term} at {seconds(time)} for {candidate.name}, whose log ended with "
+            f"entry {theirs[1]} of term {theirs[0]}. The voter's own log ended with entry {own[1]} of term "
+            f"{own[0]} and was more up-to-date (terms are compared first), so the candidate may have been "
+            "missing committed entries",
             node=n.name,
             term=term,
             candidate=candidate.name,

@@ -152,8 +152,8 @@ class RaftInvariants(ElectionRules):
         if at != len(terms) + 1:
             if at > len(terms) + 1:
                 self._gap = self._gap or (
-                    f"trace event {index}: {n.name} appends at index {at}, but the trace shows its log only up "
-                    f"to index {len(terms)}"
+                    f"trace event {index}: {n.name} appended at index {at}, but the trace shows its log "
+                    f"only up to index {len(terms)}"
                 )
                 return
             self._cut(n, at - 1, index, time)
@@ -184,7 +184,7 @@ class RaftInvariants(ElectionRules):
             [index],
             f"{n.name} appended entry {at} of term {term} ({named(entry_id)}) at {seconds(time)}, after an "
             f"entry of term {prev}. In another log, the entry with the same index and term ({named(known)}) "
-            f"follows an entry of term {known_prev}",
+            f"followed an entry of term {known_prev}",
             node=n.name,
             index=at,
             term=term,
@@ -276,7 +276,7 @@ class RaftInvariants(ElectionRules):
             self._note(
                 "StateMachineSafety",
                 [index],
-                f"{n.name} committed index {at} at {seconds(time)}, but its log ends at index {len(terms)}",
+                f"{n.name} committed index {at} at {seconds(time)}, but its log ended at index {len(terms)}",
                 node=n.name,
                 index=at,
             )
@@ -302,8 +302,8 @@ class RaftInvariants(ElectionRules):
                 "CurrentTermCommit",
                 [index],
                 f"{n.name}, leader of term {term}, committed {self._entries.name(at, terms[at - 1])} at "
-                f"{seconds(time)} by counting replicas: that entry is not from the current term, so a later "
-                "leader may still overwrite it (Figure 8 of the Raft paper)",
+                f"{seconds(time)} by counting replicas. That entry was not from the current term, so a "
+                "later leader could still overwrite it (Figure 8 of the Raft paper)",
                 node=n.name,
                 term=term,
                 index=at,
@@ -368,15 +368,15 @@ class RaftInvariants(ElectionRules):
             self._note(
                 "ExecutedOnce",
                 [index],
-                f"{n.name} applied {again} at {seconds(time)}, and its state changed, although an earlier "
-                "entry contains the same request",
+                f"{n.name} applied {again} at {seconds(time)}, and the node's state changed, although an "
+                "earlier entry contained the same request",
                 node=n.name,
                 index=at,
                 entries=entries,
             )
         if at > len(n.terms):
             self._gap = self._gap or (
-                f"trace event {index}: {n.name} applies index {at}, but the trace shows its log only up to "
+                f"trace event {index}: {n.name} applied index {at}, but the trace shows its log only up to "
                 f"index {len(n.terms)}"
             )
 
@@ -415,5 +415,6 @@ class RaftInvariants(ElectionRules):
         if unknown is not None:
             at, term = unknown
             self._gap = self._gap or (
-                f"trace event {index}: {n.name} started with entry {at} of term {term}, which no node had appended"
+                f"trace event {index}: {n.name} started with entry {at} of term {term}, but no node had "
+                "appended that entry"
             )

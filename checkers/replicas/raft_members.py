@@ -59,4 +59,4 @@ class Electorate:
         if reported is None or set(reported) == set(logged) or (not reported and node not in logged):
             return ""
         counted = listing(reported) or "nobody"
-        return f"counted votes from {counted}, although the voters in its log are {listing(logged)}"
+        return f"counted votes from {counted}, although the voters in its log were {listing(logged)}"

@@ -140,7 +140,7 @@ def _stayed(remove: _Remove, ignorant: list[str]) -> tuple[str, list[TraceEvent]
     if forgot:
         text += (
             f". {listing([event.node for event in forgot])} had received the remove, but started to discard "
-            f"tombstones at {seconds(forgot[0].time)}, before it had reached every node"
+            f"tombstones at {seconds(forgot[0].time)}, before the remove had reached every node"
         )
     return text, [remove.event, *forgot]
 

@@ -104,7 +104,7 @@ class StateDivergence(Stepwise):
         node, other = event.node, known.node
         since = self._agreed.get(node, 0)
         whose = f"the state of {other}" if other != node else "its own state before a restart"
-        agreed = f"They last agreed at index {since}" if since else "No earlier index was compared"
+        agreed = f"The states last agreed at index {since}" if since else "No earlier index was compared"
         details, identities = self._between(since + 1, index, node, other)
         self._report(
             self.name,
@@ -135,7 +135,7 @@ class StateDivergence(Stepwise):
             if mine is UNKNOWN or theirs is UNKNOWN:
                 continue
             if mine != theirs:
-                differ.append(f"at index {index}, {node} has {named(mine)} and {other} has {named(theirs)}")
+                differ.append(f"at index {index}, {node} had {named(mine)} and {other} had {named(theirs)}")
                 identities[:0] = [mine, theirs]
             elif mine:
                 same.append(f"{index} ({named(mine)})")

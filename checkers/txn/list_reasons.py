@@ -60,7 +60,7 @@ class ListReasons:
                 top = int(lists.top[key])
                 reader = micro.operation(int(micro.txn[top]))
                 seen = f"{who(reader.invoke)} (op {reader.indexes()[-1]}) read {shown(micro.value_of(top), one, two)}"
-                where = " after it" if read else ", which no read observed"
+                where = " after it" if read else ", which was never read"
                 done = f"{first} appended {text(one)} to {named(name)} and {second} appended {text(two)}"
                 return f"{done}{where}: {seen}", name
         raise AssertionError("every ww edge must have a reason")

@@ -67,7 +67,7 @@ class RegisterReasons:
                 key, seen, new = micro.key_of(m), text(micro.value_of(m)), text(micro.value_of(other))
                 if initial:
                     return (
-                        f"{first} read {named(key)} as {seen}, before any write to that key, including {second}'s",
+                        f"{first} read {named(key)} as {seen}, before {second} or any other transaction wrote to it",
                         key,
                     )
                 did = (

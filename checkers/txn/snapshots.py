@@ -77,7 +77,7 @@ class Snapshots:
         name = self._micro.key_of(m)
         why = self._reasons.because(missed, first, second)[0]
         seen = f"if {second} had written that key first, {first} would have seen all of {second}'s writes"
-        return f"{why}; both wrote {named(name)}, and {seen}", name
+        return f"{why}. Both transactions wrote {named(name)}; {seen}", name
 
 
 def _missed(graph: Graph, txn: int) -> list[Edge]:

@@ -41,10 +41,10 @@ SHOWN_MAX = 100_000
 READ, APPEND = pieces.PARTS["read"], pieces.PARTS["append"]
 WHY = {
     pieces.STRANGE: "it supports only put, append and read",
-    pieces.NO_TEXT: "a put, or an append to a string, has a value that is not a string",
+    pieces.NO_TEXT: "a non-string value was written by a put or appended to a string",
     pieces.EMPTY: "an empty string was put or appended",
     pieces.ALIKE: "one written value is a prefix of another",
-    growth.REPEATED: "the result depends on which of several identical writes a read observed",
+    growth.REPEATED: "a read matches several identical writes, and the result depends on which one it saw",
 }
 
 

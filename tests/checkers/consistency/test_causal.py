@@ -23,7 +23,8 @@ def test_a_list_in_the_wrong_order_is_told_so() -> None:
     (anomaly,) = anomalies(ops)
     assert anomaly.op_indexes == [0, 1, 2, 3, 4, 5]
     assert (
-        "T3 read key x as [2 1]. That list has T1's append after T2's, although the reads and the process order "
+        "T3 read key x as [2 1]. That list shows the append by T1 after the append by T2, although "
+        "the reads and the process order "
         "imply T1 < T2" in anomaly.explanation
     )
 

@@ -171,7 +171,7 @@ def test_a_lease_nobody_saw_granted_is_not_judged() -> None:
 
 @pytest.mark.parametrize(
     ("f", "value", "words"),
-    [("grant", {}, "a grant needs the field lease"), ("renew", 3, "the renew does not name a lease")],
+    [("grant", {}, "a grant must return a `lease` field"), ("renew", 3, "the renew does not name a lease")],
 )
 def test_what_is_no_lease_is_told(f: str, value: Any, words: str) -> None:
     h = History()

@@ -124,7 +124,7 @@ def test_a_traitor_is_not_listened_to_and_cannot_be_the_second_witness() -> None
     events = [decide("n0", 1, "a"), decide("n1", 1, "b")]
     assert types(judge(Agreement(), *events)) == ["disagreement"]
     result = judge(Agreement(), *events, byzantine=["n1"])
-    assert (result.verdict, result.why) == ("unknown", "no index was decided by two correct nodes")
+    assert (result.verdict, result.why) == ("unknown", "no two correct nodes decided the same index")
     assert result.coverage["byzantine"] == ["n1"]
 
 

@@ -231,8 +231,8 @@ def test_the_trace_tells_who_was_never_told_of_a_remove() -> None:
     never = came_back(("n2", "forgot", {"id": "n2:1"}, 300))
     assert never.explanation.endswith(
         "Why the element is still present: it was removed on n2 (0.005000 s), and n1 never learned of the "
-        "remove. n2 had received the remove, but started to discard tombstones at 0.300000 s, before it had "
-        "reached every node"
+        "remove. n2 had received the remove, but started to discard tombstones at 0.300000 s, before the "
+        "remove had reached every node"
     )
     assert never.trace_indexes == [3, 4]
     assert came_back().explanation.endswith("and n1 never learned of the remove")

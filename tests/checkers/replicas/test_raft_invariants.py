@@ -344,7 +344,7 @@ LOST: dict[str, tuple[list[Event], str, list[int]]] = {
         [*TWO_OF_THREE, append("n2", 1, A), lead("n2", 2)],
         (
             "n2 became leader of term 2 at 0.010000 s without entry 2 of term 1 (request c1:2"
-            "), which had been committed in an earlier term by n0 at 0.008000 s. The new leader's log ends at index "
+            "), which had been committed in an earlier term by n0 at 0.008000 s. The new leader's log ended at index "
             "1"
         ),
         [8, 10],

@@ -41,7 +41,7 @@ def test_the_first_index_the_nodes_and_the_entries_are_named() -> None:
     (anomaly,) = judge(StateDivergence(), *logs, *told, apply("n0", 4, 10), ops=ops).anomalies[:1]
     assert anomaly.explanation.startswith(
         "after applying index 3, the state of n1 was 9 (reported at 0.005000 s), but the state of n0 was 8 "
-        "(reported at 0.004000 s). They last agreed at index 2; both applied entry 3 (request c2:1). "
+        "(reported at 0.004000 s). The states last agreed at index 2; both applied entry 3 (request c2:1). "
         "Request c2:1 is the write of 5 to key"
     )
     assert (anomaly.trace_indexes, anomaly.op_indexes) == ([4, 5], [0, 1])
@@ -53,7 +53,7 @@ def test_where_the_logs_differ_that_is_said() -> None:
         (n, "append", {"index": 1, "entries": [[1, "c1:1"], [1, f"c{k}:2"]]}) for k, n in enumerate(NODES[:2])
     ]
     (anomaly,) = judge(StateDivergence(), *logs, apply("n0", 2, 1), apply("n1", 2, 2)).anomalies
-    assert "at index 2, n1 has request c1:2 and n0 has request c0:2" in anomaly.explanation
+    assert "at index 2, n1 had request c1:2 and n0 had request c0:2" in anomaly.explanation
 
 
 def test_a_node_that_replays_its_log_must_come_to_its_own_state() -> None:
