@@ -110,8 +110,8 @@ def resolve(reference: str) -> Any:
     if is_local(reference):
         raise OwnFileError(
             f"{reference} was an in-memory Python object that cannot be imported by name. Define it at the "
-            "top level of an imported module so that it can be named as FILE.py:NAME, or repeat the run "
-            "from the program that created it."
+            "top level of an imported module so that FILE.py:NAME can refer to it, or repeat the "
+            "run from the original program."
         )
     if not is_file(reference) or not name:
         raise OwnFileError(f"expected FILE.py:NAME, got {reference!r}")

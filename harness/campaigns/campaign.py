@@ -244,7 +244,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
         cells = _cells(matrix, f"{place}matrix" if own else "matrix", source)
         seeds = _seeds(campaign, group, overrides, place, source)
         if len(planned) + len(cells) * len(seeds) > RUNS_MAX:
-            raise UsageError(f"{source}: the campaign has more than {RUNS_MAX} runs, which is the limit")
+            raise UsageError(f"{source}: the campaign exceeds the limit of {RUNS_MAX} runs")
         signs = _signs(campaign, group, place, source)
         expect = group.expect or campaign.expect
         vary = campaign.vary if group.vary is None else group.vary

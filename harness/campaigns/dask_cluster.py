@@ -167,7 +167,7 @@ class DaskCluster:
             self._client.__init__(address, timeout=CONNECT_S, set_as_default=False)
         except Exception as e:  # TypeError, if certificates are missing or the scheduler is too old
             self._client.status = "closed"  # or its finalizer waits 20 s for a connection that never opened
-            why = f"no Dask scheduler responds at {address}; expected a scheduler address such as tcp://HOST:PORT"
+            why = f"no Dask scheduler responded at {address}; expected a scheduler address such as tcp://HOST:PORT"
             if not isinstance(e, OSError | ValueError):
                 why = (
                     f"cannot connect to {address} ({type(e).__name__}: {e}). Check that the scheduler runs "

@@ -116,7 +116,7 @@ def _raft(needs: Requirements, load: float) -> Advice:
     else:
         reasons = [
             "a single node recovers from crashes and power losses, but not from the loss of its disk",
-            "two nodes would be worse: both must agree, so losing either stops the fleet",
+            "two nodes would be worse than one, because the fleet would stop if either node failed",
         ]
     reasons.append(_explain_load(needs, load))
     start = "splitbrain fleet up"
@@ -144,8 +144,8 @@ def _hybrid(needs: Requirements, voters: int, load: float) -> Advice:
         else "add a spare machine so that a dead voter can be replaced automatically",
         "notes use gossip and stay writable during a partition, but claims need a majority of the voters",
         (
-            "if two writes to a note are concurrent, the later one wins; losing a machine also loses any "
-            "writes that it has not replicated yet"
+            "if two writes to a note are concurrent, the later one wins; unreplicated writes are "
+            "lost if their machine is lost"
         ),
         _explain_load(needs, load),
         "the first machine prints one join command for all the other machines",

@@ -326,7 +326,7 @@ class Conductor:
                 result.reason = "starved"
                 result.why = (
                     f"{first[1].sign} occurred in {first[1].folder} under CPU starvation, but did not recur "
-                    "when the run was repeated with no other runs in progress"
+                    "when the run was repeated in isolation"
                 )
             self._finished(job, result)
 
@@ -352,8 +352,10 @@ class Conductor:
             self._finished(job, entry)
             return
         self.progress.note(
-            f"{job.relative}: {entry.sign} occurred under CPU starvation. To confirm it, the run will be "
-            "repeated with no other runs in progress.",
+            (
+                f"{job.relative}: {entry.sign} occurred under CPU starvation. The run will be repeated "
+                "in isolation to confirm the failure."
+            ),
             job.relative,
         )
         shutil.rmtree(job.folder + STARVED, ignore_errors=True)

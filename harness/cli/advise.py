@@ -36,7 +36,7 @@ def advise(
         int, typer.Option(help="Number of Byzantine nodes to tolerate.", min=0, metavar="N")
     ] = 0,
     cut_off: Annotated[
-        bool, typer.Option("--cut-off", help="Require notes to stay writable on both sides of a partition.")
+        bool, typer.Option("--cut-off", help="Require that notes stay writable on both sides of a partition.")
     ] = False,
     tasks: Annotated[
         bool, typer.Option("--tasks", help="Require tasks and locks as well as notes (use with --cut-off).")

@@ -42,7 +42,7 @@ def check(
         typer.Option(
             "--workload",
             "--checker",
-            help="Use this workload's checkers, or the checker with this name.",
+            help="Name of a checker, or of a workload whose checkers should run.",
             metavar="NAME",
         ),
     ] = None,

@@ -205,7 +205,7 @@ def image(
 
 def sweep(
     hosts: Annotated[
-        Path | None, typer.Option(help="Clean the hosts listed in this file, over SSH.", metavar="FILE")
+        Path | None, typer.Option(help="Clean up the SSH hosts listed in this file.", metavar="FILE")
     ] = None,
     force: Annotated[
         bool,

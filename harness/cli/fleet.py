@@ -47,7 +47,10 @@ def register(app: typer.Typer) -> None:
 
 def down(
     everything: Annotated[
-        bool, typer.Option("--all", help="First stop this directory's workers and their commands.")
+        bool,
+        typer.Option(
+            "--all", help="Stop this directory's workers and their commands before stopping the nodes."
+        ),
     ] = False,
 ) -> int:
     with usage_errors("down"):
@@ -136,7 +139,7 @@ def work(
     tries: Annotated[
         int,
         typer.Option(
-            help="Maximum number of attempts for a task that has no --max-tries.", min=1, metavar="N"
+            help="Maximum number of attempts per task, unless the task sets --max-tries.", min=1, metavar="N"
         ),
     ] = 3,
     until_done: Annotated[bool, typer.Option("--until-done", help="Exit when no tasks remain.")] = False,
@@ -210,7 +213,7 @@ def replace(
     with usage_errors("replace"), (local := Local(Path(find_project_dir()))).locked():
         if local.strategy != "raft":
             why = (
-                "a hybrid fleet replaces dead voters itself"
+                "a hybrid fleet replaces dead voters automatically"
                 if local.strategy == "hybrid"
                 else f"a {local.strategy} fleet has no voters"
             )

@@ -82,7 +82,7 @@ def join(local: Local, seed: Topology, secret: str, where: str) -> None:
         raise Refused(
             UNREACHABLE,
             f"--join: no contact with {seed.node} in {JOIN_S:g} s; "
-            f"this machine must reach {seed_address}, and the others must reach {where}",
+            f"check that this machine can reach {seed_address} and that the other machines can reach {where}",
         ) from e
 
 

@@ -37,7 +37,10 @@ def lock(
     lease: Annotated[
         float,
         typer.Option(
-            help="Seconds until the lock expires; renewed while CMD runs.", min=0.3, max=86_400, metavar="S"
+            help="Seconds until the lock expires. The lock is renewed while CMD runs.",
+            min=0.3,
+            max=86_400,
+            metavar="S",
         ),
     ] = LEASE_S,
 ) -> int:

@@ -71,7 +71,7 @@ def add_plan(fleet: Fleet, plan: list[Task], *, update: bool, dry_run: bool) -> 
             notes = {
                 "failed": ["retried"],
                 "cancelled": ["still cancelled"],
-                "claimed": ["from its next attempt"],
+                "claimed": ["effective on the next attempt"],
             }
             say(f"{name}: {'; '.join([*_described(board[name], changes), *notes.get(state, ())])}")
     total = ", ".join(f"{counts[kind]} {kind}" for kind in ("added", "edited", "retried"))
@@ -90,7 +90,7 @@ def _malformed(task: Task) -> Iterator[str]:
             yield f"task {task['name']!r:.80}: {field}: {str(e).partition(' - at ')[0]}"
         except Refused as e:
             is_split = field not in FIELDS and value is None  # YAML ends a value in braces at a comma
-            yield f"{e.text} (quote a description that has a comma)" if is_split else e.text
+            yield f"{e.text} (put the description in quotes if it contains a comma)" if is_split else e.text
 
 
 def _compare(
@@ -136,7 +136,7 @@ def _compare(
         mistakes.append(f"dependency cycle: {' after '.join(map(repr, reversed(e.args[1]))):.300}")
     if mistakes := mistakes + differing:
         more = [f"and {len(mistakes) - MISTAKES_MAX} more"] if mistakes[MISTAKES_MAX:] else []
-        advice = ["--update applies the differences, and --dry-run shows them first"] if differing else []
+        advice = ["use --update to apply the changes, and add --dry-run to preview them"] if differing else []
         listed = " | ".join(map(one_line, mistakes[:MISTAKES_MAX] + more + advice))
         raise UsageError(f"fleet add: nothing was changed: {listed}")
     return board, {name: edits[name] for name in order if name in edits}

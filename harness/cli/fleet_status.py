@@ -42,7 +42,7 @@ def status(
     task: Annotated[str, typer.Argument(help="Show only this task, with its result.", metavar="[TASK]")] = "",
     watch: Annotated[bool, typer.Option("--watch", help="Refresh until Ctrl-C.")] = False,
     json: Annotated[
-        bool, typer.Option("--json", help="Print JSON; with --watch, one line per change.")
+        bool, typer.Option("--json", help="Print JSON (one line per change with --watch).")
     ] = False,
     seconds: Annotated[
         float,
@@ -53,7 +53,7 @@ def status(
 ) -> int:
     """Return 1 if the fleet does not serve."""
     if (watch and task) or (seconds != inf and not watch):
-        raise UsageError("fleet status: --watch takes no TASK, and --seconds needs --watch")
+        raise UsageError("fleet status: --watch cannot be combined with TASK, and --seconds requires --watch")
     overview = None
     with board("status", TIMEOUT_S) as fleet:
         if task:

@@ -52,7 +52,9 @@ Timeout = Annotated[
 ]
 Backoff = Annotated[
     float | None,
-    typer.Option(help="Seconds to wait after a failed attempt; doubles each time.", min=0, metavar="S"),
+    typer.Option(
+        help="Seconds to wait before a retry. The delay doubles after each failure.", min=0, metavar="S"
+    ),
 ]
 MaxTries = Annotated[
     int | None, typer.Option(help="Fail the task after this many attempts.", min=0, metavar="N")
@@ -135,10 +137,14 @@ def _warn_if_blocked(fleet: Fleet, tasks: list[str]) -> None:
 
 
 def list_tasks(
-    prefix: Annotated[str, typer.Argument(help="Only names with this prefix.", metavar="[PREFIX]")] = "",
+    prefix: Annotated[
+        str, typer.Argument(help="List only tasks whose names start with this prefix.", metavar="[PREFIX]")
+    ] = "",
     state: Annotated[
         list[str] | None,
-        typer.Option(help=f"Only these states: {', '.join(STATES)}, {STUCK}.", metavar="STATE,..."),
+        typer.Option(
+            help=f"List only tasks in these states: {', '.join(STATES)}, {STUCK}.", metavar="STATE,..."
+        ),
     ] = None,
     limit: Annotated[int, typer.Option(help="Maximum number of tasks (0: all).", min=0, metavar="N")] = 100,
     json: Annotated[bool, typer.Option("--json", help="Print each task as a line of JSON.")] = False,
@@ -161,7 +167,7 @@ def list_tasks(
     for line in map(as_text, tasks) if json else table if tasks else ["no tasks"]:
         say(line)
     if page.total > len(tasks) == limit:
-        typer.echo(f"and {page.total - len(tasks)} more; --limit 0 lists all", err=True)
+        typer.echo(f"and {page.total - len(tasks)} more; use --limit 0 to list all tasks", err=True)
     return OK
 
 
@@ -191,7 +197,7 @@ def edit(
     with board("edit") as fleet:
         state = fleet.edit(name, what, after=names(after), not_after=names(not_after), **settings)
         if state == "claimed":
-            say(f"{name}: edited while running, so the change applies from its next attempt")
+            say(f"{name}: edited while running, so the change takes effect on the next attempt")
         elif state in STOPPED:
             say(f"{name}: edited, but still {state}; use `fleet retry` to run it again")
         else:
@@ -202,7 +208,9 @@ def edit(
 
 def cancel(
     tasks: Names,
-    reason: Annotated[str, typer.Option(help="Stored as the task's result.", metavar="TEXT")] = "",
+    reason: Annotated[
+        str, typer.Option(help="The reason, which is stored as the task's result.", metavar="TEXT")
+    ] = "",
     dependents: Annotated[
         bool,
         typer.Option(
@@ -331,7 +339,10 @@ def postpone(
     words: Annotated[
         list[str] | None,
         typer.Argument(
-            help="Tasks to wait for: a name and a description for each new task, or comma-separated existing names.",
+            help=(
+                "Tasks to wait for. Give a name and a description for each new task, or a "
+                "comma-separated list of existing tasks."
+            ),
             metavar="[NAME WHAT]...",
         ),
     ] = None,
@@ -370,7 +381,9 @@ def postpone(
 
 
 def fail(
-    reason: Annotated[str, typer.Argument(help="Stored as the task's result.", metavar="REASON")],
+    reason: Annotated[
+        str, typer.Argument(help="The reason, which is stored as the task's result.", metavar="REASON")
+    ],
     task: Held = "",
     token: Token = None,
 ) -> int:

@@ -339,7 +339,8 @@ def _join(local: Local, seed: Seed, secret: str, host: str, port: int, settings:
         local.join(free_name(seed.members), host, port=port)
     else:
         raise UsageError(
-            f"fleet up: --join: the fleet at {seed.client} uses gossip, so its machines are fixed by --hosts"
+            f"fleet up: --join: the fleet at {seed.client} uses gossip, so it is limited to the "
+            "machines listed in --hosts"
         )
 
 

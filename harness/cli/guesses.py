@@ -55,7 +55,7 @@ def alternatives(checker: str, model: str | None, history: History, given: Optio
             "a weaker model also applies to these operations", INVALID, Then.HINT, WEAKER[model or checker]
         )
     if checker == "rw-register" and "initial" not in given and (first := _read_first(history)) is not None:
-        what = f"{value(first)} is read before any write has completed, so it may be the initial value"
+        what = f"{value(first)} was read before any write had completed, so it may be the initial value"
         yield Unused(what, INVALID, Then.ASK, [{"initial": first}], quiet=True)
     if checker in STRONGER:
         what, stronger = STRONGER[checker]

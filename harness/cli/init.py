@@ -14,7 +14,7 @@ from harness.errors import UsageError, refused_file
 
 
 def register(app: typer.Typer) -> None:
-    app.command("init", help="Create an example service with a client and a campaign that tests it.")(init)
+    app.command("init", help="Create an example service, a client and a test campaign.")(init)
 
 
 def init(

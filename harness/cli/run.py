@@ -68,9 +68,7 @@ def run(
         list[str] | None,
         typer.Option(help="Run only this group of the campaign; repeatable.", metavar="NAME"),
     ] = None,
-    resume: Annotated[
-        bool, typer.Option("--resume", help="Continue the campaign where it was last interrupted.")
-    ] = False,
+    resume: Annotated[bool, typer.Option("--resume", help="Resume an interrupted campaign.")] = False,
     no_shrink: Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")] = False,
     clusters: ClustersOption = None,
 ) -> int:

@@ -60,8 +60,7 @@ def other_failures(folder: Path, checked: Container[str]) -> list[str]:
     except (OSError, msgspec.MsgspecError, KeyError, TypeError):
         return []
     return [
-        f"the original run failed the {result.checker} checker, which is not part of this check; "
-        "see the run's report"
+        f"the original run failed the {result.checker} checker, which was not run this time; see the run's report"
         for result in results
         if result.verdict == "invalid" and result.checker not in checked
     ]

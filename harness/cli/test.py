@@ -63,8 +63,8 @@ def one_run(
     workload: Annotated[
         str | None,
         typer.Option(
-            help="Operations that clients send (default: register, or the system's own); see: splitbrain list "
-            "workloads.",
+            help="Operations that clients send (default: register, unless the system has its own "
+            "default); see: splitbrain list workloads.",
             metavar="NAME",
         ),
     ] = None,

@@ -93,7 +93,9 @@ def outcome(answer: Answer, tolerance: float) -> str:
     if answer.outcome == "same":
         return f"no difference beyond {100 * tolerance:g} %"
     if answer.more is None:
-        return "the difference is so close to the tolerance that more runs would not settle it"
+        return (
+            "the difference is so close to the tolerance that more runs are unlikely to give a clear result"
+        )
     return f"about {_rounded(answer.more)} more runs per campaign are needed to decide"
 
 

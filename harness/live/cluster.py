@@ -423,7 +423,7 @@ class LiveCluster(LiveRuntime):
                     state.losing_power = False
                 member = state.member
                 if not isinstance(member, Breakable):
-                    raise UsageError(f"{node}: its data is not accessible in this environment")
+                    raise UsageError(f"{node}: the node's data is not accessible in this environment")
                 ended_ns = time.monotonic_ns()
                 lost = await member.lose_power(self._power[node])
                 state.lost_bytes += lost

@@ -99,8 +99,8 @@ def looked_up(spec: RunSpec) -> Plan:
     if spec.bin is None and system is None and foreign is None:
         if spec.system == "mcp":
             raise UsageError(
-                "system: testing an MCP server needs a file that starts it and maps requests to its tools. "
-                "Use --system ./FILE.py --env process (docs/mcp.md)"
+                "system: testing an MCP server needs a Python file that starts the server and maps "
+                "requests to tool calls. Use --system ./FILE.py --env process (docs/mcp.md)"
             )
         known = (*SYSTEMS, *adapters())
         raise UsageError(f"system: unknown system {spec.system!r}{nearest(spec.system, known)}")
@@ -167,7 +167,7 @@ def _check_system(subject: Subject) -> None:
     if missing:
         raise UsageError(
             f"workload: {spec.workload!r} sends {', '.join(missing)}, which system {spec.system!r} does not "
-            f"support; it supports {', '.join(sorted(_served(subject)))}"
+            f"support; supported requests: {', '.join(sorted(_served(subject)))}"
         )
     if system is None:
         return

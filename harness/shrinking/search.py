@@ -267,7 +267,7 @@ def _record(spec: RunSpec, sign: str) -> _Record:
         proof = next((a for r, a in worst_first(results) if f"{r.checker}:{a.type}" == sign), None)
         if proof is None:
             raise UsageError(
-                f"the replay does not reproduce {sign}, because the run was recorded by a different build"
+                f"the replay did not reproduce {sign}, because the run was recorded by a different build"
             )
         return _Record(planned, history, proof, _seen_ms(proof, history, again / "trace.jsonl"))
 

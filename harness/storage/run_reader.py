@@ -96,7 +96,8 @@ def read(folder: Path) -> Run:
 def _history(path: Path, notes: list[str]) -> History:
     if not path.is_file():
         notes.append(
-            "history.jsonl is missing: campaigns delete it when a run passes. Replay the run to restore it."
+            "history.jsonl is missing: campaigns delete this file when a run passes. Replay the "
+            "run to restore the file."
         )
         return History.from_ops(())
     try:

@@ -127,7 +127,7 @@ def client_file(namespace: Mapping[str, Any]) -> dict[str, Any]:
     server, invoke = namespace["server"], namespace.get("invoke")
     if not isinstance(server, str):
         raise ValueError(  # noqa: TRY004
-            f"server: expected a string with the command that starts the MCP server, got {server!r}"
+            f"server: expected the MCP server's command line as a string, got {server!r}"
         )
     if not callable(invoke):
         raise ValueError(f"invoke: expected a function invoke(op, call), got {invoke!r}")  # noqa: TRY004

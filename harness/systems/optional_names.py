@@ -168,7 +168,8 @@ def settings_of(file: UserFile) -> dict[str, Any]:
                 "or use None as the value to silence this warning."
             )
             _warn(
-                file, f"{name} is not treated as a setting, because the file's own code uses that name. {how}"
+                file,
+                f"{name} is not treated as a setting, because the file uses that name in its code. {how}",
             )
             del found[name]
     _warn_of_typos(file, uses)

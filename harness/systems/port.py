@@ -184,7 +184,7 @@ class Adapter:
         """
         if inside and not (image or self.image or self.packages):
             raise ValueError(
-                f"system: {self.name} specifies neither an image nor packages to build one from; pass --image NAME"
+                f"system: {self.name} does not specify an image or a list of packages; pass --image NAME"
             )
 
     def command(self, place: Place) -> list[str]:

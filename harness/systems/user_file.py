@@ -83,7 +83,7 @@ class ClientFileAdapter(Adapter):
         if inside and not (image or self.image):
             if not (self.packages or self._files):
                 raise ValueError(
-                    f"system: {self.name} needs an image, or packages or files to build one from; "
+                    f"system: {self.name} needs an image, but specifies no image, packages or files; "
                     "pass --image NAME"
                 )
             if self._command is None:

@@ -97,7 +97,11 @@ class ContainerHosts:
         while True:
             try:
                 count = len(self._host.client.api.containers(quiet=True, filters=running))
-                why = "" if count == len(self._names) else "has lost some of the run's containers"
+                why = (
+                    ""
+                    if count == len(self._names)
+                    else "reports that some of the run's containers are no longer running"
+                )
             except TROUBLE:
                 why = "has stopped responding"
             if not why or time.monotonic() > deadline:

@@ -87,8 +87,8 @@ def _same_places(hosts: Sequence[Host]) -> str:
                 return f"{host.name}'s address {host.at} is IPv6, but packet filtering supports only IPv4"
             if address.is_loopback:
                 return (
-                    f"{host.name}'s address {host.at} is a loopback address, so packets do not identify "
-                    "their sender"
+                    f"{host.name}'s address {host.at} is a loopback address, "
+                    "so the sender of a packet cannot be identified"
                 )
         except ValueError:
             return f"hosts file: the `address` of {host.name} must be an IP address, but {host.at!r} is a host name"

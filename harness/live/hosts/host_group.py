@@ -180,7 +180,7 @@ class Fleet:
             if why:
                 self.given_up = True
                 raise RemoteError(
-                    f"{why}, so the run was aborted. To remove what it left behind, run: {self._found.sweep}"
+                    f"{why}, so the run was aborted. To clean up the hosts, run: {self._found.sweep}"
                 )
             self._flush_warnings(count)
             await asyncio.sleep(LOOK_S)

@@ -158,7 +158,9 @@ class Machine:
     def _breakable(self) -> Breakable:
         member = self._state.member
         if not isinstance(member, Breakable):
-            raise UsageError(f"{member.name}: its data and memory are not accessible in this environment")
+            raise UsageError(
+                f"{member.name}: the node's data and memory are not accessible in this environment"
+            )
         return member
 
     # --- processor and memory -------------------------------------------------------------------------------

@@ -84,7 +84,7 @@ class SshRemote:
             )
         except paramiko.ChannelException as e:
             if e.code == FORWARDING_REFUSED:
-                hint = "enable AllowTcpForwarding in its sshd_config, or set direct to true in the hosts file"
+                hint = "enable AllowTcpForwarding in the host's sshd_config, or set `direct: true` in the hosts file"
                 raise RemoteError(
                     f"{self.name}: {self.host.host} does not allow TCP forwarding; {hint}"
                 ) from e

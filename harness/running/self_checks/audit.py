@@ -158,12 +158,12 @@ def unhealed(
             if count:
                 return f"link {link[0]}>{link[1]} {what} {count} frames after the last heal"
     for node in (n for f in found if f.permanent and LIFE in f.takes for n in f.targets if states[n].up):
-        return f"{node} is running, although a permanent fault should keep it down"
+        return f"{node} was running, although a permanent fault should have kept it down"
     applied = [f for f in found if f.stop is not None]
     for node in sorted(states.keys() - excused):
         state = states[node]
         if state.paused:
-            return f"{node} is still paused after the last heal"
+            return f"{node} was still paused after the last heal"
         if (
             not state.up
             and not state.asleep
@@ -172,20 +172,20 @@ def unhealed(
         ):
             return f"{node} was not restarted after the last heal"
         if state.disk:
-            return f"{node}'s disk is still faulty ({state.disk}) after the last heal"
+            return f"{node}'s disk was still faulty ({state.disk}) after the last heal"
         if state.damaged:
-            return f"{node}'s data is still damaged ({state.damaged} bytes) after the last heal"
+            return f"{node}'s data was still damaged ({state.damaged} bytes) after the last heal"
         if state.limits:
-            return f"{node} still has resource limits ({state.limits}) after the last heal"
+            return f"{node} still had resource limits ({state.limits}) after the last heal"
         if state.lying:
-            return f"{node} is still Byzantine ({state.lying}) after the last heal"
+            return f"{node} was still Byzantine ({state.lying}) after the last heal"
         asked = [f.detail for f in applied if CLOCK in f.takes and node in f.targets]
         if asked and abs(state.clock_rate_ppm) > RATE_PPM_MAX:
-            return f"{node}'s clock still runs {state.clock_rate_ppm} ppm fast after the last heal"
+            return f"{node}'s clock was still running {state.clock_rate_ppm} ppm fast after the last heal"
         # Clock drift leaves an offset even after it is healed, so check the offset only if there was no drift.
         drifted = any(detail.get("rate_ppm") for detail in asked)
         if asked and not drifted and abs(state.clock_offset_ns) > OFFSET_NS_MAX:
-            return f"{node}'s clock is still {state.clock_offset_ns} ns off after the last heal"
+            return f"{node}'s clock was still {state.clock_offset_ns} ns off after the last heal"
     return ""
 
 

@@ -135,7 +135,7 @@ def test_what_cannot_be_used_is_refused_before_anything_runs(
     monkeypatch.setattr(dask_cluster, "CONNECT_S", 1)
     refused(
         call("run", "c.yaml", "--dask", "tcp://127.0.0.1:9"),
-        "no Dask scheduler responds at tcp://127.0.0.1:9",
+        "no Dask scheduler responded at tcp://127.0.0.1:9",
     )
     refused(call("run", "c.yaml", "--dask", "tls://127.0.0.1:9"), "cannot connect to tls://", "certificates")
     assert not Path("store").exists()

@@ -62,7 +62,7 @@ def test_a_server_that_does_not_start_ends_the_run_with_its_last_words(tmp_path:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("server = 3", "server: expected a string with the command that starts the MCP server"),
+        ("server = 3", "server: expected the MCP server's command line as a string"),
         ('server = "x"', "invoke: expected a function"),
     ],
 )

@@ -190,8 +190,10 @@ def test_an_engine_that_goes_away_ends_the_run_in_one_line(
         _, said = harness.communicate()
         assert harness.returncode == 254, said
         assert re.fullmatch(
-            f"splitbrain: docker: the engine at {url} has stopped responding, so the run was aborted. To remove "
-            "what it left behind, run: splitbrain cluster sweep\n",
+            (
+                f"splitbrain: docker: the engine at {url} has stopped responding, so the run was "
+                "aborted. To clean up the hosts, run: splitbrain cluster sweep\n"
+            ),
             said,
         ), said
         assert any(op["type"] == "info" for op in recorded())

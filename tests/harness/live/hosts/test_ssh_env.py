@@ -283,7 +283,7 @@ def test_hosts_that_are_one_machine_can_do_everything_without_root(loopback: Pat
     spec = spec_on(loopback, nodes=3)
     assert (
         no_filters(hosts_of(spec))
-        == "me0's address 127.0.0.1 is a loopback address, so packets do not identify their sender"
+        == "me0's address 127.0.0.1 is a loopback address, so the sender of a packet cannot be identified"
     )
     assert looked_up(spec).environment.faults(looked_up(spec)) == {
         family.name for family in FAMILIES.values()

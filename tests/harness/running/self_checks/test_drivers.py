@@ -88,7 +88,7 @@ HEALS = {
     "link:loss": ("release", r"link n\d>n\d altered \d+ frames after the last heal"),
     "kill:one": ("start", r"n\d was not restarted after the last heal"),
     "power-loss:one": ("start", r"n\d was not restarted after the last heal"),
-    "pause:one": ("resume", r"n\d is still paused after the last heal"),
+    "pause:one": ("resume", r"n\d was still paused after the last heal"),
 }
 
 
