@@ -125,7 +125,7 @@ _BACK = Parameter("span_ms", 1, SPAN_MS_MAX, lambda s: s.between(50, 400))
 
 FAMILY = Family(
     "byzantine",
-    "nodes behave in Byzantine ways",
+    "nodes exhibit Byzantine behaviour",
     (
         _shape("equivocate", "a node sends conflicting values, proposals and votes to different nodes", 4),
         _shape("withhold", "a node withholds some or all messages from some nodes", 2, _SHARE),

@@ -166,7 +166,8 @@ FAMILY = Family(
         ),
         Shape(
             "corruption",
-            "a fraction of the messages is corrupted in transit, and dropped by receivers that verify them",
+            "a fraction of the messages is corrupted in transit; receivers that verify messages drop "
+            "the corrupted ones",
             1,
             _TARGETS,
             (_ppm("corrupt_ppm", 50_000, 500_000),),

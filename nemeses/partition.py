@@ -310,7 +310,7 @@ FAMILY = Family(
         Shape("isolated-node", "one node is cut off", 1, (("one", 1), ("follower", 1)), nodes_min=2),
         Shape(
             EXPELLED,
-            "one node is cut off, and the others remove it while it keeps running",
+            "one node is cut off, and the others remove it from the cluster while it is still running",
             2,
             nodes_min=3,
             borne=True,

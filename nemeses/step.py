@@ -145,7 +145,7 @@ _WHO = (("all", 3), ("one", 1))
 
 FAMILY = Family(
     "step",
-    "one message, write or sync goes wrong (simulation only)",
+    "a fault affects a single message, write or sync (simulation only)",
     (
         Shape(DROP, "one message is lost", 3, _WHO, (_MESSAGE, _NTH), nodes_min=2),
         Shape(

@@ -23,8 +23,8 @@ OPTIONS = (
         5,
         0,
         50,
-        "percentage of operations that commit offsets; the same percentage read the committed offsets, and the "
-        "rest are sends",
+        "percentage of operations that commit offsets. Reads of committed offsets are equally frequent, "
+        "and the remaining operations are sends",
     ),
 )
 Messages = dict[str, list[tuple[int, Any]] | None] | None

@@ -20,10 +20,16 @@ from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import field, ok
 
-USES = Option("use_percent", 40, 0, 90, "percentage of a lock holder's operations that use its fencing token")
+USES = Option(
+    "use_percent",
+    40,
+    0,
+    90,
+    "percentage of operations that use the fencing token while a client holds the lock",
+)
 KEY_S = (
-    "seconds before switching to new keys (0 means never). With 0, a client whose request got no "
-    "response may hold a key forever"
+    "seconds before switching to new keys (0 means never). If keys never change, a lost response can "
+    "leave a key locked forever"
 )
 
 

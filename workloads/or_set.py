@@ -26,7 +26,7 @@ OPTIONS = (
     Option(
         "read_percent", 15, 0, 100, "percentage of operations that are reads; each read returns the whole set"
     ),
-    Option("remove_percent", 35, 0, 100, "percentage of operations that are removes"),
+    Option("remove_percent", 35, 0, 100, "percentage of operations that remove an element"),
     Option(
         "again_percent",
         10,
@@ -44,7 +44,7 @@ NAMED_OPTIONS = (
         65,
         0,
         100,
-        "percentage of operations that are removes, as long as there are elements to remove",
+        "percentage of operations that remove an element, if one is available",
     ),
     Option(
         "again_percent",

@@ -61,7 +61,7 @@ OPTIONS = (
         50,
         "percentage of tasks that a worker reports as failed, so that another worker retries them",
     ),
-    Option("release_percent", 12, 0, 50, "percentage of tasks that a worker releases unfinished"),
+    Option("release_percent", 12, 0, 50, "percentage of tasks that a worker releases without finishing them"),
     Option(
         "list_percent",
         15,

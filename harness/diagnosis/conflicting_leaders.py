@@ -27,7 +27,7 @@ def from_leadership(incident: Incident, run: Evidence) -> Suspicion | None:
                     f"conflicting responses, {node} came back (at {words.seconds(away.stop)} s) and acted as "
                     f"{run.leader}.",
                     who=node,
-                    defect="A node that rejoins acts as leader with stale data instead of catching up first.",
+                    defect="After rejoining, a node acts as leader with stale data instead of catching up first.",
                     nodes=frozenset({node}),
                 )
     leaders = _leaders(run, moment, moment)

@@ -72,7 +72,9 @@ def _retry(fault: Fault, name: str, suspicion: Suspicion, run: Evidence) -> str:
 def _lost_writes(fault: Fault, name: str) -> str:
     """Describe which nodes lost unsynced data in a power-loss fault."""
     lost = fault.lost_writes
-    return f"in {name}, {words.listing(lost)} lost writes that had not been synced to disk" if lost else ""
+    return (
+        f"during {name}, {words.listing(lost)} lost writes that had not been synced to disk" if lost else ""
+    )
 
 
 def _takeover(fault: Fault, name: str, until: int, run: Evidence) -> str:

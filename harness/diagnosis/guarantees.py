@@ -6,39 +6,40 @@ from checkers.result import Result
 from checkers.txn.isolation import FORBIDDEN
 
 _PROMISES = {
-    "accountability": "Honest nodes follow the voting rules. Every node that breaks them is identified with "
-    "proof, and no honest node is accused.",
+    "accountability": "Honest nodes follow the voting rules. Any node that breaks the rules is proven "
+    "guilty, and no honest node is accused.",
     "adya-g2": "At most one insert-if-absent transaction succeeds for each key.",
-    "agreement": "Correct nodes agree on one log: the same values in the same order, each of them requested by a "
-    "client.",
+    "agreement": "Correct nodes agree on the values in the log and on their order. Every value comes "
+    "from a client request.",
     "availability": "The system serves requests, and recovers after a fault is healed.",
     "bank": "Each acknowledged transfer takes effect exactly once, and the total of all accounts never changes.",
-    "bft-agreement": "Honest nodes agree on one chain, and a quorum backs each decision, no matter what Byzantine "
-    "nodes send.",
+    "bft-agreement": "No matter what Byzantine nodes send, honest nodes agree on one chain and decide "
+    "only with a quorum of votes.",
     "bft-progress": "Honest nodes decide within a few rounds once the network is stable.",
     "bite": "The planned faults had an observable effect on their targets.",
     "catch-up": "Every healthy node catches up with the others.",
     "causal": "A client that sees a write also sees everything that the write depends on.",
     "causal-register": "A client that sees a write also sees everything that the write depends on.",
-    "causal-reverse": "A read that sees a write also sees every write that completed before that write began.",
+    "causal-reverse": "If one write completes before another begins, any read that sees the second "
+    "write also sees the first.",
     "convergence": "Once every fault is healed, all nodes converge to the same state.",
     "counter": "The counter's value is the sum of all increments.",
     "crdt": "Every node eventually merges all acknowledged updates.",
     "echo": "Each response echoes the payload of its request.",
     "elections": "In the absence of faults, the nodes elect a leader and keep it.",
-    "kafka": "A log delivers every acknowledged message, in order and at a single offset.",
+    "kafka": "A log delivers every acknowledged message in order, and each message has exactly one offset.",
     "leadership": "There is one leader at a time, and other nodes do not disrupt it.",
     "leases": "A lease has one holder at a time, and is not used after it expires.",
     "linearizability": "Linearizability: every operation appears to take effect atomically between its invocation "
     "and its response.",
     "list-append": "Transactions satisfy their isolation level.",
-    "lock": "A lock is held by one client at a time, and its fencing tokens increase.",
+    "lock": "A lock is held by one client at a time, and each new holder gets a higher fencing token.",
     "long-fork": "All readers see independent writes in the same order.",
     "membership": "Once every fault is healed, every node knows which members are up and which are down.",
     "monotonic": "A monotonic value never decreases.",
     "pn-counter": "Every node eventually reports the sum of all increments, each counted once.",
-    "progress": "Operations succeed while a quorum is healthy. Once faults are healed, they succeed on every "
-    "node and for every key.",
+    "progress": "Operations succeed while a quorum is healthy. Once faults are healed, operations "
+    "succeed on every node and for every key.",
     "queue": "A queue delivers only what was enqueued, and does not exceed the allowed number of redeliveries.",
     "raft-invariants": "Raft's safety properties: there is one leader per term, logs agree, committed entries are "
     "durable, and each request is executed once.",
@@ -48,7 +49,7 @@ _PROMISES = {
     "sessions": "A client sees its own writes, and never sees a value older than one it has already seen.",
     "set": "The final read contains every acknowledged element, and no element that was never added.",
     "set-full": "Every acknowledged element is visible to every later read.",
-    "spreading": "An update that one node accepts reaches all other nodes within the time limit.",
+    "spreading": "Once a node accepts an update, the update reaches all other nodes within the time limit.",
     "startup": "Every node starts successfully and does not crash with an exception.",
     "state-divergence": "Nodes that applied the same log have the same state.",
     "stats": "Enough operations succeed for the run to be meaningful.",

@@ -18,7 +18,7 @@ from harness.storage import run_reader
 REPORTED_NS = 15_000_000_000
 """A third-party system may serve from its new leader for this long before it reports the election."""
 UNREPLICATED = "A write is acknowledged before it is replicated to a majority of the nodes."
-UNSYNCED = "A node acknowledges a write, to a client or a peer, before syncing it to disk."
+UNSYNCED = "A node acknowledges a write to a client or peer before the write is synced to disk."
 UNCOMMITTED = "A write can be read before it is committed, and is later rolled back (dirty read)."
 
 

@@ -278,7 +278,7 @@ def _resurrected(step: _Step, _: Evidence) -> Suspicion:
     elif "returned" not in step.anomaly.data:
         how += f", yet {words.listing(step.nodes)} still had the element at the end of the run"
     if dropped := next((event for event in step.events if event.kind == "forgot"), None):
-        how += f"; {words.listing(nodes)} dropped the tombstone, starting at {words.seconds(dropped.time)} s"
+        how += f". {words.listing(nodes)} dropped the tombstone, starting at {words.seconds(dropped.time)} s"
     if returned := step.anomaly.data.get("returned"):
         how += f", and {returned['from']} sent the element back to {returned['to']} {step.at}"
     defect = (
@@ -311,7 +311,7 @@ def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
         if answered <= incarnation:
             suspects, defect = (
                 [member],
-                "A member refutes a report of its death without incrementing its incarnation number.",
+                "A member does not increment its incarnation number when it refutes a report that it is dead.",
             )
         else:
             defect = "A refutation does not reach the other members, or they ignore it."
@@ -372,7 +372,7 @@ _ROOT_CAUSES: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
     "uncertified": _as_explained(
         "A node decides without a quorum of votes: its threshold is too low, or it counts a vote more than once."
     ),
-    "unproved": _as_explained("A node accepts a proposal without the votes that justify it."),
+    "unproved": _as_explained("A node accepts a proposal that is not justified by enough votes."),
     "forged": _as_explained("A node does not verify signatures."),
     "amnesia": _as_explained("A node is locked on one value but votes for another."),
 }

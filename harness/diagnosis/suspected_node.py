@@ -121,7 +121,7 @@ def _diagnose_loss(incident: Incident, run: Evidence, who: str, rival: str, *, i
     elif next_leader or rival:
         defect = UNREPLICATED
     else:
-        defect = "Writes that one node acknowledges do not reach the other nodes."
+        defect = "A node acknowledges writes but fails to replicate them to the other nodes."
     return Suspicion(
         how=how,
         who=who,
@@ -154,7 +154,7 @@ def _diagnose_outage(incident: Incident, run: Evidence) -> Suspicion:
             how=f"The outcome of the {first.invoke.f} at {words.seconds(first.invoke.time)} s is unknown "
             f"({error_of(first) or 'no response'}); later requests were rejected "
             f"({error_of(last) or 'no reason given'}).",
-            defect="A request took effect but its response was lost, which leaves the key blocked.",
+            defect="A request took effect but its response was lost, so the key remained blocked.",
         )
     contacted = sorted({node for o in requests if (node := contacted_node(o))})
     errors = sorted({error for o in requests if (error := error_of(o))})
@@ -199,7 +199,8 @@ def _dissenting_follower(incident: Incident, run: Evidence) -> Suspicion | None:
     return Suspicion(
         how=f"In {run.term(led.term)}, {node} contradicted its {run.leader}, {leader}.",
         who=node,
-        defect="A node decides an entry that its leader did not choose, such as one from an earlier leader.",
+        defect="A follower commits a different entry than the current leader, such as an entry left "
+        "over from an earlier leader.",
         nodes=frozenset({node}),
         step=incident.events[1],
         earlier=incident.events[:1],

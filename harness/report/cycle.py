@@ -17,9 +17,9 @@ LINE_CHARS, KEY_CHARS = 36, 12
 
 
 KINDS = {
-    "ww": "the second transaction overwrote a value that the first wrote",
-    "wr": "the second transaction read a value that the first wrote",
-    "rw": "the second transaction overwrote a value that the first read",
+    "ww": "the second transaction overwrote a value written by the first",
+    "wr": "the second transaction read a value written by the first",
+    "rw": "the second transaction overwrote a value read by the first",
     "process": "the same process ran the second transaction after the first",
     "realtime": "the second transaction began after the first completed",
 }

@@ -16,8 +16,8 @@ ROWS_MAX = 120
 """The maximum number of rows in the table of votes for one block height."""
 _VERBS = dict(zip(KINDS, ("proposes", "prevotes", "precommits"), strict=True))
 _EXPLANATIONS = {
-    "equivocation": "It signed two conflicting messages in the same round.",
-    "amnesia": "It precommitted one value and later voted for another, although no quorum had supported "
+    "equivocation": "The node signed two conflicting messages in the same round.",
+    "amnesia": "The node precommitted one value and later voted for another, although no quorum had supported "
     "the new value in the meantime.",
 }
 _AMNESIA_LABELS = {"precommit": "locks on a value", "prevote": "ignores its lock"}

@@ -92,7 +92,7 @@ def test_the_nodes_that_lost_writes_are_suspected_and_a_sync_marker_is_no_write(
     found = Anomaly("nonlinearizable", [*write, *read], data={"op": read[0], "kind": "lost write"})
     lines = run.write(tmp_path, invalid("linearizability", found))
     assert lines[-2] == f"Suspect: {suspect}"
-    assert f"Effect: In the power loss, {losers} lost writes that had not been synced to disk." in lines
+    assert f"Effect: During the power loss, {losers} lost writes that had not been synced to disk." in lines
 
 
 @pytest.mark.parametrize(("term", "suspect"), [(2, "n1"), (3, "n0 (leader of term 2) and n1")])

@@ -49,7 +49,7 @@ def test_a_history_without_times_is_told_by_its_order(tmp_path):
     found = made(STALE)
     page = report(tmp_path, found, [check(found, checker="linearizability", model="register")])
     text = " ".join(page.text)
-    assert page.h1 == "Invalid: an acknowledged write is missing from every later read."
+    assert page.h1 == "Invalid: an acknowledged write was missing from every later read."
     assert "4\u20135" in page.text
     assert "Latency" not in text
     assert "0.000 s" not in text
