@@ -289,7 +289,7 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
         ("down", ("splitbrain fleet up",)),
         ("replace n1", ("splitbrain fleet up",)),
         ("up --key-file key", ("--key-file needs --join",)),
-        ("status --seconds 1", ("--seconds needs --watch",)),
+        ("status --seconds 1", ("--seconds requires --watch",)),
         ("add", ("a NAME or --file",)),
         ("edit a", ("expected a new description or an option",)),
         ("list --state open", ("expected waiting, ready",)),

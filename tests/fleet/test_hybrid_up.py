@@ -62,7 +62,7 @@ def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
     assert join(at, b, a).code == join(at, c, b).code == 0
     assert at("c", "note", "plan").out == "one\n"
     assert join(at, c, b).code == 0, "the command can be repeated"
-    refused(at("c", "replace", described(a)["name"]), "replaces dead voters itself")
+    refused(at("c", "replace", described(a)["name"]), "replaces dead voters automatically")
     refused(at("c", "note", "plan", "two", "--if-revision", "0"), "if_revision")
 
     agent = Agent(c, SPLITBRAIN_AGENT='the "agent"')
@@ -140,7 +140,7 @@ def test_a_join_without_contact_is_undone(at, tmp_path, monkeypatch):
 
     monkeypatch.setattr(Local, "start", stall_and_start)
     monkeypatch.setattr(fleet_hybrid, "JOIN_S", 1.0)
-    refused(join(at, tmp_path / "b", tmp_path / "a"), "no contact with", "the others must reach")
+    refused(join(at, tmp_path / "b", tmp_path / "a"), "no contact with", "the other machines can reach")
     assert not any((tmp_path / "b").iterdir())
 
 

@@ -206,7 +206,7 @@ def test_what_is_stuck_is_shown_with_its_cause(fleet, board, call):
 def test_an_edit_says_when_it_applies_and_a_cancellation_keeps_the_failure(fleet, board):
     board.add("a")
     claim = board.claim(holder="w")
-    assert "applies from its next attempt" in fleet("edit", "a", "--timeout", "60")
+    assert "takes effect on the next attempt" in fleet("edit", "a", "--timeout", "60")
     board.fail(claim, "no ink", again=False)
     assert fleet("edit", "a", "new").startswith("a: edited, but still failed")
     fleet("cancel", "a")
@@ -257,7 +257,7 @@ def test_all_mistakes_of_a_file_are_named_at_once(board, call):
         "did you mean 'timeout_s'",
         "task 'b': after: no task named 'serch' (did you mean 'search'?)",
         "task 'search': max_tries: Expected `int` >= 0",
-        "quote a description",
+        "put the description in quotes",
         "task 'old' already exists with different values (fields: what)",
         "dependency cycle: 'd' after 'd'",
         "--update",

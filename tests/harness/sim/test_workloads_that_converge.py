@@ -91,7 +91,7 @@ def test_an_element_that_should_be_gone_is_told_to_somebody_who_was_not_there(tm
             break
     assert headline is not None
     assert re.search(
-        rf"{headline[1]} is present, although process \d+ at n\d removed it \(\d+\.\d+ s\)", page
+        rf"{headline[1]} was present, although process \d+ at n\d had removed it \(\d+\.\d+ s\)", page
     )
     assert "never learned of the remove. n" in page
     assert "started to discard tombstones at" in page
