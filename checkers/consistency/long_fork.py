@@ -165,7 +165,7 @@ class LongFork(Running):
             unknown = "no multi-key read succeeded"
         elif self._early + self._late == self._reads:
             unknown = (
-                "no read could reveal a fork, because every read saw either all or none of the relevant "
-                "writes"
+                "no read could reveal a fork, because every read saw either all or none of the writes "
+                "to its keys"
             )
         return conclude(self.name, self.anomalies, self.found, coverage, unknown)

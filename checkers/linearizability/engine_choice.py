@@ -70,8 +70,8 @@ def judge(history: Sequence[Op], model: Model, engines: Iterable[str], budget: B
     if result.verdict == "valid" and not shows_anything(objects, model):
         result.verdict = "unknown"
         result.why = (
-            "nothing was checked: no read succeeded. The other operations cannot reveal a violation on "
-            "their own"
+            "nothing was checked: no read succeeded. The operations that did succeed cannot reveal a "
+            "violation on their own"
         )
     return result
 

@@ -36,7 +36,7 @@ history."""
 TRACE_FILE = "trace.jsonl"
 
 UNWRITTEN = (
-    "reads returned values that were never written, so this is not a register history. Use --workload "
+    "no operation writes the values that were read, so this is not a register history. Use --workload "
     "monotonic if the values must increase, or --workload unique-ids if they must be unique."
 )
 

@@ -20,7 +20,7 @@ def register(app: typer.Typer) -> None:
     group.callback()(lambda: None)
     group.command(
         "verify",
-        help="Verify the signatures and identify the Byzantine nodes. Exit with status 1 if verification fails.",
+        help="Verify the signatures and identify the Byzantine nodes. Exit with status 1 if the file proves nothing.",
     )(verify)
     app.add_typer(group, name="evidence")
 

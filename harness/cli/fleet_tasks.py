@@ -53,7 +53,7 @@ Timeout = Annotated[
 Backoff = Annotated[
     float | None,
     typer.Option(
-        help="Seconds to wait before a retry. The delay doubles after each failure.", min=0, metavar="S"
+        help="Seconds to wait after a failed attempt. The delay doubles each time.", min=0, metavar="S"
     ),
 ]
 MaxTries = Annotated[

@@ -311,7 +311,7 @@ def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
         if answered <= incarnation:
             suspects, defect = (
                 [member],
-                "A member does not increment its incarnation number when it refutes a report that it is dead.",
+                "A member refutes a report of its death without incrementing its incarnation number.",
             )
         else:
             defect = "A refutation does not reach the other members, or they ignore it."

@@ -199,7 +199,7 @@ def _dissenting_follower(incident: Incident, run: Evidence) -> Suspicion | None:
     return Suspicion(
         how=f"In {run.term(led.term)}, {node} contradicted its {run.leader}, {leader}.",
         who=node,
-        defect="A follower commits a different entry than the current leader, such as an entry left "
+        defect="A follower decides an entry that its leader did not choose, such as an entry left "
         "over from an earlier leader.",
         nodes=frozenset({node}),
         step=incident.events[1],

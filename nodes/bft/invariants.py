@@ -544,7 +544,7 @@ class CatchUp:
             )
         elif ticks and lag.fetching >= core.height:
             assert len(lag.owing) > f, (
-                "the node requested snapshot chunks from too few peers, so Byzantine peers could have "
+                "the node was waiting for snapshot chunks from at most f peers, so Byzantine peers could have "
                 "stalled the download"
             )
         if lag.decided:

@@ -245,7 +245,7 @@ class _Node:
             merge(over, (*old.over, old.dot))
             _require(
                 update.stamp > old.stamp,
-                "the node gave update {} a timestamp no later than that of the preceding update {}",
+                "the node gave update {} a timestamp no later than that of update {}, which it had seen",
                 dot,
                 old.dot,
             )

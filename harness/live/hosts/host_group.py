@@ -179,9 +179,7 @@ class Fleet:
             why = await asyncio.to_thread(self._found.gone)
             if why:
                 self.given_up = True
-                raise RemoteError(
-                    f"{why}, so the run was aborted. To clean up the hosts, run: {self._found.sweep}"
-                )
+                raise RemoteError(f"{why}, so the run was aborted. To clean up, run: {self._found.sweep}")
             self._flush_warnings(count)
             await asyncio.sleep(LOOK_S)
 

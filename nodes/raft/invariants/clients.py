@@ -39,7 +39,10 @@ def sent_forward(node: Node, send: Send, _: Sequence[Any]) -> None:
     m: Any = send.message
     core, key = node.core, (m.client, m.client_msg_id)
     if not m.since or (key in node.arrivals and (m.term, m.since) not in node.arrivals[key]):
-        why = f"{core.id} forwarded request {m.client}:{m.client_msg_id} with a missing or incorrect arrival time"
+        why = (
+            f"{core.id} forwarded request {m.client}:{m.client_msg_id} without its arrival time on the "
+            "leader's clock"
+        )
         raise ViolationError("CopiesExpire", why)
     if _has_effect(core, m.body):
         node.started.add(key)
@@ -121,7 +124,7 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
     if reign.confirmed <= last_round and core.now_ns >= reign.lease_end_ns(core):
         why = (
             f"{core.id} served the read {client}:{msg_id} without holding a lease or reconfirming its "
-            "leadership with a majority"
+            "leadership with a majority after the read arrived"
         )
         raise ViolationError("ReadConfirmed", why)
 

@@ -55,7 +55,8 @@ def asked(node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequen
     if free and worthy and not granted:
         raise ViolationError(
             "VoteDeserved",
-            f"{core.id} denied {what}, although the candidate was eligible and should have received the vote",
+            f"{core.id} denied {what}, although the candidate was eligible and no active leader "
+            "prevented the vote",
         )
     if core.lacks_state and core.role is CANDIDATE and is_alone(core, core.members):
         return  # it campaigns in the same step, to share its log
@@ -100,7 +101,7 @@ def sent_request_vote(node: Node, send: Send, events: Sequence[Any]) -> None:
         if not any(type(e) is Receive and e.message == TakeOver(m.term - 1) for e in events):
             why = (
                 f"{core.id} started a leadership transfer election in term {m.term} without a request "
-                "from the previous leader"
+                "from the previous term's leader"
             )
             raise ViolationError("LeaseRespected", why)
         return

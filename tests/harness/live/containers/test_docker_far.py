@@ -192,7 +192,7 @@ def test_an_engine_that_goes_away_ends_the_run_in_one_line(
         assert re.fullmatch(
             (
                 f"splitbrain: docker: the engine at {url} has stopped responding, so the run was "
-                "aborted. To clean up the hosts, run: splitbrain cluster sweep\n"
+                "aborted. To clean up, run: splitbrain cluster sweep\n"
             ),
             said,
         ), said
