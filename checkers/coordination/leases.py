@@ -359,11 +359,11 @@ class Leases(Running):
             self.found.keep(
                 kind,
                 [lease.granted.index, lease.holder.index, invoke.index, op.index],
-                f"{_describe_key(lease.key)}: lease {_describe_lease(lease)}, granted to {who(lease.granted)}, "
-                f"had ended by {seconds(lease.over)} ({lease.why}). However, {who(invoke)} {action}. "
+                f"{_describe_key(lease.key)}: lease {_describe_lease(lease)} was granted to {who(lease.granted)} "
+                f"and had ended by {seconds(lease.over)} ({lease.why}). However, {who(invoke)} {action}. "
                 f"That request was sent at {seconds(invoke.time)}, which is "
-                f"{(invoke.time - self._latest_expiry(lease)) / MS:.0f} ms too late (grace_ms is "
-                f"{self._grace / MS:g})",
+                f"{(invoke.time - self._latest_expiry(lease)) / MS:.0f} ms after the latest possible expiry "
+                f"(grace_ms is {self._grace / MS:g})",
                 key=lease.key,
             )
 

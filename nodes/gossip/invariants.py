@@ -584,7 +584,7 @@ class _Time:
             is_timely = update.stamp + slack_ns >= min(now.wall_ns, now.monotonic_ns + self._earliest_ns)
             _require(
                 is_timely,
-                "the timestamp of update {} was earlier than the time on every known clock",
+                "the timestamp of update {} was behind both the node's own clock and its peers' clocks",
                 update.dot,
             )
 

@@ -185,7 +185,7 @@ def a_removed_member_is_accused():
         (a_sole_founder_starts, Members, "outsiders", lambda *_: [], "without asking whether n1"),
         (a_sole_founder_starts, Youth, "_is_new", lambda _: False, "kept waiting"),
         (an_empty_peer_falls_silent, Youth, "advance", lambda *_: None, "majority of nodes was"),
-        (a_node_writes_before_and_after_it_is_alone, Gossip, "_time", lambda _: 0, "every known clock"),
+        (a_node_writes_before_and_after_it_is_alone, Gossip, "_time", lambda _: 0, "its peers' clocks"),
         (
             a_node_writes_before_and_after_it_is_alone,
             Clocks,
