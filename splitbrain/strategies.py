@@ -68,7 +68,7 @@ def operations(
         spec = spec_of(system, (), fields)
         if not spec.simulated:
             raise UsageError(
-                f"operations: sampling requires the simulator; set `env` to sim instead of {spec.env}"
+                f"operations: sampling requires the simulator; set `env` to `sim` instead of `{spec.env}`"
             )
         sample = replace(spec, nemesis=[], faults=[], heal="all", time_limit=1.0, rate=3.0 * max_size)
         recording = Recording(plan_of(sample), None)

@@ -106,7 +106,7 @@ def _execute(module: ModuleType, path: Path) -> None:
         except ImportError:
             remedy = (
                 f"{theirs[name]} has the same name as one of Splitbrain's packages: rename it, or import "
-                "only splitbrain"
+                "only `splitbrain`"
             )
             raise ImportError(f"{e}; {remedy}").with_traceback(e.__traceback__) from e
 

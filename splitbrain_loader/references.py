@@ -110,8 +110,8 @@ def resolve(reference: str) -> Any:
     if is_local(reference):
         raise OwnFileError(
             f"{reference} was an in-memory Python object that cannot be imported by name. Define it at the "
-            "top level of an imported module so that FILE.py:NAME can refer to it, or repeat the "
-            "run from the original program."
+            "top level of an imported module so that FILE.py:NAME can refer to it. Alternatively, repeat "
+            "the run from the original program."
         )
     if not is_file(reference) or not name:
         raise OwnFileError(f"expected FILE.py:NAME, got {reference!r}")

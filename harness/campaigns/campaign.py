@@ -147,9 +147,9 @@ def load(path: Path) -> Campaign:
         path = ready()[path.name]
     data = load_yaml(path, "a campaign file")
     if not isinstance(data, dict):
-        raise UsageError(f"{path}: expected a mapping with the keys name, matrix, seeds and gate")
+        raise UsageError(f"{path}: expected a mapping with the keys `name`, `matrix`, `seeds` and `gate`")
     if "name" not in data:
-        raise UsageError(f"{path}: name is missing; every campaign needs a name")
+        raise UsageError(f"{path}: `name` is missing; every campaign needs a name")
     content = decode(data, Campaign, str(path), _known)
     for family in content.gate.min_bite if isinstance(content.gate.min_bite, dict) else ():
         if family not in nemeses.names() and not family.endswith(".py"):

@@ -144,14 +144,16 @@ def _hybrid(needs: Requirements, voters: int, load: float) -> Advice:
         else "add a spare machine so that a dead voter can be replaced automatically",
         "notes use gossip and stay writable during a partition, but claims need a majority of the voters",
         (
-            "if two writes to a note are concurrent, the later one wins; unreplicated writes are "
-            "lost if their machine is lost"
+            "if two writes to a note are concurrent, the later one wins; unreplicated writes are lost if "
+            "the machine that holds them is lost"
         ),
         _explain_load(needs, load),
         "the first machine prints one join command for all the other machines",
     ]
     if not needs.cut_off:
-        reasons.append(f"if notes need if_revision or must never be lost, use Raft: --machines {voters}")
+        reasons.append(
+            f"if you need `if_revision` or cannot afford to lose notes, use Raft: --machines {voters}"
+        )
     start = f"splitbrain fleet up --strategy hybrid --voters {voters} --host HOST1"
     serves = "notes, claims and tasks"
     return Advice("hybrid", members, voters // 2 + 1, voters // 2, 0, load, serves, reasons, start, voters)

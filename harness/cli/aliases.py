@@ -48,8 +48,8 @@ def named(model: str | None, workload: str | None) -> tuple[str | None, str | No
     name = OTHERS.get(name, name)
     if name in MEASURES and name not in workloads.names():
         raise UsageError(
-            f"check: the {name} checker applies to test runs and does not check the correctness of "
-            "a history; see the run's report for the result"
+            f"check: the {name} checker evaluates a test run, not the correctness of a history; see the "
+            "run's report for the result"
         )
     if name in workloads.names() or name in registry.names():
         return None, name

@@ -42,7 +42,7 @@ def check(
         typer.Option(
             "--workload",
             "--checker",
-            help="Name of a checker, or of a workload whose checkers should run.",
+            help="Run this checker, or the checkers of this workload.",
             metavar="NAME",
         ),
     ] = None,

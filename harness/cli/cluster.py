@@ -26,7 +26,7 @@ REFRESHES_S = 2.0
 PLACES = ("docker", "process")
 
 NameOption = Annotated[str, typer.Option(help="Name of the cluster.", metavar="NAME")]
-EnvOption = Annotated[str, typer.Option(help="Where the nodes run: docker or process.", metavar="ENV")]
+EnvOption = Annotated[str, typer.Option(help="Where the nodes run: `docker` or `process`.", metavar="ENV")]
 
 
 def register(app: typer.Typer) -> None:
@@ -266,7 +266,7 @@ def place(env: str, store: Path) -> Iterator[Play]:
     try:
         made = DockerPlay(store / "clusters")
     except UsageError as e:
-        raise UsageError(f"{e}; --env process works without a container engine") from e
+        raise UsageError(f"{e}; `--env process` works without a container engine") from e
     with closing(made) as play:
         yield play
 

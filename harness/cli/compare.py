@@ -22,7 +22,7 @@ def compare(
     first: Annotated[
         str,
         typer.Argument(
-            help="The baseline: a campaign's name or directory, latest, or CAMPAIGN:FIELD=VALUE.",
+            help="The baseline: a campaign's name or directory, `latest`, or CAMPAIGN:FIELD=VALUE.",
             metavar="FIRST",
         ),
     ],

@@ -21,8 +21,8 @@ ClustersOption = Annotated[
         min=1,
         max=CLUSTERS_MAX,
         help=(
-            "Number of parallel runs on real clusters (default: 1 for campaigns; hunts use as many "
-            "as CPU and memory allow)."
+            "Number of parallel runs on real clusters. By default, campaigns use 1 and hunts use as many "
+            "as CPU and memory allow."
         ),
         metavar="N",
     ),

@@ -80,7 +80,7 @@ def note(
     value: Annotated[
         str | None,
         typer.Argument(
-            help="The value to write, or - for standard input. Omit it to read the note.", metavar="[VALUE]"
+            help="The value to write, or `-` for standard input. Omit it to read the note.", metavar="[VALUE]"
         ),
     ] = None,
     remove: Annotated[bool, typer.Option("--remove", help="Remove the note.")] = False,
@@ -139,7 +139,9 @@ def work(
     tries: Annotated[
         int,
         typer.Option(
-            help="Maximum number of attempts per task, unless the task sets --max-tries.", min=1, metavar="N"
+            help="Maximum number of attempts per task. A task's own --max-tries takes precedence.",
+            min=1,
+            metavar="N",
         ),
     ] = 3,
     until_done: Annotated[bool, typer.Option("--until-done", help="Exit when no tasks remain.")] = False,

@@ -44,9 +44,7 @@ def check_settings(given: dict[str, int], actual: dict[str, Any]) -> None:
 def listening_address(host: str, port: int) -> str:
     """Return the address for a new node. Raises UsageError or Refused if it cannot listen there."""
     if host in ("0.0.0.0", "::"):  # noqa: S104
-        raise UsageError(
-            f"fleet up: --host {host}: expected the address at which other machines reach this one"
-        )
+        raise UsageError(f"fleet up: --host {host}: expected an address that other machines can connect to")
     if port and not is_free(host, port):
         raise UsageError(f"fleet up: cannot listen on {host}, ports {port} to {port + 2}")
     return host_port(host, port or free_port(host))

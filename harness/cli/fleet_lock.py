@@ -32,7 +32,7 @@ def lock(
         typer.Argument(help="A command to run while holding the lock.", metavar="[-- CMD...]"),
     ] = None,
     wait: Annotated[
-        float, typer.Option(help="Seconds to wait for the lock (inf: no limit).", min=0, metavar="S")
+        float, typer.Option(help="Seconds to wait for the lock (`inf` for no limit).", min=0, metavar="S")
     ] = 0,
     lease: Annotated[
         float,

@@ -225,7 +225,7 @@ def _hybrid_lines(topology: Topology) -> list[str]:
     side = "cut off from" if topology.cut_off else "connected to"
     output = [
         (
-            f"this machine ({topology.node}) is {side} the leader and can reach {len(live)} of "
+            f"this machine ({topology.node}) is {side} the leader; it can reach {len(live)} of "
             f"{len(topology.machines)} machines and {len(live.keys() & voters)} of {len(voters)} voters"
         )
     ]

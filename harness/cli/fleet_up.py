@@ -40,10 +40,14 @@ class Seed(NamedTuple):
 
 def up(
     strategy: Annotated[
-        str, typer.Option(help="raft (the default), hybrid, or gossip (notes only).", metavar="NAME")
+        str,
+        typer.Option(
+            help="Replication strategy: `raft` (default), `hybrid` or `gossip`. Gossip supports only notes.",
+            metavar="NAME",
+        ),
     ] = "",
     host: Annotated[
-        str, typer.Option(help="The address at which other machines reach this one.", metavar="HOST")
+        str, typer.Option(help="This machine's address, as seen from other machines.", metavar="HOST")
     ] = "",
     port: Annotated[
         int, typer.Option(help="The first of three consecutive ports to use.", min=0, max=65533, metavar="N")
@@ -197,9 +201,9 @@ def _check_options(strategy: str, size: int | None, join: str, hosts: str) -> No
     """Raise UsageError if the options are unsupported or contradict each other."""
     if strategy == "tendermint":
         raise UsageError(
-            "fleet up: Tendermint cannot run a fleet, because its blocks have no timestamps and leases "
-            "would never expire. If you need only registers, run: splitbrain cluster up --system bft "
-            "--nodes 4 --env process"
+            "fleet up: Tendermint is not supported for fleets, because its blocks have no timestamps and "
+            "leases would never expire. If you need only registers, run: splitbrain cluster up --system "
+            "bft --nodes 4 --env process"
         )
     if strategy and strategy not in STRATEGIES.values():
         raise UsageError(f"fleet up: --strategy: expected raft, hybrid or gossip, got {strategy!r}")
@@ -347,7 +351,7 @@ def _join(local: Local, seed: Seed, secret: str, host: str, port: int, settings:
 def _read_key(key_file: Path | None) -> str:
     if key_file is None:
         raise UsageError(
-            "fleet up: --join also needs --key-file with a copy of the first machine's .fleet/key"
+            "fleet up: --join also needs --key-file; pass a copy of the first machine's .fleet/key"
         )
     try:
         secret = key_file.read_text(errors="replace").strip()
@@ -363,7 +367,7 @@ def _check_not_nested(local: Local) -> None:
         if (other := Path(find_project_dir())) != local.root.parent:
             raise UsageError(
                 f"fleet up: this directory already uses the fleet in {other}; to create a separate fleet, "
-                "run mkdir .fleet first"
+                "run `mkdir .fleet` first"
             )
 
 

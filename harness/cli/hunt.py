@@ -47,7 +47,10 @@ def hunt(
     env: Annotated[
         str | None,
         typer.Option(
-            help="Where the nodes run: sim, process, docker or ssh (default: sim if possible, else process).",
+            help=(
+                "Where the nodes run: `sim`, `process`, `docker` or `ssh` (default: `sim` if possible, "
+                "else `process`)."
+            ),
             metavar="ENV",
         ),
     ] = None,

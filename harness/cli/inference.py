@@ -139,8 +139,8 @@ def workload_of(path: Path, ops: History) -> str:
         raise UsageError(f"{path}: no client operations found; expected a history")
     if seen == {"push", "pop"}:
         raise UsageError(
-            f"{path}: push and pop could belong to a stack or a queue. For a stack, pass --model stack. For "
-            "a queue, map them to known functions: "
+            f"{path}: `push` and `pop` could belong to a stack or a queue. For a stack, pass --model stack. "
+            "For a queue, map them to known functions: "
             + flags({}, {"names": {f: LIKELY[f] for f in sorted(seen)}})
         )
     what = ", ".join(sorted(seen)[:8])

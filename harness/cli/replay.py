@@ -37,9 +37,10 @@ def register(app: typer.Typer) -> None:
 
 
 def replay(
-    run: Annotated[str, typer.Argument(help="Run directory, or latest.", metavar="RUN")],
+    run: Annotated[str, typer.Argument(help="Run directory, or `latest`.", metavar="RUN")],
     env: Annotated[
-        str | None, typer.Option(help="Replay the faults in this environment: sim, process, docker or ssh.")
+        str | None,
+        typer.Option(help="Replay the faults in this environment: `sim`, `process`, `docker` or `ssh`."),
     ] = None,
     times: Annotated[
         int,

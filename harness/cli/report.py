@@ -18,7 +18,7 @@ def register(app: typer.Typer) -> None:
 
 def report(
     folder: Annotated[
-        str, typer.Argument(help="Run or campaign directory, or latest.", metavar="RUN|CAMPAIGN")
+        str, typer.Argument(help="Run or campaign directory, or `latest`.", metavar="RUN|CAMPAIGN")
     ],
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:

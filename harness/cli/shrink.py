@@ -33,7 +33,7 @@ def register(app: typer.Typer) -> None:
 
 
 def shrink(
-    run: Annotated[str, typer.Argument(help="Directory of a failed run, or latest.", metavar="RUN")],
+    run: Annotated[str, typer.Argument(help="Directory of a failed run, or `latest`.", metavar="RUN")],
     jobs: Annotated[
         int | None, typer.Option(min=1, help="Number of parallel runs (default: one per CPU).", metavar="N")
     ] = None,

@@ -63,15 +63,17 @@ def one_run(
     workload: Annotated[
         str | None,
         typer.Option(
-            help="Operations that clients send (default: register, unless the system has its own "
-            "default); see: splitbrain list workloads.",
+            help=(
+                "Workload to run. Defaults to `register` unless the system has its own default. See: "
+                "splitbrain list workloads."
+            ),
             metavar="NAME",
         ),
     ] = None,
     nemesis: Annotated[
         str,
         typer.Option(
-            help="Faults to inject, such as partition,kill:leader; see: splitbrain list nemeses.",
+            help="Faults to inject, such as `partition,kill:leader`; see: splitbrain list nemeses.",
             metavar="NAMES",
         ),
     ] = "",
@@ -98,14 +100,17 @@ def one_run(
     env: Annotated[
         str | None,
         typer.Option(
-            help="Where the nodes run: sim, process, docker or ssh (default: sim if possible, else process).",
+            help=(
+                "Where the nodes run: `sim`, `process`, `docker` or `ssh` (default: `sim` if possible, "
+                "else `process`)."
+            ),
             metavar="ENV",
         ),
     ] = None,
     transport: Annotated[
         str,
         typer.Option(
-            help="How processes reach each other: stdio (through the harness) or tcp.", metavar="NAME"
+            help="How processes reach each other: `stdio` (through the harness) or `tcp`.", metavar="NAME"
         ),
     ] = "stdio",
     hosts: Annotated[
@@ -132,7 +137,7 @@ def one_run(
         typer.Option(help="Argument to pass to the --bin program; repeatable.", metavar="TEXT"),
     ] = None,
     concurrency: Annotated[
-        str, typer.Option(help="Number of clients; 2n means two per node.", metavar="N")
+        str, typer.Option(help="Number of clients; `2n` means two per node.", metavar="N")
     ] = "2n",
     rate: Annotated[
         float, typer.Option(help="Total operations per second across all clients.", metavar="N")
@@ -163,8 +168,8 @@ def one_run(
         str,
         typer.Option(
             help=(
-                "What to heal at the end: all or quorum. With quorum, some nodes stay down or isolated, and "
-                "the rest must keep serving."
+                "What to heal at the end: `all` or `quorum`. With `quorum`, some nodes stay down or "
+                "isolated, and the rest must keep serving."
             ),
             metavar="WHAT",
         ),

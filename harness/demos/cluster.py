@@ -63,7 +63,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         prog="python -m harness.demos.cluster", description="Run the Splitbrain demo."
     )
     parser.add_argument("--seed", default="7", help="seed for the faults and operations")
-    parser.add_argument("--bug", default=BUG, help="bug to enable in the buggy build, or none")
+    parser.add_argument("--bug", default=BUG, help="bug to enable in the buggy build, or `none`")
     parser.add_argument("--store", type=Path, default=Path("store"))
     parser.add_argument(
         "--process-s", type=float, default=15.0, help="duration of the run on real processes, in seconds"
@@ -197,7 +197,7 @@ class Demo:
                 if result.verdict != "valid":
                     say(f"   {result.verdict} {result.checker}: {result.why}")
             self.failures.append(
-                f"{spec.system} in {spec.env}: expected the verdict valid, got {outcome.verdict}"
+                f"{spec.system} in {spec.env}: expected the verdict `valid`, got {outcome.verdict}"
             )
         self._list_and_replay(folder, spec)
         return outcome

@@ -100,7 +100,8 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
     for name in SIMULATED if not spec.simulated else ():
         if spec.options.get(name):
             raise UsageError(
-                f"options.{name}: this option works only in simulation; set `env` to sim instead of {spec.env}"
+                f"options.{name}: this option works only in simulation; set `env` to `sim` instead of "
+                f"`{spec.env}`"
             )
     _check_checkers(spec, workload)
     given = spec.options.get("workload", {})

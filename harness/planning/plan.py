@@ -147,7 +147,8 @@ def _check_system(subject: Subject) -> None:
         raise UsageError(f"bug: unknown bug {spec.bug!r}{nearest(spec.bug, bugs)}")
     if spec.invariants and not spec.simulated:
         raise UsageError(
-            f"invariants: only the simulator can inspect node state; set `env` to sim instead of {spec.env}"
+            "invariants: only the simulator can inspect node state; set `env` to `sim` instead of "
+            f"`{spec.env}`"
         )
     if system is not None and spec.system not in SYSTEMS and not spec.simulated:
         if is_local(spec.system):
@@ -157,7 +158,8 @@ def _check_system(subject: Subject) -> None:
             )
         if spec.env != "process":
             raise UsageError(
-                f"system: {spec.system} cannot be copied to other machines; set `env` to sim or process"
+                f"system: copying {spec.system} to other machines is not supported; set `env` to `sim` or "
+                "`process`"
             )
     if spec.bin is not None:
         return
@@ -224,7 +226,7 @@ def _check_nemesis(planned: Plan) -> None:
         if found.visits and planned.adapter is None:
             raise UsageError(
                 f"nemesis: {name} sends client requests to the nodes, but {planned.spec.system} has no "
-                "client file. Set system to a client file, such as ./client.py."
+                "client file. Set `system` to a client file, such as ./client.py."
             )
         # Only built-in fault families are checked here; plug-ins do their own checking.
         if nemeses.built_in(family) and family not in able:
@@ -307,7 +309,7 @@ def _check_faults(planned: Plan) -> None:
     """Raise UsageError if the explicit fault list ``spec.faults`` is invalid."""
     spec = planned.spec
     if spec.nemesis:
-        raise UsageError("faults: an explicit list of faults cannot be combined with nemesis")
+        raise UsageError("faults: an explicit list of faults cannot be combined with `nemesis`")
     if spec.heal != "all":
         raise UsageError(
             "faults: a list of faults cannot be combined with `heal`; set `permanent: true` on faults instead"

@@ -87,7 +87,7 @@ def _adapter_of(name: str, file: UserFile) -> Adapter:
         raise UsageError(f"system: {name}: {type(e).__name__}: {one_line(str(e))}") from e
     if found is None:
         raise UsageError(
-            f"system: {name}: expected a class Client (with the methods open, invoke and close), an ADAPTER "
-            "(an instance of splitbrain.adapters.Adapter), or a splitbrain.System"
+            f"system: {name}: expected a class `Client`, a splitbrain.adapters.Adapter instance named "
+            "`ADAPTER`, or a splitbrain.System. `Client` must define open(), invoke() and close()."
         )
     return found

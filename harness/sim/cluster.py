@@ -413,7 +413,7 @@ class SimCluster:
 
     async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:
         del act
-        raise UsageError(f"{node} is simulated, so it has no client port; set `env` to process")
+        raise UsageError(f"{node} is simulated, so it has no client port; set `env` to `process`")
 
     async def lie(self, node: str, lie: Lie) -> None:
         try:

@@ -20,11 +20,13 @@ def check(subject: Subject) -> None:
     """Raise UsageError for a run that cannot be simulated, or for wrong options of the simulation."""
     spec = subject.spec
     if spec.transport != "stdio":
-        raise UsageError(f"transport: {spec.transport} is not available in simulation; set `env` to process")
+        raise UsageError(
+            f"transport: {spec.transport} is not available in simulation; set `env` to `process`"
+        )
     if spec.bin is not None:
-        raise UsageError(f"bin: {spec.bin}: a binary cannot run in simulation; set `env` to process")
+        raise UsageError(f"bin: {spec.bin}: --bin is not supported in simulation; set `env` to `process`")
     if subject.adapter is not None:
-        raise UsageError(f"system: {spec.system} cannot run in simulation; set `env` to process")
+        raise UsageError(f"system: {spec.system} is not supported in simulation; set `env` to `process`")
     check_options(spec)
 
 

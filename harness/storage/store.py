@@ -133,4 +133,4 @@ class Store:
                 f"{self.root}: the store has no runs yet; run a test first, or specify a run directory"
             )
         what = "contains neither run.yaml nor campaign.json" if Path(text).is_dir() else "does not exist"
-        raise UsageError(f"{text}: {what}; expected a run directory, or latest")
+        raise UsageError(f"{text}: {what}; expected a run directory, or `latest`")

@@ -25,7 +25,7 @@ def rejection(response: dict[str, Any]) -> str:
         return ""
     revision = json.loads(INITIALIZE)["params"]["protocolVersion"]
     return (
-        f"the MCP server rejected initialize: {json.dumps(response['error'])}; check that it supports MCP "
+        f"the MCP server rejected `initialize`: {json.dumps(response['error'])}; check that it supports MCP "
         f"{revision}"
     )
 
@@ -57,7 +57,7 @@ def check_server_starts(command: list[str], folder: str) -> None:
         sys.exit(1)  # the server's own error message is in the log
     response = _response(answer)
     if response is None:
-        sys.exit(f"expected a response to initialize, got {answer[:200]!r}")
+        sys.exit(f"expected a response to `initialize`, got {answer[:200]!r}")
     if why := rejection(response):
         sys.exit(why)
 

@@ -37,8 +37,8 @@ class PySyncObj(Adapter):
         python = _python(config)
         if not python:
             raise ValueError(
-                "pysyncobj: no interpreter given. Set `python` in the config, or the variable "
-                f"{VARIABLE}, to an interpreter that has the library installed."
+                "pysyncobj: no interpreter given. Specify one with `python` in the config or with the "
+                f"variable {VARIABLE}. It must have the library installed."
             )
         if not os.access(python, os.X_OK):
             raise ValueError(f"pysyncobj: {python}: not executable")

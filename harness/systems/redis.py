@@ -199,7 +199,7 @@ class Redis(Adapter):
     settings: Mapping[str, str] = {
         "down_after_ms": "how long a server may be unresponsive before a sentinel considers it down (default: 1000)",
         "failover_ms": "the time limit for a failover, which also sets the delay between failovers (default: 3000)",
-        "appendfsync": "when acknowledged writes are synced: always, everysec or no (default: always)",
+        "appendfsync": "when acknowledged writes are synced: `always`, `everysec` or `no` (default: `always`)",
     }
 
     def check(self, config: Mapping[str, Any]) -> None:

@@ -172,4 +172,4 @@ def reply(kind: str, result: Any) -> dict[str, Any]:
         return {REPLY_FIELDS[kind]: sorted(result) if isinstance(result, set) else result}
     if result is None or result is True:
         return {}
-    raise TypeError(f"invoke returned {result!r} for {kind}; expected a mapping, True, False or None")
+    raise TypeError(f"invoke() returned {result!r} for {kind}; expected a mapping, True, False or None")

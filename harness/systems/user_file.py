@@ -52,7 +52,7 @@ class ClientFileAdapter(Adapter):
         port = namespace.get("port")
         if not isinstance(port, int):
             raise ValueError(  # noqa: TRY004  callers catch only ValueError
-                f"port: expected the port number that clients connect to, got {port!r}"
+                f"port: expected the server's port number for client connections, got {port!r}"
             )
         self._port = port
         self._command = namespace.get("command")
@@ -78,17 +78,18 @@ class ClientFileAdapter(Adapter):
     def runs(self, *, inside: bool, image: str) -> None:
         if not inside and self._command is None:
             raise ValueError(
-                f"system: {self.name} has no command; define one, or use --env docker with an image"
+                f"system: {self.name} has no `command`; define one, or use --env docker with an image"
             )
         if inside and not (image or self.image):
             if not (self.packages or self._files):
                 raise ValueError(
-                    f"system: {self.name} needs an image, but specifies no image, packages or files; "
-                    "pass --image NAME"
+                    f"system: {self.name} needs an image, but does not define `image`, `packages` or "
+                    "`files`; pass --image NAME"
                 )
             if self._command is None:
                 raise ValueError(
-                    f"system: {self.name} has no command; an image built from packages and files needs a command"
+                    f"system: {self.name} has no `command`, which is required when the image is built from "
+                    "`packages` and `files`"
                 )
 
     def command(self, place: Place) -> list[str]:

@@ -197,8 +197,8 @@ class ZooKeeper(Adapter):
     """Clock faults are excluded: under libfaketime 0.9.10, ZooKeeper never elects a leader."""
     settings: Mapping[str, str] = {
         "reads": (
-            "how reads are served: ordered (after a quorum write), sync (after a sync request) or local "
-            "(may be stale)"
+            "how reads are served: `ordered` does a quorum write first, `sync` sends a sync request first, "
+            "and `local` may return stale data"
         ),
         "tick_ms": "ZooKeeper's tickTime, the base unit of its timeouts (default: 500)",
     }

@@ -87,7 +87,7 @@ def test_what_is_not_there(spec: dict[str, Any], words: str) -> None:
 def test_a_fault_that_calls_members_needs_a_client_file(tmp_path: Path) -> None:
     fault = file(tmp_path, "def begin(host, port): pass\n")
     assert nemeses.parse(f"{fault}:leader")[1].name == "leader"
-    with pytest.raises(UsageError, match=r"raft has no client file\. Set system to a client file"):
+    with pytest.raises(UsageError, match=r"raft has no client file\. Set `system` to a client file"):
         make_plan(RunSpec(nemesis=[fault]))
     planned = make_plan(RunSpec(system=CLIENT, env="process", workload="queue", nemesis=[fault]))
     assert {one.family for one in planned.schedule.faults} == {fault}

@@ -72,13 +72,13 @@ def check(subject: Subject) -> None:
     spec = subject.spec
     latency(spec)
     if spec.bin is not None:
-        raise UsageError(f"bin: {spec.bin}: a binary cannot run in containers; set `env` to process")
+        raise UsageError(f"bin: {spec.bin}: --bin is not supported in containers; set `env` to `process`")
     nodes = len(spec.node_names())
     if nodes > NODES_MAX:
         raise UsageError(f"nodes: the run needs {nodes} containers, but the limit is {NODES_MAX}")
     if spec.options.get("latency") and spec.options.get("link_faults") == "netem":
         raise UsageError(
-            "options.link_faults: netem cannot be combined with options.latency, which needs proxies"
+            "options.link_faults: `netem` cannot be combined with `options.latency`, which needs proxies"
         )
     host = Engine()
     host.close()
@@ -225,8 +225,8 @@ class Containers:
         entered = namespaces(name, container)
         if entered is None:
             raise RemoteError(
-                "links=inside does not work, because the container's process is not visible on this machine; "
-                "try --option links=gateway"
+                "`links=inside` does not work, because the container's process is not visible on this "
+                "machine; try --option links=gateway"
             )
         return entered
 

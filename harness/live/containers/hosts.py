@@ -43,7 +43,7 @@ def check(spec: RunSpec) -> None:
     """Raise UsageError for options that a remote Docker engine does not support."""
     for name, value in (("links", "gateway"), ("link_faults", "netem")):
         if spec.options.get(name) == value:
-            raise UsageError(f"options.{name}: {value} needs a local Docker engine")
+            raise UsageError(f"options.{name}: `{value}` needs a local Docker engine")
 
 
 class ContainerHosts:

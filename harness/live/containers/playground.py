@@ -135,7 +135,7 @@ def look(play: Play, name: str) -> list[PlayNode]:
     """List the nodes with their health. Raises UsageError if there is no such cluster."""
     found = play.nodes(name)
     if not found:
-        raise UsageError(f"cluster: no cluster is named {name!r}; create one with splitbrain cluster up")
+        raise UsageError(f"cluster: no cluster is named {name!r}; create one with `splitbrain cluster up`")
     with ThreadPoolExecutor(len(found)) as pool:
         for node, health in zip(found, pool.map(play.health, found), strict=True):
             node.health = health
@@ -153,7 +153,8 @@ def await_ready(play: Play, name: str, *, led: bool) -> list[PlayNode]:
         ended = [node.name for node in found if node.state == "exited"]
         if ended:
             raise UsageError(
-                f"cluster: {', '.join(ended)} exited immediately; remove the cluster with splitbrain cluster down"
+                f"cluster: {', '.join(ended)} exited immediately; remove the cluster with "
+                "`splitbrain cluster down`"
             )
         said = [node.health for node in found if node.health is not None]
         if len(said) == len(found) and (not led or any(health.leads for health in said)):
@@ -237,7 +238,7 @@ class DockerPlay:
             engine.sweep(self._client)
             if self._containers(wanted.name):
                 raise UsageError(
-                    f"cluster: {wanted.name!r} is already running; remove it with splitbrain cluster down"
+                    f"cluster: {wanted.name!r} is already running; remove it with `splitbrain cluster down`"
                 )
             image = ensure(self._client, wanted.base)
             try:
@@ -412,7 +413,7 @@ class ProcessPlay:
         folder = self._root / wanted.name
         if any(node.up for node in self._running(wanted.name)):
             raise UsageError(
-                f"cluster: {wanted.name!r} is already running; remove it with splitbrain cluster down"
+                f"cluster: {wanted.name!r} is already running; remove it with `splitbrain cluster down`"
             )
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True, mode=0o700)

@@ -71,7 +71,7 @@ def refusal(binary: str) -> str:
     if library() is None:
         return MISSING
     if not binary:
-        return "list the programs whose clocks should be changed: set programs = [...] in the client file or adapter"
+        return "no programs are listed for clock faults; set `programs = [...]` in the client file or adapter"
     try:
         path = Path(shutil.which(binary) or binary).absolute()
         why, is_python = _inspected(binary, path, path.stat().st_mtime_ns)

@@ -34,7 +34,7 @@ FAULTS = frozenset(
 def hosts_of(spec: RunSpec) -> Hosts:
     """Read the hosts file and return its first hosts, one per node. Raises UsageError."""
     if spec.hosts is None:
-        raise UsageError("env: ssh needs a hosts file; pass --hosts FILE (docs/containers.md)")
+        raise UsageError("env: `ssh` needs a hosts file; pass --hosts FILE (docs/containers.md)")
     found = read_hosts(Path(spec.hosts))
     nodes = len(spec.node_names())
     if len(found.hosts) < nodes:
@@ -72,9 +72,11 @@ def check(subject: Subject) -> None:
     spec = subject.spec
     latency(spec)
     if subject.adapter is not None:
-        raise UsageError(f"system: {spec.system} cannot run on SSH hosts; set `env` to process or docker")
+        raise UsageError(
+            f"system: {spec.system} is not supported on SSH hosts; set `env` to `process` or `docker`"
+        )
     if spec.bin is not None:
-        raise UsageError(f"bin: {spec.bin}: a binary cannot be deployed to SSH hosts; set `env` to process")
+        raise UsageError(f"bin: {spec.bin}: --bin is not supported on SSH hosts; set `env` to `process`")
 
 
 def _same_places(hosts: Sequence[Host]) -> str:
@@ -84,7 +86,10 @@ def _same_places(hosts: Sequence[Host]) -> str:
         try:
             address = ipaddress.ip_address(host.at)
             if address.version != 4:
-                return f"{host.name}'s address {host.at} is IPv6, but packet filtering supports only IPv4"
+                return (
+                    f"{host.name}'s address {host.at} is IPv6, but Splitbrain's packet filter supports only "
+                    "IPv4"
+                )
             if address.is_loopback:
                 return (
                     f"{host.name}'s address {host.at} is a loopback address, "

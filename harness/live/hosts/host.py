@@ -200,7 +200,7 @@ class Machine:
             done = self.station.run("sudo -n true", repeatable=True)
             if done.status:
                 raise RemoteError(
-                    f"{self.name}: the hosts file sets `sudo: true`, but sudo -n failed: {done.last_line}"
+                    f"{self.name}: the hosts file sets `sudo: true`, but `sudo -n` failed: {done.last_line}"
                 )
         elif not root and self._as_root is self.station:
             return f"{self.name}: user {self.host.user} is not root, and the hosts file does not set `sudo: true`"

@@ -59,11 +59,12 @@ def check(subject: Subject) -> None:
         return
     if spec.bin is not None:
         raise UsageError(
-            f"transport: tcp works only with built-in nodes; the program {spec.bin} communicates over stdio"
+            f"transport: `tcp` works only with built-in nodes; the program {spec.bin} communicates over stdio"
         )
     if len(spec.node_names()) > TCP_NODES_MAX:
         raise UsageError(
-            f"transport: tcp needs a listener for each pair of nodes, so it supports at most {TCP_NODES_MAX} nodes"
+            "transport: `tcp` needs a listener for each pair of nodes, so it supports at most "
+            f"{TCP_NODES_MAX} nodes"
         )
 
 

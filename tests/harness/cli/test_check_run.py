@@ -86,7 +86,7 @@ def test_a_failed_checker_that_is_not_repeated_is_named(call):
 
 @pytest.mark.usefixtures("raft_run")
 def test_a_checker_of_the_test_itself_is_not_called_unknown(call):
-    refused(call("check", str(RUN), "--checker", "availability"), "applies to test runs")
+    refused(call("check", str(RUN), "--checker", "availability"), "evaluates a test run")
 
 
 @pytest.mark.usefixtures("raft_run")

@@ -105,7 +105,7 @@ KILL = "{family: kill, shape: one, start_ms: 1, stop_ms: 2, target: all}"
 FILES = [
     ("", ["mapping"]),
     ("- a\n- b\n", ["mapping"]),
-    ("matrix: {}\n", ["name is missing"]),
+    ("matrix: {}\n", ["`name` is missing"]),
     ("name: [c]\n", ["name", "a string"]),
     ("name: ../c\n", ["name", "a name made of letters"]),
     ("name: c\nmatrx: {}\n", ["'matrx'", "'matrix'"]),
@@ -161,7 +161,7 @@ FILES = [
     (f"name: c\ndefaults: {{faults: [{KILL.replace('kill', 'kil')}]}}\n", ["faults[0].family", "'kill'"]),
     (
         f"name: c\ndefaults: {{nemesis: [kill], faults: [{KILL}]}}\n",
-        ["faults", "cannot be combined with nemesis"],
+        ["faults", "cannot be combined with `nemesis`"],
     ),
     ("name: c\nname: d\n", ["c.yaml:2", "'name'", "twice"]),
     ("name: c\n  bad: indent\n", ["c.yaml:2", "invalid YAML"]),

@@ -118,7 +118,7 @@ def test_of_a_stated_size_only_what_fits_it_is_drawn(nodes: int) -> None:
 def test_a_system_that_nothing_can_be_asked_of_is_refused(call: Call) -> None:
     refused(call("hunt", "--system", "rfat"), "did you mean 'raft'")
     refused(call("hunt", "--system", "mcp"), "--system ./FILE.py")
-    refused(call("hunt", "--system", "etcd", "--env", "sim"), "system: etcd cannot run in simulation")
+    refused(call("hunt", "--system", "etcd", "--env", "sim"), "system: etcd is not supported in simulation")
     with pytest.raises(UsageError, match="unknown bug"):
         search_space(RunSpec(bug="nothing"))
 

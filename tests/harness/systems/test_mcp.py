@@ -126,7 +126,7 @@ def test_what_a_tool_answers_and_what_it_raises(tmp_path: Path) -> None:
 def test_a_server_that_rejects_initialize_is_not_started(tmp_path: Path) -> None:
     lines = """echo '{"method": "notifications/message"}'; echo '{"id": 0, "error": {"code": -32022}}'"""
     with pytest.raises(
-        SystemExit, match=r"rejected initialize: .*-32022.*; check that it supports MCP 2025-06-18"
+        SystemExit, match=r"rejected `initialize`: .*-32022.*; check that it supports MCP 2025-06-18"
     ):
         mcp_host.check_server_starts(["/bin/sh", "-c", lines], str(tmp_path))
 

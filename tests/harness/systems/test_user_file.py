@@ -44,7 +44,7 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ("9000", '"9000"', "port: expected the port number"),
+        ("9000", '"9000"', "port: expected the server's port number"),
         ("def close", "def shut", "class Client is missing close"),
         ("def invoke", "async def invoke", "use blocking methods"),
         ("image", "command = 3\nimage", "command: expected a list of arguments"),
@@ -52,7 +52,7 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
         (
             "class Client",
             "class Other",
-            "expected a class Client (with the methods open, invoke and close), an ADAPTER",
+            "expected a class `Client`, a splitbrain.adapters.Adapter instance named `ADAPTER`",
         ),
     ],
 )
@@ -72,7 +72,7 @@ def test_a_file_may_tell_its_members_clocks(tmp_path: Path) -> None:
 
 
 def test_without_a_command_there_are_no_processes(tmp_path: Path) -> None:
-    with pytest.raises(ValueError, match="has no command; define one, or use --env docker"):
+    with pytest.raises(ValueError, match="has no `command`; define one, or use --env docker"):
         of(tmp_path, WHOLE).runs(inside=False, image="")
 
 

@@ -292,8 +292,8 @@ def test_contexts_are_found_as_the_docker_command_finds_them(
 @pytest.mark.parametrize(
     ("more", "line"),
     [
-        (["--option", "links=gateway"], "options.links: gateway needs a local Docker engine"),
-        (["--option", "link_faults=netem"], "options.link_faults: netem needs a local Docker engine"),
+        (["--option", "links=gateway"], "options.links: `gateway` needs a local Docker engine"),
+        (["--option", "link_faults=netem"], "options.link_faults: `netem` needs a local Docker engine"),
         (
             ["--system", "redis"],
             r"docker: redis needs a local Docker engine, not the one at ssh://\S+",

@@ -57,7 +57,7 @@ def test_a_cluster_comes_up_answers_and_goes(
         )
         assert whoever_leads(addresses, {"type": "read", "msg_id": 1, "key": "x"})["value"] == 5
         assert say("up", "--nodes", "3")[2].endswith(
-            "is already running; remove it with splitbrain cluster down\n"
+            "is already running; remove it with `splitbrain cluster down`\n"
         )
         assert command_line(["cluster", "sweep"]) == 0  # it is nobody's leftover
         capsys.readouterr()

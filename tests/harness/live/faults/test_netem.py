@@ -225,5 +225,5 @@ def test_who_asks_for_netem_gets_it_or_a_line() -> None:
 
 def test_netem_with_an_ordinary_latency_is_refused_before_the_run() -> None:
     options = {"link_faults": "netem", "latency": {"mean_us": 5}}
-    with pytest.raises(UsageError, match=r"netem cannot be combined with options\.latency"):
+    with pytest.raises(UsageError, match=r"`netem` cannot be combined with `options\.latency`"):
         check(looked_up(RunSpec(env="docker", options=options)))

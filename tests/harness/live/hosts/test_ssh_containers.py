@@ -143,7 +143,7 @@ def test_nodes_are_spoken_to_without_a_tunnel(boxes: Boxes, tmp_path: Path) -> N
         ),
         (
             {"user": GUEST},
-            r"box0: the hosts file sets `sudo: true`, but sudo -n failed: .*password is required",
+            r"box0: the hosts file sets `sudo: true`, but `sudo -n` failed: .*password is required",
         ),
         ({"key": "stranger"}, r"box0: .*tester@127.0.0.1:\d+: the key \S+stranger was not accepted"),
         ({"host": "NOBODY"}, r"box0: tester@\S+\.200:\d+.*: \S+"),

@@ -199,7 +199,7 @@ def test_a_full_disk_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
     ("fields", "line"),
     [
         ({"nodes": 6}, "6 nodes need one host each, but the file lists only 5"),
-        ({"bin": "/bin/cat"}, "a binary cannot be deployed to SSH hosts"),
+        ({"bin": "/bin/cat"}, "--bin is not supported on SSH hosts"),
     ],
 )
 @pytest.mark.needs("namespaces", "sshd")
