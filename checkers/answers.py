@@ -86,7 +86,7 @@ def unused(
             found += _of_update(answers, values, model, users, guessed=guessed)
         elif model == "counter" and answers.echoes and not len(values.answered("read")):
             what = (
-                f"nothing was checked because no read succeeded. The {f} operation seems to return its "
+                f"nothing was checked because no read succeeded. The `{f}` operation seems to return its "
                 "argument rather than the new total"
             )
             found.append(Unused(what, frozenset({"unknown"}), Then.ASK, [{"returns": {f: NEW}}], quiet=True))
@@ -194,7 +194,7 @@ def _of_update(
     elif words == {"ok"}:
         return
     elif None not in words and not values.written.keys() & map(canonical, answers.values):
-        yield Unused(f"{answers}, although the op's type is ok", ANY, Then.ASK, ignore=ignore)
+        yield Unused(f"{answers}, although the op's type is `ok`", ANY, Then.ASK, ignore=ignore)
     elif kind == "acquire" and model in FENCED and _are_tokens(answers):
         what = f"{answers}; these values look like fencing tokens"
         yield Unused(what, NOT_INVALID, Then.USE if guessed else Then.TELL, [{"model": FENCED[model]}])

@@ -187,7 +187,7 @@ def _check_ambiguous_keys(history: History) -> None:
         if len(firsts) > 1 and not _echoes_argument(history, name):
             named = [str(op.value) for op in history.picked(firsts)]
             raise MalformedHistoryError(
-                f"op {history.index[firsts[0]]}: {name} has arguments ({listing(named, 3)}) that may be keys; "
+                f"op {history.index[firsts[0]]}: `{name}` has arguments ({listing(named, 3)}) that may be keys; "
                 f"set the option {KEYS}=true if they are, or {KEYS}=false if all operations are on one object"
             )
 

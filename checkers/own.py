@@ -72,5 +72,5 @@ def checker(name: str) -> Callable[[], Checker]:
         made: Callable[[], Checker] = namespace["CHECKER"]
         return made
     if not callable(namespace.get("check")):
-        raise OwnFileError(f"{name}: expected a function check(operations), or a CHECKER")
+        raise OwnFileError(f"{name}: expected the file to define `check(operations)` or `CHECKER`")
     return partial(OwnCheck, name, namespace["check"])

@@ -105,5 +105,5 @@ class Running(Paired):
         """Return an option that is true or false. Raises ValueError for any other value."""
         value = self.options.get(option, default)
         if not isinstance(value, bool):
-            raise ValueError(f"{self.name}: option {option} is {value!r}, expected true or false")  # noqa: TRY004
+            raise ValueError(f"{self.name}: option `{option}` is {value!r}, expected true or false")  # noqa: TRY004
         return value

@@ -84,7 +84,9 @@ def cases(name: str) -> list[Case]:
                 "event"
             )
         if not case.anomaly and case.verdict != "unknown":
-            raise PairsError(f"pairs/{name}.yaml: case {number}: expected an anomaly, or the verdict unknown")
+            raise PairsError(
+                f"pairs/{name}.yaml: case {number}: expected an anomaly, or the verdict `unknown`"
+            )
     return found
 
 
@@ -192,12 +194,12 @@ def problem_of(name: str, case: Case) -> str:
             return f"{how}: the modified history shows {', '.join(types) or 'nothing'} instead of only {case.anomaly}"
         if case.reason and case.reason != result.reason:
             return (
-                f"{how}: the modified history has the verdict unknown, but its reason is {result.reason!r} "
+                f"{how}: the modified history has the verdict `unknown`, but its reason is {result.reason!r} "
                 f"instead of {case.reason!r}"
             )
         if case.why and case.why not in result.why:
             return (
-                f"{how}: the modified history has the verdict unknown, but its explanation {result.why!r} "
+                f"{how}: the modified history has the verdict `unknown`, but its explanation {result.why!r} "
                 f"does not contain {case.why!r}"
             )
         witnesses = [a for a in result.anomalies if a.op_indexes or a.trace_indexes]

@@ -164,7 +164,7 @@ def integer(event: TraceEvent, name: str) -> int:
     value = event.data.get(name)
     if type(value) is not int:
         raise MalformedHistoryError(
-            f"trace event {event.index}: {name} in the {event.kind} event of {event.node} must be an "
+            f"trace event {event.index}: `{name}` in the {event.kind} event of {event.node} must be an "
             f"integer, got {value!r}"
         )
     return value

@@ -166,7 +166,7 @@ class ExpectedBalances:
                 )
                 text = (
                     f"the final reads disagree: {', but '.join(shown)}{blame}. If replicas need longer to catch up, "
-                    "increase the option agree_s"
+                    "increase the option `agree_s`"
                 )
                 found.keep("divergence", (op.index for r in (one, other) for op in (r.invoke, r.op)), text)
                 return

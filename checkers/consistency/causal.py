@@ -37,7 +37,7 @@ def level_of(options: Mapping[str, Any]) -> str:
     """Return the causal consistency level in ``options``: ``ccv`` or ``cc``. Raises ValueError for any other."""
     level = options.get("level", "ccv")
     if level not in LEVELS:
-        raise ValueError(f"causal: level is {level!r}, expected {' or '.join(LEVELS)}")
+        raise ValueError(f"causal: `level` is {level!r}, expected {' or '.join(LEVELS)}")
     return str(level)
 
 

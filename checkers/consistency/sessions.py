@@ -189,7 +189,7 @@ class Sessions(Running):
                 f"sessions: unknown guarantee {strange[0]!r}; expected one of {', '.join(GUARANTEES)}"
             )
         if order not in ("unknown", "value"):
-            raise ValueError(f"sessions: version_order is {order!r}, expected unknown or value")
+            raise ValueError(f"sessions: `version_order` is {order!r}, expected `unknown` or `value`")
         self._demanded = frozenset([SHOWN, *(GUARANTEES.index(g) + 1 for g in demanded)])
         self._by_value = order == "value"
         self._initial = identity(self.options.get("initial"))

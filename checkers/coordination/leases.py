@@ -183,7 +183,7 @@ class Leases(Running):
         """Return the lease that an invocation names; None if no known grant returned it."""
         if not isinstance(op.value, dict) or "lease" not in op.value:
             raise MalformedHistoryError(
-                f"op {op.index}: the {op.f} does not name a lease; expected a map with the field lease, got "
+                f"op {op.index}: the {op.f} does not name a lease; expected a map with the field `lease`, got "
                 f"{op.value!r}"
             )
         name = identity(op.value["lease"])
@@ -363,7 +363,7 @@ class Leases(Running):
                 f"and had ended by {seconds(lease.over)} ({lease.why}). However, {who(invoke)} {action}. "
                 f"That request was sent at {seconds(invoke.time)}, which is "
                 f"{(invoke.time - self._latest_expiry(lease)) / MS:.0f} ms after the latest possible expiry "
-                f"(grace_ms is {self._grace / MS:g})",
+                f"(`grace_ms` is {self._grace / MS:g})",
                 key=lease.key,
             )
 

@@ -203,7 +203,7 @@ def new_tasks(op: Op) -> list[tuple[Any, dict[str, Any]]]:
     specs = _fields(op).get("tasks", ()) if op.f in ("create", "postpone") else ()
     if not isinstance(specs, list | tuple) or not all(isinstance(s, dict) and "name" in s for s in specs):
         raise MalformedHistoryError(
-            f"op {op.index}: expected tasks to be a list of maps, each with a name, got {specs!r}"
+            f"op {op.index}: expected `tasks` to be a list of maps, each with a name, got {specs!r}"
         )
     return [(spec["name"], spec) for spec in specs]
 
@@ -212,7 +212,7 @@ def listed(op: Op, fields: dict[str, Any], field: str) -> list[Any]:
     """Return a field that is a list of tasks, or is missing."""
     names = fields.get(field)
     if not isinstance(names, list | tuple | None):
-        raise MalformedHistoryError(f"op {op.index}: expected {field} to be a list of tasks, got {names!r}")
+        raise MalformedHistoryError(f"op {op.index}: expected `{field}` to be a list of tasks, got {names!r}")
     return list(names or ())
 
 

@@ -696,7 +696,7 @@ class Tasks(Running):
         if not self._fenced:
             yield (
                 "fencing was not tested: no available node received a stale result for an unfinished task. "
-                "Increase freeze_percent, concurrency or time_limit, and let the client follow redirects "
+                "Increase `freeze_percent`, `concurrency` or `time_limit`, and let the client follow redirects "
                 "to the leader"
             )
 
@@ -735,7 +735,7 @@ def _entries(op: Op) -> Iterable[dict[str, Any]]:
 def _field(op: Op, name: str, value: Any = None) -> Any:
     value = op.value if value is None else value
     if not isinstance(value, dict) or value.get(name) is None:
-        raise MalformedHistoryError(f"op {op.index}: expected a map with the field {name}, got {value!r}")
+        raise MalformedHistoryError(f"op {op.index}: expected a map with the field `{name}`, got {value!r}")
     return value[name]
 
 

@@ -163,7 +163,7 @@ class Watch(Running):
         asked = op.value
         if not isinstance(asked, dict) or "watch" not in asked:
             raise MalformedHistoryError(
-                f"op {op.index}: the value of a watch must be a map with the field watch, got {asked!r}"
+                f"op {op.index}: the value of a watch must be a map with the field `watch`, got {asked!r}"
             )
         name, start, prefix = identity(asked["watch"]), asked.get("from"), asked.get("prefix")
         if not (start is None or type(start) is int) or not (prefix is None or isinstance(prefix, str)):
@@ -227,7 +227,7 @@ class Watch(Running):
                 "phantom-event",
                 [index],
                 f"an event at revision {revision} reported {_describe_change(change, name)}, but no such "
-                "write was in flight or had been acknowledged at that revision",
+                "write was in flight, and none had been acknowledged at that revision",
                 revision=revision,
                 key=name,
             )

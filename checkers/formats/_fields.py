@@ -182,7 +182,7 @@ class Fields:
                 found[standard] = item
             elif item is not None:
                 raise NotAnOpError(
-                    f"two fields both map to {standard}; use the option {OPTION} to map one of them to null"
+                    f"two fields both map to `{standard}`; use the option `{OPTION}` to map one of them to null"
                 )
         self.met.update(found)
         for name in others:

@@ -121,16 +121,16 @@ def op_of(form: Any, number: int, fields: Fields) -> Op:
         raise NotAnOpError(f"expected `type` to be invoke, ok, fail or info; got {given!r:.40}")
     process, f = form.get("process", 0), form.get("f", "txn")
     if isinstance(process, bool) or not isinstance(process, (int, str)):
-        raise NotAnOpError(f"expected process to be an integer or a name, got {process!r:.40}")
+        raise NotAnOpError(f"expected `process` to be an integer or a name, got {process!r:.40}")
     if not isinstance(f, str):
-        raise NotAnOpError(f"expected f to be a name, got {f!r:.40}")
+        raise NotAnOpError(f"expected `f` to be a name, got {f!r:.40}")
     index, time = form.get("index"), form.get("time")
     index, time = number if index is None else index, 0 if time is None else time
     for name, value in (("index", index), ("time", time)):
         if isinstance(value, bool) or not isinstance(value, int):
             unit = " in nanoseconds" if name == "time" else ""
 
-            raise NotAnOpError(f"expected {name} to be an integer{unit}, got {value!r:.40}")
+            raise NotAnOpError(f"expected `{name}` to be an integer{unit}, got {value!r:.40}")
     key, value, node = form.get("key"), form.get("value"), form.get("node")
     if isinstance(value, Tuple) and key is None:
         key, value = value

@@ -197,7 +197,7 @@ class _Reader:
                     self._path,
                     line,
                     f"unknown outcome {word!r:.40}; use {option} if the operation may have taken effect, or "
-                    "map it to ok or fail",
+                    "map it to `ok` or `fail`",
                 )
             kinds[ABSENT if (word, kind, f) == ("false", "ok", "read") else kind] = word
         error = self._get(record, "error")
@@ -294,7 +294,7 @@ class _Reader:
                     fail_at(
                         self._path,
                         line,
-                        f"expected {name} to be a number or an ISO 8601 date, got {record[name]!r:.40}",
+                        f"expected `{name}` to be a number or an ISO 8601 date, got {record[name]!r:.40}",
                     )
                 times.append(time)
                 texts.append((line, record[name]))

@@ -53,7 +53,8 @@ def _form(line: str) -> dict[str, Any]:
     # Further words could be a key, a time or a second argument, and nothing says which.
     if len(words) < 3 or (isinstance(value, str) and len(value.split()) > 1):
         raise NotAnOpError(
-            f"expected a process, call or return, a function and at most one value, got {line.strip()!r:.60}; "
+            f"expected a process, the word `call` or `return`, a function and at most one value, "
+            f"got {line.strip()!r:.60}; "
             "if the log has other columns, use CSV with a header"
         )
     return form

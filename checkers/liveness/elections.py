@@ -121,7 +121,7 @@ class Elections(Stepwise):
         }
         why = ""
         if not self._events:
-            why = "the trace has no role events"
+            why = "the trace has no `role` events"
         elif not calm:
             why = f"no fault-free period lasted longer than {seconds(self._settle)}"
             permanent = any(fault.permanent for fault in self._nemesis.faults())

@@ -261,7 +261,7 @@ class Leadership(Stepwise):
         text = (
             f"{reign.node}, the leader of term {reign.term}, served a request (sent at "
             f"{seconds(answer.asked)}, completed at {seconds(answer.answered)}) after {by.node} had committed "
-            f"an entry in term {by.term} at {seconds(since)}, so the response may not reflect newer writes"
+            f"an entry in term {by.term} at {seconds(since)}. The response therefore may not reflect newer writes"
         )
         data = {"node": reign.node, "term": reign.term, "later": by.term}
         return Anomaly("stale-leader", list(answer.ops), [reign.event, by.event], text, data)
@@ -300,7 +300,7 @@ class Leadership(Stepwise):
             text = (
                 f"{reign.node}, the leader of term {reign.term}, served a request (sent at "
                 f"{seconds(answer.asked)}, completed at {seconds(answer.answered)}) although it had been cut "
-                f"off from every majority since {seconds(first)}, so it could not know whether it was still "
+                f"off from every majority since {seconds(first)}. It therefore could not know whether it was still "
                 "the leader"
             )
             data = {"node": reign.node, "term": reign.term, "fault": fault.number}

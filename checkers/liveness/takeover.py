@@ -190,7 +190,7 @@ class Takeover(Stepwise):
                 f"failover was not tested: the leader was cut off, stopped or killed {how_often(len(hit))} "
                 f"(first at {seconds(first.time)}), but no other node took over. None reported becoming the "
                 "leader or switched from rejecting requests to serving them. If these faults are too short "
-                "for a failover, set recovery_s (--recovery-s) to the failover time, and leave interval "
+                "for a failover, set `recovery_s` (--recovery-s) to the failover time, and leave `interval` "
                 "unset"
             )
         if not self._held.leases or any(self._held.over(since, time) for since, time in taken):
@@ -198,10 +198,10 @@ class Takeover(Stepwise):
         lasted = max(lease.lasts for lease in self._held.leases) // MS
         soonest = min(time - since for since, time in taken) // MS
         advice = (
-            f"Increase ttl_ms: the fastest failover took {soonest} ms, but no lease lasted over {lasted} ms"
+            f"Increase `ttl_ms`: the fastest failover took {soonest} ms, but no lease lasted over {lasted} ms"
             if lasted <= soonest
             else "Leases were long enough to span a failover. Try more "
-            "faults (a longer time_limit), a higher rate, or fewer keys"
+            "faults (a longer `time_limit`), a higher `rate`, or fewer keys"
         )
         return f"no client competed for a lease that was held across a leader change. {advice}"
 

@@ -32,7 +32,7 @@ def prefilled(model: Model) -> Model:
                 state = invoked[0]
             elif f in ("append", "contains"):
                 raise ModelError(
-                    f"option `prefilled`: {f} cannot be checked against an unknown initial value"
+                    f"option `prefilled`: `{f}` is not supported when the initial value is unknown"
                 )
         return model.step(state, f, invoked, completed, known)
 

@@ -347,7 +347,7 @@ def _clock(update: Update) -> dict[str, int] | None:
     if not isinstance(clock, dict) or not all(type(count) is int for count in clock.values()):
         assert update.done is not None
         raise MalformedHistoryError(
-            f"op {update.done.index}: expected a clock to map nodes to integers, got {clock!r}"
+            f"op {update.done.index}: expected the clock to be a map from nodes to integers, got {clock!r}"
         )
     return clock
 

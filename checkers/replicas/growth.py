@@ -107,7 +107,7 @@ class Growth(Stepwise):
                 found += [anomaly for life in lives for anomaly in rule(node, life)][:1]
         if found or snapshots:
             return self._verdict({"snapshots": snapshots}, "", found[:KEPT_MAX])
-        why = "not checked: no snapshot was taken or due while resource usage was being sampled"
+        why = "not checked: no snapshot was taken, and none was due, while resource usage was being sampled"
         return Result("valid", self.name, why=why, reason=NOT_CHECKED)
 
     def _logs(self, node: str, life: list[_Sample]) -> Iterator[Anomaly]:

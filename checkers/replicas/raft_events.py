@@ -31,17 +31,17 @@ def expect(event: TraceEvent) -> None:
     kind, data = event.kind, event.data
     for name, least in INTEGERS[kind]:
         if integer(event, name) < least:
-            raise _malformed(event, f"{name} to be at least {least}")
+            raise _malformed(event, f"`{name}` to be at least {least}")
     if kind == "append":
         entries_of(event)
     elif kind == "members":
         voters = data.get("voters")
         if not isinstance(voters, list) or not all(isinstance(voter, str) for voter in voters):
-            raise _malformed(event, f"voters to be a list of node names, got {voters!r}")
+            raise _malformed(event, f"`voters` to be a list of node names, got {voters!r}")
     elif kind in ("vote", "started"):
         voted = data.get("for" if kind == "vote" else "vote")
         if not isinstance(voted, str) and (kind == "vote" or voted is not None):
-            raise _malformed(event, f"the name of the node voted for, got {voted!r}")
+            raise _malformed(event, f"the vote to be a node name, got {voted!r}")
 
 
 def _malformed(event: TraceEvent, expected: str) -> MalformedHistoryError:

@@ -127,8 +127,8 @@ class RaftInvariants(ElectionRules):
         }
         if not self._one_clock:
             coverage["not_judged"] = (
-                "whether a majority had stored each entry when it was committed, because the nodes do not share "
-                "a clock"
+                "whether a majority had stored each entry when it was committed (the nodes do not share "
+                "a clock)"
             )
         if self._found:
             why = "violated: " + ", ".join(sorted(self._counts))

@@ -158,7 +158,7 @@ class StateDivergence(Stepwise):
         }
         why = ""
         if not self._events:
-            why = "no node reported its state (no apply event in the trace has a state field)"
+            why = "no node reported its state (no `apply` event in the trace has a `state` field)"
         elif not self._compared and not self._alone:
             why = "no two replicas reported their state at the same index"
         return self._verdict(coverage, why)

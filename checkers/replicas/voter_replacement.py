@@ -161,7 +161,7 @@ class VoterReplacement(Stepwise):
             return self._verdict(coverage, "no node reported its voters in a `members` event")
         if "replace_after_s" not in self.options:
             return self._verdict(
-                coverage, "the voter replacement delay is unknown; set the option replace_after_s"
+                coverage, "the voter replacement delay is unknown; set the option `replace_after_s`"
             )
         faults = [f for f in self._nemesis.faults() if f.family not in HARMLESS | CRASHES]
         found = [

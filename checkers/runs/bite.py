@@ -31,7 +31,7 @@ _WORDS = {
 ON_LINKS = ("partition", "link")
 """fault types that take effect only if a message is sent while they are active"""
 REMEDY = (
-    "; a fault must last longer than the gaps between messages: increase interval (--interval) or recovery_s "
+    "; a fault must last longer than the gaps between messages: increase `interval` (--interval) or `recovery_s` "
     "(--recovery-s)"
 )
 
@@ -110,7 +110,7 @@ def _complaints(family: str, row: dict[str, int], planned: list[str], idle: str)
         rest = ", ".join(f"{row[k]} {_WORDS[k]}" for k in OUTCOMES[1:] if row[k])
         rest = (
             rest
-            or "none was injected; increase time_limit or decrease interval so that a fault fits into the run"
+            or "none was injected; increase `time_limit` or decrease `interval` so that a fault fits into the run"
         )
         return [f"no {family} fault took effect ({rest}){idle and f': {idle}'}{remedy}"]
     if row[MISSED] * 2 > applied:

@@ -106,7 +106,7 @@ class Stats:
             return (
                 f"only {done} of {total} operations completed normally ({share / 10} %; expected at least "
                 f"{least / 10} %). If some nodes reject requests by design, as standbys do, lower the checker "
-                "option min_ok_fraction"
+                "option `min_ok_fraction`"
             )
         return ""
 

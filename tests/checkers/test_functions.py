@@ -121,11 +121,15 @@ REFUSED = [
         [("send", [["send", 1, 1]], [["send", 2, [0, 1]]])],
         ["op 1: this send does not match its invocation"],
     ),
-    ("lock", [("acquire", "a", 1), ("acquire", "b", 2)], ["op 0: acquire has arguments (a, b)", "keys=true"]),
+    (
+        "lock",
+        [("acquire", "a", 1), ("acquire", "b", 2)],
+        ["op 0: `acquire` has arguments (a, b)", "keys=true"],
+    ),
     (
         "linearizability",
         [("write", ["x", 1], None), ("read", "x", 1), ("read", "y", None)],
-        ["op 2: read has"],
+        ["op 2: `read` has"],
     ),
     (
         "monotonic",

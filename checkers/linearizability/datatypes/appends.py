@@ -40,9 +40,9 @@ SHOWN_MAX = 100_000
 """how many characters of a text are shown"""
 READ, APPEND = pieces.PARTS["read"], pieces.PARTS["append"]
 WHY = {
-    pieces.STRANGE: "it supports only put, append and read",
+    pieces.STRANGE: "it supports only `put`, `append` and `read`",
     pieces.NO_TEXT: "a non-string value was written by a put or appended to a string",
-    pieces.EMPTY: "an empty string was put or appended",
+    pieces.EMPTY: "an empty string was written or appended",
     pieces.ALIKE: "one written value is a prefix of another",
     growth.REPEATED: "a read matches several identical writes, and the result depends on which one it saw",
 }

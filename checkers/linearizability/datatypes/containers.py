@@ -244,7 +244,7 @@ def _match_elements(objects: Objects, kind: str) -> tuple[Decisions, Elements, F
                 decisions.status[key] = DECLINED
                 decisions.why[key] = why
 
-    decline(np.flatnonzero(~puts & ~takes), f"it supports only {put} and {take}")
+    decline(np.flatnonzero(~puts & ~takes), f"it supports only `{put}` and `{take}`")
     crashed_takes = timeline.begin[takes & timeline.crashed]
     answered = np.flatnonzero(takes & ~timeline.crashed)
     nothing = objects.history.value.kind[objects.end[answered]] == NIL

@@ -54,7 +54,7 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     decisions.position[invalid] = objects.end[bad[invalid]]
     for key in np.unique(timeline.key[odd]).tolist():
         decisions.status[key] = DECLINED
-        decisions.why[key] = "it supports only acquire and release"
+        decisions.why[key] = "it supports only `acquire` and `release`"
     return decisions
 
 

@@ -97,7 +97,7 @@ def test_a_released_lease_is_over() -> None:
     assert anomaly.explanation == (
         'key "x": lease a was granted to process 0 at n0 and had ended by 0.110000 s (it was released (op 3)). '
         "However, process 0 at n0 used it for a write. That request was sent at 0.120000 s, which is 10 ms "
-        "after the latest possible expiry (grace_ms is 0)"
+        "after the latest possible expiry (`grace_ms` is 0)"
     )
 
 

@@ -184,7 +184,7 @@ def test_nothing_delivered_is_unknown() -> None:
     ("f", "asked", "value", "words"),
     [
         ("put", 1, {"revision": "1"}, "an integer revision"),
-        ("watch", 1, {}, "a map with the field watch"),
+        ("watch", 1, {}, "a map with the field `watch`"),
         ("watch", {"watch": 1, "from": "2"}, {}, "'from' must be an integer"),
         ("watch", {"watch": 1}, {"events": 3}, "a map with a list of events"),
         ("watch", {"watch": 1}, {"events": [{"key": 1}]}, "an integer revision and a key"),

@@ -93,7 +93,7 @@ def test_other_names_of_columns(tmp_path: Path) -> None:
             "4.000",
             "h.csv:5:1: the number 4.000 is ambiguous; write 4000, or 4.0000 if the dot is a decimal point",
         ),
-        ("4000", "soon", "h.csv:5:1: expected time to be an integer in nanoseconds, got 'soon'"),
+        ("4000", "soon", "h.csv:5:1: expected `time` to be an integer in nanoseconds, got 'soon'"),
         ("ok,read", "odd,read", "h.csv:5:1: expected `type` to be invoke, ok, fail or info; got 'odd'"),
         ("x,2", 'x,"2', "h.csv:5:1: unexpected end of data"),
     ],

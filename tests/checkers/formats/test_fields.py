@@ -90,7 +90,7 @@ def test_a_field_of_ours_may_mean_something_else(tmp_path: Path) -> None:
         ({"colour": "value"}, "fields: no op has a field 'colour'"),
         ({"took": "values"}, "fields: expected a map from the file's field names to index, time"),
         (["took"], "fields: expected a map"),
-        ({"took": "value"}, "two fields both map to value"),
+        ({"took": "value"}, "two fields both map to `value`"),
     ],
 )
 def test_what_fields_cannot_be(fields: Any, words: str, tmp_path: Path) -> None:

@@ -86,7 +86,7 @@ def test_a_lease_has_to_outlast_a_change_of_leaders() -> None:
     short = leased(1300)  # over at 3.8 s; another member leads from 4 s on
     assert short.verdict == "unknown"
     assert "more faults" in leased(1600, wanted=False).why
-    assert "Increase ttl_ms: the fastest failover took 1000 ms" in leased(900).why
+    assert "Increase `ttl_ms`: the fastest failover took 1000 ms" in leased(900).why
     assert leased(1300, renewed=True).verdict == "valid"
     assert leased(1600).verdict == "valid"
     assert leased(1600, wanted=False).verdict == "unknown"

@@ -207,7 +207,7 @@ def test_a_repeated_value_is_noticed_for_as_long_as_is_said(monkeypatch: pytest.
     ("event", "words"),
     [
         (("n0", "decide", {"index": 1}), "trace event 0: the decide event of n0 has no value"),
-        (("n0", "decide", {"value": 1}), "height in the decide event of n0 must be an integer, got None"),
+        (("n0", "decide", {"value": 1}), "`height` in the decide event of n0 must be an integer, got None"),
         (("n0", "append", {"index": 1, "entries": [3]}), "each entry in the append event of n0"),
     ],
 )

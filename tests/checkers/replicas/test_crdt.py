@@ -332,7 +332,11 @@ def test_what_cannot_be_judged_is_unknown() -> None:
             [("write", n, "ok", {"timestamp": t}) for n, t in ((1, 1), (2, "x"))],
             "cannot compare",
         ),
-        ("mv-register", [("write", n, "ok", {"clock": {"n0": "x"}}) for n in (1, 2)], "a clock to map nodes"),
+        (
+            "mv-register",
+            [("write", n, "ok", {"clock": {"n0": "x"}}) for n in (1, 2)],
+            "the clock to be a map",
+        ),
     ],
 )
 def test_what_is_no_update_is_told(kind: str, updates: list[Any], words: str) -> None:

@@ -172,7 +172,7 @@ def test_every_planned_family_must_bite() -> None:
     result = h.judge(Bite(), nemesis=["partition", "kill"])
     assert result.verdict == "unknown"
     assert result.why == (
-        "no kill fault took effect (none was injected; increase time_limit or decrease interval so that a fault "
+        "no kill fault took effect (none was injected; increase `time_limit` or decrease `interval` so that a fault "
         "fits into the run)"
     )
 
@@ -192,8 +192,8 @@ def test_a_partition_of_nodes_that_never_speak_says_so() -> None:
     assert (
         why
         == "no partition fault took effect (1 had no effect): no messages were sent over the links that were "
-        "cut; a fault must last longer than the gaps between messages: increase interval (--interval) or "
-        "recovery_s (--recovery-s)"
+        "cut; a fault must last longer than the gaps between messages: increase `interval` (--interval) or "
+        "`recovery_s` (--recovery-s)"
     )
 
 
