@@ -152,7 +152,7 @@ def test_what_is_not_edn_is_refused(text: str, tmp_path: Path) -> None:
         (OP % '\n["é" 3x]', "2:6", "not a number: 3x"),
         (OP.replace(":process 1", ":process 1.5") % 1, "1:1", "process"),
         (OP.replace(":process 1", ":time :x") % 1, "1:1", "time"),
-        (OP.replace(":read", "[1]") % 1, "1:1", "f to be a name"),
+        (OP.replace(":read", "[1]") % 1, "1:1", "`f` to be a name"),
     ],
 )
 def test_says_where_and_what(text: str, place: str, words: str, tmp_path: Path) -> None:
