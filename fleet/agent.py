@@ -119,8 +119,8 @@ class Agent:
         if "name" not in task and (task or not tasks):
             raise Refused(
                 MALFORMED,
-                "task_create needs either 'name' to create one task, or 'tasks' without other task "
-                "fields to create several; nothing was done",
+                "task_create needs either 'name' (for one task) or 'tasks' (for several). With 'tasks', "
+                "omit the other task fields; nothing was done",
             )
         new = [task, *tasks] if task else tasks
         if postpone is not None:

@@ -41,7 +41,7 @@ def _wrong_claim(board: Board) -> str:
             if claim.token > board.changes.revision:
                 return f"the token of {name!r} was greater than the board's revision"
         if leases.ends != sorted([(claim.until, name) for name, claim in leases.items()]):
-            return "the lease index was inconsistent with the claims, so a claim might never have expired"
+            return "the lease index was inconsistent with the claims, which could have kept a claim from expiring"
     return ""
 
 

@@ -45,10 +45,11 @@ PARSE_ERROR, INVALID_REQUEST, NO_METHOD, INVALID_PARAMS, INTERNAL_ERROR = (
 )
 
 INSTRUCTIONS = (
-    "A board that all agents of this project share. Take work with task_claim, and report it with task_complete "
-    "or task_fail. If your task needs other work first, add that with task_create and name your task in postpone. "
-    "What you claim or lock is yours until you finish it, unlock it or exit. If a result is rejected, the task "
-    "was cancelled or taken over: drop that work. Notes (memory_*) are visible to all agents."
+    "All agents in this project share this board. Take work with task_claim, and report the result with "
+    "task_complete or task_fail. If your task needs other work first, add that work with task_create and set "
+    "`postpone` to your task's name. You hold a task or lock until you finish it, unlock it or exit. "
+    "If a result is rejected, the task was cancelled or taken over: drop that work. "
+    "Notes (memory_*) are visible to all agents."
 )
 
 
@@ -102,7 +103,7 @@ class Server:
     def _dispatch(self, message: Any, respond: Respond) -> None:
         if not isinstance(message, dict) or not isinstance(message.get("method"), str):
             is_response = isinstance(message, dict) and message.keys() & {"result", "error"}
-            invalid = RpcError(INVALID_REQUEST, "expected an object with a method")
+            invalid = RpcError(INVALID_REQUEST, "expected an object with a `method` field")
             respond(None if is_response else _response(None, invalid))
             return
         method, params = message["method"], message.get("params") or {}
@@ -123,7 +124,7 @@ class Server:
     def _envelope(self, method: str, params: Any) -> Json:
         """Check a request's version, and return the fields that this version adds to the result."""
         if not isinstance(params, dict):
-            raise RpcError(INVALID_PARAMS, "expected params to be an object")
+            raise RpcError(INVALID_PARAMS, "expected `params` to be an object")
         meta = params["_meta"] if isinstance(params.get("_meta"), dict) else {}
         version = meta.get(
             f"{META}protocolVersion", STATELESS if method == "server/discover" else VERSIONS[0]
@@ -165,7 +166,7 @@ class Server:
                 INVALID_PARAMS, f"unknown tool {name!r:.80}; expected one of {', '.join(tools.TOOLS)}"
             )
         if not isinstance(arguments, dict):
-            raise RpcError(INVALID_PARAMS, "expected arguments to be an object")
+            raise RpcError(INVALID_PARAMS, "expected `arguments` to be an object")
 
         def run() -> None:
             try:

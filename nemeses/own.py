@@ -44,7 +44,9 @@ def from_file(name: str) -> Family:
     if isinstance(found, Family):
         return guarded(msgspec.structs.replace(found, name=name), name)
     if not callable(namespace.get("begin")):
-        raise OwnFileError(f"{name}: the file must define either FAMILY or the function begin(host, port)")
+        raise OwnFileError(
+            f"{name}: the file must define either `FAMILY` or the function `begin(host, port)`"
+        )
     summary = (file.module.__doc__ or "").strip().partition("\n")[0]
     return Family(
         name,

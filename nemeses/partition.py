@@ -335,8 +335,8 @@ FAMILY = Family(
         ),
         Shape(
             "successive-leaders",
-            "a leader is cut off with a minority, and then the next two leaders are cut off in turn (Figure 8 of the "
-            "Raft paper)",
+            "the leader is isolated in a minority partition, and then the next two leaders are cut off in "
+            "turn (Figure 8 of the Raft paper)",
             3,
             (("leader", 1),),
             nodes_min=3,

@@ -316,8 +316,7 @@ def _check(fault: Fault, where: str) -> None:
         )
     if fault.permanent and family.visits:
         raise MalformedScheduleError(
-            f"{where}.permanent: {family.name} faults are always healed, so they cannot be "
-            "permanent; set permanent to false"
+            f"{where}.permanent: permanent `{family.name}` faults are not supported; set `permanent` to `false`"
         )
     if fault.stop_ms <= fault.start_ms:
         raise MalformedScheduleError(

@@ -55,7 +55,7 @@ def parse(arguments: list[str] | None) -> Options:
         "--data",
         required=True,
         metavar="DIR",
-        help="directory for the node's log; {node} is replaced by its name",
+        help="directory for the node's log; {node} is replaced by the node's name",
     )
     parser.add_argument("--bug", help="enable a planted bug")
     parser.add_argument("--config", default="{}", metavar="JSON", help="the system's parameters, as JSON")

@@ -19,15 +19,13 @@ MS = 1_000_000
 OPTIONS = (
     Option("keys", 4, 1, 10_000, "number of keys to lease"),
     Option("ttl_ms", 1000, 1, 3_600_000, "requested lease duration", recoveries=2),
-    Option(
-        "renew_percent", 30, 0, 100, "percentage of operations that renew the lease while a client holds it"
-    ),
+    Option("renew_percent", 30, 0, 100, "percentage of a lease holder's operations that renew the lease"),
     Option(
         "use_percent",
         40,
         0,
         100,
-        "percentage of operations that use the lease while a client holds it; the rest release the lease",
+        "percentage of a lease holder's operations that use the lease; the rest release it",
     ),
 )
 

@@ -25,7 +25,7 @@ USES = Option(
     40,
     0,
     90,
-    "percentage of operations that use the fencing token while a client holds the lock",
+    "percentage of a lock holder's operations that use the fencing token",
 )
 KEY_S = (
     "seconds before switching to new keys (0 means never). If keys never change, a lost response can "

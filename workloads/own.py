@@ -71,7 +71,7 @@ def from_file(name: str) -> Workload:
         return found
     if not callable(namespace.get("request")) or not namespace.get("requests"):
         hint = (
-            f"; to use only a checker, pass --checker {name} or list it under checkers"
+            f"; to use only a checker, pass --checker {name} or list the file under `checkers`"
             if judges_only(name)
             else ""
         )

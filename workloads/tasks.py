@@ -59,7 +59,7 @@ OPTIONS = (
         12,
         0,
         50,
-        "percentage of tasks that a worker reports as failed, so that another worker retries them",
+        "percentage of tasks that a worker reports as failed; another worker then retries them",
     ),
     Option("release_percent", 12, 0, 50, "percentage of tasks that a worker releases without finishing them"),
     Option(

@@ -44,9 +44,9 @@ class HybridConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
                 f"session_ms is {self.raft.session_ms}; expected at least ten times election_ms_max"
             )
         if self.voters not in VOTERS:
-            why = " (an even number of voters tolerates no more failures than the odd number below it)"
+            why = " (an even number of voters tolerates no more failures than the next lower odd number)"
             raise ValueError(
-                f"voters is {self.voters}; expected an odd number from 1 to 7{'' if self.voters % 2 else why}"
+                f"`voters` is {self.voters}; expected an odd number from 1 to 7{'' if self.voters % 2 else why}"
             )
 
     def poll_ms(self, nodes: int) -> int:

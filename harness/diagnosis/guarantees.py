@@ -56,7 +56,7 @@ _PROMISES = {
     "invariants": "The protocol's own invariants hold after every step.",
     "storm": "Nodes become idle between requests.",
     "takeover": "When the leader fails, another node takes over and serves clients within the time limit.",
-    "tasks": "Each task is completed once, by its current holder, and only after its dependencies are done. "
+    "tasks": "Each task is completed once, after its dependencies are done. Only the current holder can complete it. "
     "A dead worker's tasks are released.",
     "tombstones": "Nodes eventually drop the tombstones of removed elements.",
     "total-queue": "A queue delivers everything that was enqueued and nothing else. It does not exceed the "

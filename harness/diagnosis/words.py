@@ -30,7 +30,7 @@ _MEANINGS: dict[str, str] = {
     "or the newer write was undone",
     "incompleteread": "a read missed data that existed before the read began",
     "lostwrite": "an acknowledged write was missing from every later read",
-    "lostupdate": "an acknowledged update was overwritten by an update based on an older value",
+    "lostupdate": "an acknowledged update was overwritten by an update that was based on an older value",
     "staleread": "a read returned a value that had already been overwritten",
     "dirtyread": "a read returned a value that was never committed",
     "phantomread": "a read returned a value that was never written",

@@ -213,8 +213,8 @@ def _diagnose_stale_read(
         and leader[1] > own.term
     ):
         how = (
-            f"{leader[0]} had become {run.leader} of {run.term(leader[1])}, and {writer} had acknowledged {what}; "
-            f"{node} still considered itself the {run.leader} and {answer}."
+            f"{leader[0]} had become {run.leader} of {run.term(leader[1])}, and {writer} had acknowledged "
+            f"{what}. However, {node} still considered itself the {run.leader} and {answer}."
         )
         defect = STALE_LEADER
     elif others := from_other_disks([writer], end_time(missed), seen, missing, run):

@@ -274,7 +274,7 @@ class _Process:
                 "the node's round or valid round decreased"
             )
         assert state[3] >= state[2], (
-            f"the node's valid round {state[3]} was older than its locked round {state[2]}"
+            f"the node's valid round ({state[3]}) was earlier than its locked round ({state[2]})"
         )
         if core.round:
             self._reached(core.height, core.round)
@@ -412,7 +412,7 @@ class Execution:
             f"{what}, although the batch had {executed} requests and the limit was {most}"
         )
         assert executed in (most, len(batch)), (
-            f"{what}, although the batch was not full and still marked requests as rejected"
+            f"{what}, although requests were marked as rejected in a batch that was not full"
         )
         known = self._snapshot is None or state in ("", self._snapshot)
         assert known, (
@@ -544,7 +544,7 @@ class CatchUp:
             )
         elif ticks and lag.fetching >= core.height:
             assert len(lag.owing) > f, (
-                "the node was waiting for snapshot chunks from at most f peers, so Byzantine peers could have "
+                "the node was waiting for snapshot chunks from at most `f` peers, so Byzantine peers could have "
                 "stalled the download"
             )
         if lag.decided:

@@ -128,11 +128,12 @@ def member(
 BUGS: dict[str, Bug] = {
     bug.name: bug
     for bug in (
-        Bug("death-without-incarnation", 24, "stale gossip revives a dead member after its incarnation is discarded",
+        Bug("death-without-incarnation", 24,
+            "stale gossip revives a dead member after the member's incarnation number is discarded",
             member("Revives", ForgetsIncarnations), (("membership", "back-from-the-dead"),), "kill, partition",
             client_symptom=False),
         Bug("silent-accusers", 25,
-            "members are not told that they are suspected or declared dead, so they cannot refute it",
+            "members are not told that they are suspected or declared dead, so they cannot refute the claim",
             member("Silent", SilentAccusers), (("membership", "live-seen-dead"),), "kill", client_symptom=False),
         Bug("refutes-in-vain", 26,
             "a refutation does not use a higher incarnation number than the claim that it refutes",

@@ -86,10 +86,10 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         if sum(len(name.encode()) + len(text.encode()) for name, text in self.tags.items()) > 512:
             raise ValueError("tags: the total size must not exceed 512 bytes")
         if self.discover and self.overlay != "mesh":
-            raise ValueError(f"overlay is {self.overlay}, but it must be mesh when discover is set")
+            raise ValueError(f"`overlay` is `{self.overlay}`, but it must be `mesh` when `discover` is set")
         if self.discover and (reserved := [name for name in self.tags if name.startswith(ADDRESS)]):
             raise ValueError(
-                f"tags: {reserved[0]!r} begins with {ADDRESS}, which is reserved when discover is set"
+                f"tags: {reserved[0]!r} begins with {ADDRESS}, which is reserved when `discover` is set"
             )
 
 

@@ -233,7 +233,7 @@ class _Node:
 
     def _check_obsolete(self, dot: Dot, have: Have | None) -> None:
         holds = self._cluster.made.may_be_absent(dot, have)
-        _require(holds, "the node had neither update {} nor a later update that overwrote it", dot)
+        _require(holds, "the node was missing update {} and had no newer update to replace it", dot)
 
     def _check_new(self, update: Update, request: dict[str, Any]) -> None:
         """Check an update that the node has made for a client."""
@@ -245,13 +245,13 @@ class _Node:
             merge(over, (*old.over, old.dot))
             _require(
                 update.stamp > old.stamp,
-                "the node gave update {} a timestamp no later than that of update {}, which it had seen",
+                "the node failed to give update {} a later timestamp than update {}, which it had already seen",
                 dot,
                 old.dot,
             )
         _require(
             dict(update.over) == over,
-            "the list of updates overwritten by update {} did not match the updates that the node had seen",
+            "update {} listed the wrong updates as overwritten: the list did not match what the node had seen",
             dot,
         )
         if update.f == "count":
@@ -278,8 +278,8 @@ class _Node:
             held = {rival.dot for rival in replica.data.rivals(update)}
             if wrong := sorted(held ^ logged.slot(at).keys()):
                 raise AssertionError(
-                    f"the node held update {text(wrong[0])} in memory, but the log showed it as missing "
-                    "or overwritten"
+                    f"the node held update {text(wrong[0])} in memory, but that update was missing from the "
+                    "log or had been overwritten"
                     if wrong[0] in held
                     else f"update {text(wrong[0])} was logged and never overwritten, but was missing from "
                     "the node's memory"
@@ -526,8 +526,8 @@ class _InitialSync:
         has_data = len(ahead) < len(self._offers)
         _require(
             has_data or self._are_most(empty),
-            "the node ended its initial sync without copying a peer's data or confirming that a majority "
-            "of nodes was empty",
+            "the node ended its initial sync without copying a peer's data or confirming that a majority of "
+            "nodes had no data",
         )
         silent = {*members.names} - empty - self._offers.keys()
         if has_data:

@@ -162,7 +162,7 @@ BUGS: dict[str, Bug] = {
         Bug("snapshot-without-members", 13, "snapshots do not record the membership",
             SnapshotWithoutMembers, (OUTDATED_MEMBERS,), "membership, kill", client_symptom=False),
         Bug("snapshot-ahead", 14,
-            "a snapshot is labelled with the index of an entry that its state does not include yet",
+            "a snapshot is labelled with a log index that has not been applied yet",
             SnapshotAheadOfItsState, (DIVERGED,), "kill, partition", client_symptom=False),
         Bug("commits-unmatched", 15, "a follower commits entries that it has not matched against the leader's log",
             CommitsUnmatched, (DIVERGED,), "partition, link", client_symptom=False),
@@ -178,7 +178,7 @@ BUGS: dict[str, Bug] = {
         Bug("no-checksums", 21, "the log is read without verifying its checksums",
             Raft, (DIVERGED,), "disk", client_symptom=False, log=NoChecksums),
         Bug("rot-as-torn-tail", 22,
-            "a corrupt record that had been synced is treated as a torn write at the end of the log",
+            "corruption in a synced record is treated as a torn write at the end of the log",
             Raft, (NOT_DURABLE,), "disk", client_symptom=False, log=RotTakenForATornTail),
     )
 }  # fmt: skip

@@ -79,7 +79,9 @@ def main() -> int:
     )
     parser.add_argument("body", metavar="BODY", help='\'{"type": "read", "key": "x"}\'')
     parser.add_argument(
-        "--signing-keys", metavar="DIR", help="the clients' key directory, if the nodes use generated keys"
+        "--signing-keys",
+        metavar="DIR",
+        help="directory of client keys; needed if the nodes use generated keys",
     )
     parser.add_argument("--timeout-s", type=float, default=5.0)
     given = parser.parse_args()

@@ -121,7 +121,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     tcp.add_argument(
         "--metrics-port",
         type=port,
-        help="port for /metrics and /healthz, which are disabled by default; 0 picks a free port",
+        help="serve /metrics and /healthz on this port (default: disabled); 0 picks a free port",
     )
     tcp.add_argument(
         "--ports-file",

@@ -213,7 +213,7 @@ def test_a_wrong_call_is_one_clear_line_and_changes_nothing(agents, fleet, tool,
             -32602,
             "an object",
         ),
-        (b'{"id": 1, "method": "tools/call", "params": 5}', -32602, "params to be an object"),
+        (b'{"id": 1, "method": "tools/call", "params": 5}', -32602, "`params` to be an object"),
     ],
 )
 def test_a_message_that_is_no_call_is_an_error_of_the_protocol(agents, line, code, said):

@@ -40,8 +40,8 @@ def sent_forward(node: Node, send: Send, _: Sequence[Any]) -> None:
     core, key = node.core, (m.client, m.client_msg_id)
     if not m.since or (key in node.arrivals and (m.term, m.since) not in node.arrivals[key]):
         why = (
-            f"{core.id} forwarded request {m.client}:{m.client_msg_id} without its arrival time on the "
-            "leader's clock"
+            f"{core.id} forwarded request {m.client}:{m.client_msg_id} with a missing or incorrect arrival "
+            "time (measured by the leader's clock)"
         )
         raise ViolationError("CopiesExpire", why)
     if _has_effect(core, m.body):
@@ -123,8 +123,8 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
         reign.confirm(core, node.members)
     if reign.confirmed <= last_round and core.now_ns >= reign.lease_end_ns(core):
         why = (
-            f"{core.id} served the read {client}:{msg_id} without holding a lease or reconfirming its "
-            "leadership with a majority after the read arrived"
+            f"{core.id} served the read {client}:{msg_id} without a lease, although no majority had "
+            "confirmed its leadership since the read arrived"
         )
         raise ViolationError("ReadConfirmed", why)
 

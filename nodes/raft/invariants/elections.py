@@ -55,8 +55,8 @@ def asked(node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequen
     if free and worthy and not granted:
         raise ViolationError(
             "VoteDeserved",
-            f"{core.id} denied {what}, although the candidate was eligible and no active leader "
-            "prevented the vote",
+            f"{core.id} denied {what}, although the candidate was eligible and the vote would not have "
+            "disrupted an active leader",
         )
     if core.lacks_state and core.role is CANDIDATE and is_alone(core, core.members):
         return  # it campaigns in the same step, to share its log
@@ -100,8 +100,8 @@ def sent_request_vote(node: Node, send: Send, events: Sequence[Any]) -> None:
     if m.asked:
         if not any(type(e) is Receive and e.message == TakeOver(m.term - 1) for e in events):
             why = (
-                f"{core.id} started a leadership transfer election in term {m.term} without a request "
-                "from the previous term's leader"
+                f"{core.id} started an election in term {m.term} as part of a leadership transfer, but the "
+                "previous term's leader had not requested a transfer"
             )
             raise ViolationError("LeaseRespected", why)
         return

@@ -60,7 +60,7 @@ def bound(node: Node) -> None:
 
 def unbound(node: Node, does: str) -> None:
     if node.core.now_ns < node.bound_ns:
-        why = f"{node.core.id} {does} less than an election timeout after responding to a heartbeat"
+        why = f"{node.core.id} {does} within one election timeout of responding to a heartbeat"
         raise ViolationError("LeaseRespected", why)
 
 

@@ -132,7 +132,7 @@ def test_the_agents_of_a_machine_are_limited(net):
 @pytest.mark.parametrize(
     ("config", "text"),
     [
-        ({"voters": 4}, "voters is 4; expected an odd number"),
+        ({"voters": 4}, "`voters` is 4; expected an odd number"),
         ({"overlay": "ring"}, "unknown field `overlay`"),
         ({"raft": {}}, "unknown field `raft`"),
         ({"heartbeat_ms": 0}, "heartbeat_ms"),

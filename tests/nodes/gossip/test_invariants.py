@@ -184,7 +184,7 @@ def a_removed_member_is_accused():
         (a_peer_is_silent, Youth, "_all_responded", lambda _: True, "before n2 had time to respond"),
         (a_sole_founder_starts, Members, "outsiders", lambda *_: [], "without asking whether n1"),
         (a_sole_founder_starts, Youth, "_is_new", lambda _: False, "kept waiting"),
-        (an_empty_peer_falls_silent, Youth, "advance", lambda *_: None, "majority of nodes was"),
+        (an_empty_peer_falls_silent, Youth, "advance", lambda *_: None, "confirming that a majority"),
         (a_node_writes_before_and_after_it_is_alone, Gossip, "_time", lambda _: 0, "its peers' clocks"),
         (
             a_node_writes_before_and_after_it_is_alone,
