@@ -32,7 +32,7 @@ def file(folder: Path, text: str) -> str:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("", "expected a function check(operations), or a CHECKER"),
+        ("", "expected the file to define `check(operations)` or `CHECKER`"),
         ("import nothing_like_it", "ModuleNotFoundError: No module named 'nothing_like_it' (line 1)"),
     ],
 )

@@ -90,7 +90,7 @@ def test_status_shows_the_side_of_a_partition_and_idle_agents(call, monkeypatch)
     assert shown.code == 1
     assert rows[:3] == [
         f"NOT SERVING: {WHY}",
-        "this machine (b) is cut off from the leader and can reach 2 of 4 machines and 1 of 3 voters",
+        "this machine (b) is cut off from the leader; it can reach 2 of 4 machines and 1 of 3 voters",
         "last replacement: e was removed",
     ]
     assert rows[4].startswith("b non-voter alive h:7401 idle, odd")

@@ -73,7 +73,7 @@ def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
             metrics = page.read().decode()
         assert f'splitbrain_agent_up{{machine="{described(c)["name"]}",agent="the \\"agent\\""}} 1' in metrics
         assert metrics.count("splitbrain_machine_up{") == 3
-        assert "connected to the leader and can reach 3 of 3 machines" in at("a", "status").out
+        assert "connected to the leader; it can reach 3 of 3 machines" in at("a", "status").out
         assert agent.tool("task_claim")["name"] == "job"
         assert agent.tool("task_complete", name="job")["success"]
     finally:
@@ -89,7 +89,7 @@ def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
         ("--strategy hybrid --voters 7", "expected 3 or 5"),
         ("--strategy hybrid --replace-after nan", "expected 1 to 86400 seconds"),
         ("--strategy hybrid --members 3", "one node on each machine"),
-        ("--strategy hybrid --host 0.0.0.0", "the address at which other machines reach this one"),
+        ("--strategy hybrid --host 0.0.0.0", "an address that other machines can connect to"),
         ("--voters 3", "need --strategy hybrid"),
         ("--strategy hybrid --join somewhere --key-file ../key", "expected HOST:PORT"),
         (
