@@ -175,7 +175,7 @@ def test_an_answer_to_another_function_is_refused_by_every_checker() -> None:
 def test_a_value_that_nobody_ever_named() -> None:
     h = told(("write", None, 3))
     h.invoke(1, "write")
-    with pytest.raises(ValueError, match="op 2: the value of this write is unknown"):
+    with pytest.raises(ValueError, match="op 2: the value of this write was not recorded"):
         verdict(h, "linearizability")
 
 

@@ -113,7 +113,7 @@ def test_group_of_the_command_line(tmp_path: Path) -> None:
 def test_no_more_runs_than_anybody_could_mean(tmp_path: Path) -> None:
     fits = "name: c\nmatrix: {rate: [1, 2]}\nseeds: {count: 50000}\n"
     assert len(planned(fits, tmp_path)) == 100_000
-    with pytest.raises(UsageError, match="more than 100000 runs"):
+    with pytest.raises(UsageError, match="limit of 100000 runs"):
         planned(fits.replace("[1, 2]", "[1, 2, 3]"), tmp_path)
 
 

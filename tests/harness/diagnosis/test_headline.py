@@ -150,7 +150,7 @@ def test_of_a_cycle_the_leader_that_missed_something_is_the_suspect(tmp_path):
     found = Anomaly("G-single-realtime", [*append, *read], data={"cycle": cycle})
     first = run.write(tmp_path, invalid("list-append", found))
     assert first[-3].startswith(
-        "n1 had become leader of term 2, and n1 had acknowledged append 3 5; n0 still considered"
+        "n1 had become leader of term 2, and n1 had acknowledged append 3 5. However, n0 still considered"
     )
     assert first[-2:] == [
         "Suspect: n0 (leader of term 1)",
