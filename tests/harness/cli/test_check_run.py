@@ -95,5 +95,4 @@ def test_an_enormous_time_limit_gives_a_verdict(call):
         for option in options:
             if option.endswith("_s"):
                 called = call("check", str(RUN), "--checker", checker, "--option", f"{option}=1e300")
-                assert "OverflowError" not in called.err, (checker, option)
-    assert "verdict: " in call("check", str(RUN), "--checker", "catch-up", "--option", "settle_s=1e300").out
+                assert "verdict: " in called.out, (checker, option, called.err)
