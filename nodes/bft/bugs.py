@@ -84,7 +84,7 @@ BUGS: dict[str, Bug] = {
             _member(QuorumOf2f), (UNCERTIFIED, FORK), "byzantine", client_symptom=True),
         Bug("lock-ignored", 33, "a locked node prevotes for any valid proposal",
             _member(LockIgnored), (FORGETS,), "byzantine", client_symptom=True),
-        Bug("stale-unlock", 34, "a node releases its lock after seeing a quorum of prevotes from an earlier round",
+        Bug("stale-unlock", 34, "a node unlocks after seeing a quorum of prevotes that predates its lock",
             _member(UnlocksOnStaleProof), (FORGETS,), "byzantine", client_symptom=True),
         Bug("hidden-lock", 35, "a node does not forward the quorum of prevotes that justifies its lock",
             _member(HidesItsLock), (("bft-progress", "too-many-rounds"),), "byzantine", client_symptom=False),
