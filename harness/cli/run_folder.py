@@ -6,10 +6,8 @@ from collections.abc import Container, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import msgspec
-
-from checkers.result import Result
-from harness.storage.store import RESULTS_FILE, RUN_FILE
+from harness.errors import UsageError
+from harness.storage.store import RUN_FILE
 
 if TYPE_CHECKING:
     from workloads.port import Workload
@@ -54,10 +52,11 @@ def options_of(folder: Path, given: Iterable[str] = ()) -> dict[str, Any]:
 
 def other_failures(folder: Path, checked: Container[str]) -> list[str]:
     """Return a note for each checker, except those in ``checked``, that found the run invalid."""
+    from harness.running.replay import recorded_results  # noqa: PLC0415
+
     try:
-        stored = msgspec.json.decode((folder / RESULTS_FILE).read_bytes())
-        results = msgspec.convert(stored["results"], list[Result])
-    except (OSError, msgspec.MsgspecError, KeyError, TypeError):
+        results = recorded_results(folder)
+    except UsageError:  # the run was interrupted
         return []
     return [
         f"the original run failed the {result.checker} checker, which was not run this time; see the run's report"

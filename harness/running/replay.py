@@ -105,6 +105,17 @@ def recorded_verdict(folder: Path) -> Verdict | None:
     return found
 
 
+def recorded_results(folder: Path) -> list[Result]:
+    """Return the checkers' results from a run's ``results.json``. Raises UsageError if it has none."""
+    try:
+        found = msgspec.json.decode((folder / RESULTS_FILE).read_bytes())
+        return msgspec.convert(found["results"], list[Result])
+    except (OSError, msgspec.MsgspecError, KeyError, TypeError) as e:
+        raise UsageError(
+            f"{folder / RESULTS_FILE}: no results found; the run may not have been checked"
+        ) from e
+
+
 def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
     """Repeat the run in ``folder``.
 

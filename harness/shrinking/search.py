@@ -22,20 +22,20 @@ import msgspec
 
 from checkers.faults import PHASE
 from checkers.history import Op, read
-from checkers.result import Anomaly, Result
+from checkers.result import Anomaly
 from harness.diagnosis.severity import signs, worst_first
 from harness.errors import HarnessError, UsageError
 from harness.live.leftovers import run_scratch
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from harness.report import run_report
-from harness.running.replay import SCHEDULE_FILE, load_spec
+from harness.running.replay import SCHEDULE_FILE, load_spec, recorded_results
 from harness.shrinking.delta_debugging import FEW_FAULTS, fewer_faults, focused, pinned, reseeded, shrunk
 from harness.shrinking.regression import FILE, regression
 from harness.storage import node_data
 from harness.storage.messages_file import MESSAGES_FILE
 from harness.storage.shrunk import FOLDER, SHRUNK_FILE, Shrunk
-from harness.storage.store import RESULTS_FILE, write_atomic
+from harness.storage.store import write_atomic
 from harness.storage.trace_file import TraceFile
 from nemeses.schedule import Schedule
 from splitbrain_loader.names import start_worker
@@ -192,7 +192,7 @@ def shrink(
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     spec, _ = load_spec(folder)
-    sign = next(iter(signs(_results(folder))), None)
+    sign = next(iter(signs(recorded_results(folder))), None)
     if sign is None:
         raise UsageError(f"{folder}: this run has no violation, so there is nothing to shrink")
     repeats, smallest = 1, folder / FOLDER
@@ -322,23 +322,13 @@ def _seen_ms(proof: Anomaly, history: Sequence[Op], trace: Path) -> int:
     return max(times, default=history[-1].time) // 1_000_000 + 1
 
 
-def _results(folder: Path) -> list[Result]:
-    try:
-        found = msgspec.json.decode((folder / RESULTS_FILE).read_bytes())
-        return msgspec.convert(found["results"], list[Result])
-    except (OSError, msgspec.MsgspecError, KeyError, TypeError) as e:
-        raise UsageError(
-            f"{folder / 'results.json'}: no results found; the run may not have been checked"
-        ) from e
-
-
 def _truncated(played: RunSpec, folder: Path, sign: str) -> Iterator[RunSpec]:
     """Yield two copies of ``played`` that end soon after the anomaly was observed: one without faults, one with them.
 
     Yield nothing if that would not shorten the run.
     """
     history = list(read(folder / "history.jsonl"))
-    proof = next(a for r, a in worst_first(_results(folder)) if f"{r.checker}:{a.type}" == sign)
+    proof = next(a for r, a in worst_first(recorded_results(folder)) if f"{r.checker}:{a.type}" == sign)
     began_ms = next((op.time for op in history if op.f == PHASE), 0) // 1_000_000
     end_ms = _seen_ms(proof, history, folder / "trace.jsonl") - began_ms + MARGIN_MS
     if end_ms < played.time_limit * 1_000:
