@@ -300,7 +300,7 @@ def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
     member, accusers = str(step.anomaly.data["member"]), [str(node) for node in step.anomaly.data["by"]]
     incarnation = max(e.data.get("incarnation", 0) if e.kind == "member" else 0 for e in step.events)
     how = f"{words.listing(accusers)} marked {member} as dead in incarnation {incarnation}"
-    refutation = _refutation(member, step.time, run)
+    refutation = _refutation(member, step.time, incarnation, run)
     suspects = accusers
     if refutation is None:
         how += f", and {member} never refuted the claim."
@@ -320,9 +320,10 @@ def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
     )
 
 
-def _refutation(member: str, since: int, run: Evidence) -> TraceEvent | None:
-    """Return the event in which ``member`` refuted its reported death after the time ``since``, or None.
+def _refutation(member: str, since: int, incarnation: int, run: Evidence) -> TraceEvent | None:
+    """Return the event in which ``member`` refuted its death in ``incarnation``, reported at ``since``, or None.
 
+    A higher incarnation counts even if it was announced earlier, while the member was only suspected.
     If there are several, pick the highest incarnation number. Announcements at startup do not count.
     """
     if run.case.trace is None:
@@ -332,7 +333,9 @@ def _refutation(member: str, since: int, run: Evidence) -> TraceEvent | None:
     claims = (
         event
         for previous, event in pairwise(own)
-        if event.time > since and event.data.get("state") == "alive" and previous.kind != "started"
+        if (event.time > since or event.data.get("incarnation", 0) > incarnation)
+        and event.data.get("state") == "alive"
+        and previous.kind != "started"
     )
     return max(claims, key=lambda event: event.data.get("incarnation", 0), default=None)
 

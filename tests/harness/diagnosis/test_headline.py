@@ -432,6 +432,16 @@ def test_the_refutation_decides_who_is_blamed_for_a_false_death(tmp_path, answer
     assert defect in lines[-1]
 
 
+@pytest.mark.parametrize(("announced", "defect"), [(1, "is not told"), (2, "does not reach")])
+def test_a_refutation_before_the_death_counts_if_its_incarnation_is_higher(tmp_path, announced, defect):
+    run = Run()
+    run.event(0, "n0", "member", member="n0", state="alive", incarnation=0)
+    run.event(1 * S, "n0", "member", member="n0", state="alive", incarnation=announced)
+    dead = run.event(2 * S, "n1", "member", member="n0", state="dead", incarnation=1)
+    found = Anomaly("live-seen-dead", trace_indexes=[dead], data={"member": "n0", "by": ["n1"]})
+    assert defect in run.write(tmp_path, invalid("membership", found))[-1]
+
+
 @pytest.mark.parametrize("twice", [True, False])
 def test_the_node_that_counted_twice_is_blamed_and_drawn_instead_of_the_reader(tmp_path, twice):
     run = Run()
