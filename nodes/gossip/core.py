@@ -219,6 +219,10 @@ class Gossip:
     def _hear(self, src: str, message: Ping | Ack | News) -> None:
         if message.claims:
             self.membership.hear(message.claims, self._now.monotonic_ns)
+            for part in parts(
+                self.membership.refutations_to_relay(message.claims), self.config.message_bytes_max
+            ):
+                self.out.send(src, News(part, ()))
         if message.updates:
             self.replica.learn(message.updates, src)
 

@@ -112,6 +112,23 @@ class Membership:
         own = self.members.claim(me)
         return claims if own in claims else (own, *claims)
 
+    def refutations_to_relay(self, heard: Iterable[Claim]) -> list[Claim]:
+        """Return the known refutations of the accusations in ``heard``, which its sender must have missed.
+
+        In a mesh the sender contacts the accused itself. In other overlays it may depend on this member, whose
+        retransmissions of the refutation may all have gone to other neighbours.
+        """
+        if self._config.overlay == "mesh":
+            return []
+        refuted = dict.fromkeys(
+            claim.member
+            for claim in heard
+            if claim.state != "alive"
+            and self.members.of(claim.member)[1] == "alive"
+            and self.members.of(claim.member)[0] > claim.incarnation
+        )
+        return [self.members.claim(member) for member in refuted]
+
     def adjust_health(self, change: int) -> None:
         """Add ``change`` to Lifeguard's local health score. A higher score means that this member itself seems
         slow.

@@ -7,7 +7,17 @@ import pytest
 
 from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull, Update
 from nodes.usage import data_bytes
-from tests.nodes.gossip.one import Few, One, messages, names, news, removed_while_cut_off, timers, traced
+from tests.nodes.gossip.one import (
+    Few,
+    One,
+    messages,
+    names,
+    news,
+    removed_while_cut_off,
+    sent,
+    timers,
+    traced,
+)
 
 ORDER = ("alive", "suspect", "dead", "left")
 
@@ -73,6 +83,36 @@ def test_the_reply_to_an_accusation_carries_the_refutation_however_small_the_mes
     ping = Ping(0, 0, (Claim("n0", state, 0, "n1"), Claim("n2", "alive", 1, "n2")))
     (ack,) = messages(one.receive("n1", ping), Ack)
     assert [(c.member, c.incarnation) for c in ack.claims] == [("n0", 1)] * refutes + [("n2", 1)]
+
+
+@pytest.mark.parametrize(
+    "carrier",
+    [lambda claims: News(claims, ()), lambda claims: Ping(0, 0, claims), lambda claims: Ack(0, claims)],
+)
+@pytest.mark.parametrize(
+    ("overlay", "state", "incarnation", "relays"),
+    [
+        ("star", "dead", 1, True),
+        ("star", "suspect", 1, True),
+        ("star", "left", 1, True),
+        ("star", "suspect", 2, False),
+        ("star", "alive", 1, False),
+        ("mesh", "dead", 1, False),
+    ],
+)
+def test_a_hub_answers_an_outdated_accusation_with_the_refutation(
+    carrier, overlay, state, incarnation, relays
+):
+    one = One(n=5, overlay=overlay)
+    refutation = news("n1", "alive", 2, "n1")
+    one.receive("n1", refutation)
+    effects = one.receive("n3", carrier((Claim("n1", state, incarnation, "n3"),)))
+    assert [(e.to, e.message) for e in sent(effects, News)] == [("n3", refutation)] * relays
+
+
+def test_an_accused_hub_sends_its_refutation_to_the_accuser():
+    effects = One(n=5, overlay="star").receive("n3", news("n0", "suspect", 0, "n3"))
+    assert [(e.to, e.message) for e in sent(effects, News)] == [("n3", news("n0", "alive", 1, "n0"))]
 
 
 def test_whoever_speaks_with_us_hears_what_we_hold_against_it():
