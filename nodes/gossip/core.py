@@ -423,8 +423,7 @@ class Gossip:
             self.joined = True
 
     def _on_missing(self, src: str, message: Missing) -> None:
-        self.replica.learn(message.updates, src, bulk=message.bulk)
-        self.replica.replaced(message.have, message.replaced)
+        self.replica.repair(src, message)
 
     # --- clients ------------------------------------------------------------------------------------------
 

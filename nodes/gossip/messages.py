@@ -183,12 +183,14 @@ class Missing(Message, frozen=True, tag="missing", omit_defaults=True, gc=False)
       that it has the new values first.
     - ``bulk``: whether this is part of a multi-message transfer. The receiver does not gossip bulk updates, since
       other members fetch them through their own anti-entropy.
+    - ``more``: set on the last message of a response to a young member if ``repair_messages_max`` cut it short.
     """
 
     updates: tuple[Update, ...]
     replaced: tuple[Span, ...] = ()
     have: Have = msgspec.field(default_factory=dict)
     bulk: bool = False
+    more: bool = False
 
 
 GossipMessage: TypeAlias = Ping | Ack | PingRequest | Nack | News | PushPull | Compare | Missing

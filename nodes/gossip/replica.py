@@ -44,6 +44,7 @@ class Replica:
         "_asked",
         "_before",
         "_config",
+        "_continued",
         "_gone",
         "_heard_of",
         "_held",
@@ -94,6 +95,8 @@ class Replica:
         """whether a neighbour has asked, since the last probe, which members have the same updates"""
         self._agreed = 0
         """how many of the latest probes, in a row, came from members with the same updates as this one"""
+        self._continued: Have = {}
+        """origin -> number of its newest update at which a truncated response has ended"""
         self._before: Have = {}
         self._waiting: deque[tuple[Have, tuple[Span, ...]]] = deque(maxlen=WAITING_MAX)
         """(version vector, replaced updates) from other members: used once this member has all updates in the vector
@@ -384,18 +387,35 @@ class Replica:
             self._same.discard(src)
             for member, have in message.others:
                 merge(self._others.setdefault(member, {}), have.items())
-        answers = [
-            *islice(
-                parts(joined(self.log.missing(message.have)), self._room), self._config.repair_messages_max
-            )
-        ]
-        for part in answers:
-            updates = tuple(chain.from_iterable(part))
-            self._out.send_stored(src, Missing(updates, bulk=len(answers) > 1))
+        self._send_missing(src, message)
         self.replaced(message.have, message.replaced)
         if message.ask_replaced:
             self._tell_replaced(src)
         if message.answer and self.log.lacks(message.have):
+            self.compare(src, answer=False)
+
+    def _send_missing(self, to: str, request: Compare) -> None:
+        missing = parts(joined(self.log.missing(request.have)), self._room)
+        answers = [*islice(missing, self._config.repair_messages_max)]
+        # A member that has left adds its whole list of overwritten updates to each response, so it invites no more.
+        more = request.young and not self._members.has_left(self._me) and next(missing, None) is not None
+        for part in answers:
+            updates = tuple(chain.from_iterable(part))
+            self._out.send_stored(
+                to, Missing(updates, bulk=len(answers) > 1, more=more and part is answers[-1])
+            )
+
+    def repair(self, src: str, message: Missing) -> None:
+        """Apply an anti-entropy response. During the initial sync, request the rest of a truncated one at once.
+
+        At one response per gossip interval, new writes could keep this member from ever catching up. The response
+        must end beyond all earlier ones, so that duplicates do not multiply the transfer.
+        """
+        self.learn(message.updates, src, bulk=message.bulk)
+        self.replaced(message.have, message.replaced)
+        end = [update.dot for update in message.updates[-1:]]
+        if message.more and self.young and not covers(self._continued, end):
+            merge(self._continued, end)
             self.compare(src, answer=False)
 
     def _tell_replaced(self, to: str) -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from nodes.gossip.messages import Compare
-from tests.nodes.gossip.one import Few, One, news
+from nodes.gossip.messages import Compare, Missing, News
+from tests.nodes.gossip.one import Few, One, messages, news
 
 
 def rounds(few, count):
@@ -128,3 +128,51 @@ def test_empty_nodes_do_not_keep_a_name_fresh_between_them():
     start(few, "n4", n=7)
     rounds(few, 10)
     assert reads(few) == 4 * [[]]
+
+
+def throttled(elements):
+    """Return two nodes, of which n0 has these elements and sends two in each response."""
+    few = Few(2, message_bytes_max=1, repair_messages_max=2)
+    rounds(few, 1)
+    for element in range(elements):
+        few.ask("n0", type="add", element=element)
+    return few
+
+
+def test_a_truncated_initial_sync_continues_without_waiting_for_a_timer():
+    few = throttled(21)
+    start(few, "n1", n=2)
+    assert reads(few, "n1") == [list(range(21))]
+
+
+@pytest.mark.parametrize(
+    ("elements", "young", "more"), [(3, True, True), (2, True, False), (3, False, False)]
+)
+def test_only_a_truncated_response_to_an_empty_node_announces_more(elements, young, more):
+    effects = throttled(elements).members["n0"].receive("n1", Compare({}, answer=False, young=young))
+    assert [message.more for message in messages(effects, Missing)] == [False, more]
+
+
+def test_a_duplicated_response_requests_the_rest_only_once():
+    effects = throttled(5).members["n0"].receive("n1", Compare({}, answer=False, young=True))
+    empty = One("n1", 2, seed=2)
+    requests = [messages(empty.receive("n0", part), Compare) for part in messages(effects, Missing) * 2]
+    assert list(map(len, requests)) == [0, 1, 0, 0]
+    empty.ask(type="add", element="own")
+    assert messages(empty.receive("n0", messages(effects, Missing)[-1]), Compare) == []
+
+
+def test_a_departed_node_does_not_announce_more():
+    departed = throttled(5).members["n0"]
+    departed.ask(type="leave")
+    effects = departed.receive("n1", Compare({}, answer=False, young=True))
+    assert [message.more for message in messages(effects, Missing)] == [False, False]
+
+
+def test_the_initial_sync_continues_if_gossip_overtook_the_end_of_a_response():
+    effects = throttled(5).members["n0"].receive("n1", Compare({}, answer=False, young=True))
+    first, last = messages(effects, Missing)
+    empty = One("n1", 2, seed=2)
+    empty.receive("n0", News((), last.updates))
+    empty.receive("n0", first)
+    assert len(messages(empty.receive("n0", last), Compare)) == 1
