@@ -52,7 +52,7 @@ OPTIONS: dict[str, OptionType] = {
     **dict.fromkeys(("budget_mb", "budget_s", "effort"), NUMBER),
     **dict.fromkeys(("catch_up_s", "drift_ppm", "grace_ms", "lease_s", "skew_ms"), NUMBER),
     **dict.fromkeys(("max_convergence_s", "max_recovery_s", "patience_s", "settle_s", "startup_s"), NUMBER),
-    **dict.fromkeys(("allowance_s", "failover_s", "may_lie", "standstill_s"), NUMBER),
+    **dict.fromkeys(("allowance_s", "failover_s", "may_lie", "standstill_nodes", "standstill_s"), NUMBER),
     **dict.fromkeys(
         ("eventual", "half_connected", "holds_requests", "monotonic_replicas", "simulated"), TRUTH
     ),
@@ -134,6 +134,7 @@ READ: dict[str, tuple[str, ...]] = {
         "nodes",
         "relays",
         "settle_s",
+        "standstill_nodes",
         "standstill_s",
     ),
     "monotonic": ("fs", "realtime"),

@@ -97,7 +97,10 @@ class _Rejoin(msgspec.Struct, gc=False):
 
 
 class _Claim(msgspec.Struct, gc=False):
-    """The first claim that a running member is suspect or dead. ``since``: when somebody first suspected it."""
+    """The first claim that a running member is suspect or dead. ``since``: when somebody first suspected it.
+
+    ``size``: how many members the cluster had in the view of ``by``.
+    """
 
     member: str
     state: str
@@ -105,6 +108,7 @@ class _Claim(msgspec.Struct, gc=False):
     time: int
     event: int
     by: str
+    size: int = 0
 
 
 class Membership(Stepwise):
@@ -112,9 +116,10 @@ class Membership(Stepwise):
 
     Options: ``nodes``: all members. ``settle_s`` (10): how soon all members must learn of a change.
     ``false_positives_max``: how often healthy members may be declared dead (default: unlimited). ``standstill_s``
-    (0): a member that is paused for less than this must not declare healthy peers dead. ``relays``: members
-    through which others are connected. ``byzantine``: members whose events are ignored. ``founders`` (all):
-    how many of ``nodes`` create the cluster. The others join by discovery, so their peers may never hear of them.
+    (0): a member that is paused for less than this must not declare healthy peers dead, provided that it knows of
+    at least ``standstill_nodes`` (0) members. ``relays``: members through which others are connected.
+    ``byzantine``: members whose events are ignored. ``founders`` (all): how many of ``nodes`` create the cluster.
+    The others join by discovery, so their peers may never hear of them.
     """
 
     name = "membership"
@@ -131,6 +136,7 @@ class Membership(Stepwise):
         super().__init__(options)
         self._settle = int(number(self.options, "settle_s", SETTLE_S) * SECOND)
         self._standstill = int(number(self.options, "standstill_s", 0.0) * SECOND)
+        self._standstill_nodes = number(self.options, "standstill_nodes", 0)
         self._allowed = self.options.get("false_positives_max")
         self._liars = frozenset(names(self.options, "byzantine"))
         self._relays = frozenset(names(self.options, "relays"))
@@ -207,7 +213,9 @@ class Membership(Stepwise):
             if incarnation <= view.dead_incarnation and process is not None and not process.up:
                 self._returned(event.node, member, view, process)
         elif (member, state, incarnation) not in self._claims:
-            claim = _Claim(member, state, event.time, event.time, event.index, event.node)
+            claim = _Claim(
+                member, state, event.time, event.time, event.index, event.node, self._size(event.node)
+            )
             suspicion = self._claims.get((member, SUSPECT, incarnation), claim)
             if suspicion is not None:
                 claim.since = suspicion.since
@@ -215,6 +223,12 @@ class Membership(Stepwise):
         first = self._claims.get((member, DEAD, incarnation)) if state == DEAD and running else None
         if first is not None and (before is None or before.state not in GONE):
             self._deaths.append(_Claim(member, DEAD, first.since, event.time, event.index, event.node))
+
+    def _size(self, observer: str) -> int:
+        """Return how many members ``observer`` knows of, including itself and the dead, but not those that left."""
+        views = self._views[observer]
+        founders = {*(names(self.options, "nodes") or self._lives)} - self._joiners - self._outsiders
+        return len({observer, *founders, *views}) - sum(view.state == LEFT for view in views.values())
 
     def _remembers(self, observer: str, member: str, before: _View | None, view: _View) -> None:
         """Check that the observer's view of ``member`` does not regress to an older incarnation."""
@@ -314,11 +328,10 @@ class Membership(Stepwise):
         else:
             found = self._in_the_end(processes, end)
         found += self._lapses()
-        found += [
-            self._hasty(claim)
-            for claim in self._claims.values()
-            if claim is not None and self._is_hasty(claim)
-        ]
+        hasty = [claim for claim in self._claims.values() if claim is not None and self._is_hasty(claim)]
+        found += [self._hasty(claim) for claim in hasty if claim.size >= self._standstill_nodes]
+        if excused := sum(claim.size < self._standstill_nodes for claim in hasty):
+            coverage["deaths_excused_by_pause"] = excused
         deaths = [(death, node) for death in self._deaths if (node := self._isolated_third(death))]
         bystanders = [death for death, node in deaths if node not in self._relays]
         if excused := len(deaths) - len(bystanders):

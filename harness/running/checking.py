@@ -79,6 +79,8 @@ def derived_options(planned: Plan) -> dict[str, Any]:
         **({"cache_bytes": system.cache_bytes(spec.nodes)} if system and system.cache_bytes else {}),
         **({"monotonic_replicas": True} if system is not None and system.monotonic_replicas else {}),
         **(system.judging(len(spec.node_names()), planned.config) if system is not None else {}),
+        # The user's own limit applies at every cluster size.
+        **({"standstill_nodes": 0} if "standstill_s" in spec.options.get("checker", {}) else {}),
         **_rounds_option(planned),
         **_failover_option(planned),
     }

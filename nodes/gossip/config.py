@@ -170,3 +170,13 @@ def standstill_s(n: int, config: Mapping[str, Any]) -> float:
         return 0.0
     longest_ms = settings.suspicion_max_timeout_mult * settings.suspicion_mult * settings.probe_interval_ms
     return longest_ms / 3000
+
+
+def judging(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the checker option for the smallest cluster in which ``standstill_s`` holds, since members may leave.
+
+    Lifeguard lengthens a suspicion only while it waits for ``suspicion_mult`` - 2 other members to confirm it. If it
+    waits for none, no cluster of these ``n`` nodes is large enough.
+    """
+    mult = config.get("suspicion_mult", GossipConfig().suspicion_mult)  # a subclass may have more settings
+    return {"standstill_nodes": mult if mult > 2 else n + 1}

@@ -56,6 +56,7 @@ SYSTEM = System(
     recovery_s=config.recovery_s,
     cache_bytes=lambda n: 1_000_000 + 1000 * n,
     standstill_s=config.standstill_s,
+    judging=config.judging,
     detection_s=config.detection_s,
     monitors=("membership", "spreading", "startup", "catch-up", "rest", "growth", "tombstones"),
     roles=Roles(leader=None, epoch="incarnation", names=()),

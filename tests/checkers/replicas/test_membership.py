@@ -151,6 +151,25 @@ def test_a_member_that_stood_still_for_a_moment_must_not_declare_others_dead() -
     assert not blamed(still, ("clock", ["n0"], 19_000, 20_000))
 
 
+@pytest.mark.parametrize(
+    ("changes", "anomalies"),
+    [
+        ([], ["false-positive"]),
+        ([told("n0", "n1", "left", 1, 20_000)], []),
+        ([told("n0", "n1", "left", 1, 22_950)], []),
+        ([told("n0", "n1", "left", 1, 23_100)], ["false-positive"]),
+        ([told("n0", "n1", "dead", 1, 10_000)], ["false-positive"]),
+        ([told("n2", "n1", "left", 1, 20_000)], ["false-positive"]),
+        ([told("n0", "n1", "left", 1, 20_000), told("n0", "n3", "alive", 1, 20_001)], ["false-positive"]),
+    ],
+)
+def test_a_pause_must_be_tolerated_only_while_the_cluster_is_large_enough(changes, anomalies):
+    claims = [told("n0", "n2", "suspect", 1, 21_000), told("n0", "n2", "dead", 1, 23_000)]
+    events = sorted([*claims, *changes], key=lambda event: event[3])
+    history = ops(("pause", ["n0"], 21_500, 22_900), end=24_000)
+    assert found(*events, history=history, standstill_s=3.0, standstill_nodes=3) == anomalies
+
+
 def test_what_cannot_be_judged_is_unknown() -> None:
     assert "does not record the nodes' membership views" in judge(Membership(), *STARTED, ops=ops()).why
     late = ops(("kill", ["n1"], 1000, 55_000))

@@ -71,3 +71,23 @@ def test_a_system_without_membership_changes_gets_the_time_too(tmp_path, monkeyp
 def test_every_node_of_a_sparse_overlay_counts_as_a_relay(overlay, relays):
     spec = RunSpec(system="gossip", workload="g-set", nodes=5, options={"config": {"overlay": overlay}})
     assert len(options_of(make_plan(spec))["relays"]) == relays
+
+
+@pytest.mark.parametrize("checker", [{}, {"standstill_s": 0.32}])
+def test_a_fixed_suspicion_timeout_need_not_outlast_pauses_unless_the_user_requires_it(tmp_path, checker):
+    config = {"suspicion_mult": 2, "probe_interval_ms": 80, "probe_timeout_ms": 40}
+    config |= {"gossip_interval_ms": 16, "reconnect_interval_ms": 240}
+    spec = RunSpec(
+        system="gossip",
+        workload="g-set",
+        nodes=4,
+        nemesis=["pause:stutter"],
+        time_limit=20,
+        rate=10,
+        recovery_s=0.24,
+        seed=5,
+        options={"config": config, "wake": "timers-first", "checker": checker},
+    )
+    [result] = [r for r in execute(spec, tmp_path, report=False).results if r.checker == "membership"]
+    assert {anomaly.type for anomaly in result.anomalies} == ({"false-positive"} if checker else set())
+    assert ("deaths_excused_by_pause" in result.coverage) == (not checker)
