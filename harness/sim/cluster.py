@@ -322,6 +322,7 @@ class SimCluster:
 
     async def release(self, handle: int) -> None:
         self._in_force.release(handle)
+        self._in_force.drain(self.world)
         if leak := leaked(self._in_force):
             raise HarnessError(f"network: {leak}")
 

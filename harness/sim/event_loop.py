@@ -8,7 +8,7 @@ steps so far, which shows where two runs diverge.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from heapq import heappop, heappush
+from heapq import heapify, heappop, heappush
 from typing import Any, BinaryIO, Protocol
 
 import msgspec
@@ -56,6 +56,14 @@ class World:
         """Schedule ``call(a, b)`` at ``time``, after any events already scheduled for that time."""
         self._sequence = sequence = self._sequence + 1
         heappush(self._heap, (time, sequence, call, a, b))
+
+    def reschedule(self, new_time: Callable[[int, Callable[[Any, Any], None], Any], int]) -> None:
+        """Move each pending event to ``new_time(time, call, b)``, or to the present if that has passed."""
+        self._heap[:] = [
+            (max(self.time, new_time(time, call, b)), sequence, call, a, b)
+            for time, sequence, call, a, b in self._heap
+        ]
+        heapify(self._heap)
 
     def planned(self) -> Iterator[Callable[[Any, Any], None]]:
         """Return the callbacks of all pending events, in no particular order."""

@@ -67,6 +67,8 @@ class ActiveFaults:
         self.rules: dict[int, tuple[Container[Link], LinkRule]] = {}
         self.leaks: dict[Link, int] = {}
         """frames that reached a node over a link that was cut: there should be none"""
+        self.busy_until: dict[Link, int] = {}
+        """throttled link -> when the last frame that was sent so far will have passed it"""
         self._last_handle = 0
         self._severed: dict[Link, bool] = {}
         """link -> whether it is cut, as ``is_cut`` has computed since the cuts last changed"""
@@ -89,6 +91,21 @@ class ActiveFaults:
         else:
             del self.rules[handle]
         self._severed.clear()
+
+    def drain(self, world: World) -> None:
+        """Empty the queues of links that are no longer throttled, so that a healed fault delays nothing."""
+        freed = {link for link in self.busy_until if not any(r.rate_bytes_s for r in self.rules_of(link))}
+        if not freed:
+            return
+        for link in freed:
+            del self.busy_until[link]
+
+        def arrival(time: int, call: object, unthrottled: Any) -> int:
+            link = getattr(call, "__self__", None)
+            is_freed = isinstance(link, SimLink) and (link.src, link.dst) in freed
+            return unthrottled if is_freed and unthrottled is not None else time
+
+        world.reschedule(arrival)
 
     def is_cut(self, link: Link) -> bool:
         """Return whether the link is cut."""
@@ -120,7 +137,6 @@ class SimLink:
     """
 
     __slots__ = (
-        "_busy_until",
         "_exponential",
         "_in_force",
         "_last",
@@ -169,8 +185,6 @@ class SimLink:
         self._exponential = spread if latency.dist == "exponential" else 0
         self._span = 2 * spread + 1 if latency.dist == "uniform" else 1
         self._last = 0
-        self._busy_until = 0
-        """under a limited rate: when the last frame that was sent so far will have passed the link"""
         self.cut = False
         self.rules: tuple[LinkRule, ...] = ()
         self.delivered = 0
@@ -216,7 +230,7 @@ class SimLink:
     def _send_by_rules(self, message: Any, delay: int) -> None:
         """Send a frame, applying the link's fault rules: loss, corruption, delay and duplication."""
         draw = self._rule_stream
-        copies, altered = 1, False
+        copies, altered, queued = 1, False, 0
         for rule in self.rules:
             lost = rule.loss_ppm and draw.chance(rule.loss_ppm)
             # the receiver drops a damaged frame, because its authentication tag is wrong
@@ -230,7 +244,9 @@ class SimLink:
             if rule.reorder_ppm and draw.chance(rule.reorder_ppm):
                 extra += 1 + draw.below(max(rule.reorder_us_max, 1))
             if rule.rate_bytes_s:
-                extra += self._queue(message, rule.rate_bytes_s)
+                wait = self._queue(message, rule.rate_bytes_s)
+                extra += wait
+                queued += wait * US
             if rule.duplicate_ppm and draw.chance(rule.duplicate_ppm):
                 copies += 1
                 altered = True
@@ -240,16 +256,18 @@ class SimLink:
         self.sender.altered += altered
         self.doubled += copies - 1
         world = self._world
+        unthrottled = world.time + delay - queued if queued else None  # for ``ActiveFaults.drain``
         for copy in range(copies):
             gap = mix(draw.count + copy) % (delay + 1) if copy else 0
-            world.at(world.time + delay + gap, self._arrive, message)
+            world.at(world.time + delay + gap, self._arrive, message, unthrottled)
 
     def _queue(self, message: Any, rate_bytes_s: int) -> int:
         """Queue a message on the rate-limited link. Return its queueing plus transmission delay in microseconds."""
         now = self._world.time
         took = len(_encode(message)) * SECOND // rate_bytes_s
-        self._busy_until = max(self._busy_until, now) + took
-        return (self._busy_until - now) // US
+        busy_until, link = self._in_force.busy_until, (self.src, self.dst)
+        busy_until[link] = max(busy_until.get(link, 0), now) + took
+        return (busy_until[link] - now) // US
 
     def _arrive(self, message: Any, _: Any) -> None:
         if self._version != self._in_force.version:

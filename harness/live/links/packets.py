@@ -17,6 +17,7 @@ import struct
 import subprocess
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from harness.errors import UsageError
@@ -138,7 +139,7 @@ class Packets(Wires):
             after = delay + wire.stream.below(delay + 1) if copy else delay
             self.in_flight += 1
             if after:
-                asyncio.get_running_loop().call_later(after / US, self._land, wire, packet)
+                wire.delay(after / US, partial(self._land, wire, packet))
             else:
                 self._land(wire, packet)
 

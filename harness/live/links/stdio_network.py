@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable
+from functools import partial
 from typing import Literal
 
 import msgspec
@@ -69,7 +70,7 @@ class Network(Wires):
             after = delay + wire.stream.below(delay + 1) if copy else delay
             if after:
                 self.in_flight += 1
-                self._loop.call_later(after / US, self._land, wire, line)
+                wire.delay(after / US, partial(self._land, wire, line))
             else:
                 self._arrive(wire, line)
 

@@ -215,7 +215,8 @@ class NearEnd(asyncio.Protocol):
             after = max(after, self._not_before - self._loop.time() + TICK_S if self._not_before else 0)
         if after > 0:
             self._proxies.in_flight += 1
-            self._loop.call_later(after, self._land, data, handshake)
+            not_before = self._not_before + (0 if handshake else TICK_S)
+            self._wire.delay(after, partial(self._land, data, handshake), not_before=not_before)
         else:
             self._arrive(data, 1, handshake=handshake)
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import asyncio
+from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
 from harness.planning.random_streams import Stream, Streams
@@ -33,7 +34,7 @@ class Links(Protocol):
 class Wire:
     """One directed link."""
 
-    __slots__ = ("busy_until_us", "count", "cuts", "dst", "rules", "src", "stream")
+    __slots__ = ("_queued", "busy_until_us", "count", "cuts", "dst", "rules", "src", "stream")
 
     def __init__(self, src: str, dst: str, stream: Stream) -> None:
         self.src = src
@@ -44,6 +45,34 @@ class Wire:
         self.rules: tuple[LinkRule, ...] = ()
         self.busy_until_us = 0
         """under a limited rate: when the last frame that was sent so far will have passed the link"""
+        self._queued: dict[asyncio.TimerHandle, tuple[Callable[[], None], float]] = {}
+        """frames that wait on a throttled link, oldest first: timer -> (delivery, its earliest time)"""
+
+    @property
+    def throttled(self) -> bool:
+        return any(rule.rate_bytes_s for rule in self.rules)
+
+    def delay(self, seconds: float, deliver: Callable[[], None], *, not_before: float = 0.0) -> None:
+        """Call ``deliver`` after ``seconds``. ``drain`` may call it sooner, but not before the given loop time."""
+
+        def land() -> None:
+            self._queued.pop(timer, None)
+            deliver()
+
+        timer = asyncio.get_running_loop().call_later(seconds, land)
+        if self.throttled:
+            self._queued[timer] = deliver, not_before
+
+    def drain(self) -> None:
+        """Empty the queue of a link that is no longer throttled, so that a healed fault delays nothing."""
+        queued, self._queued, self.busy_until_us = self._queued, {}, 0
+        for timer, (deliver, not_before) in queued.items():
+            timer.cancel()
+            loop = asyncio.get_running_loop()
+            if not_before > loop.time():
+                loop.call_at(not_before, deliver)
+            else:
+                loop.call_soon(deliver)
 
 
 class Delivery(NamedTuple):
@@ -96,6 +125,8 @@ class Wires:
                 rules = list(wire.rules)
                 rules.remove(rule)
                 wire.rules = tuple(rules)
+                if not wire.throttled:
+                    wire.drain()
 
     def mended(self, wire: Wire) -> None:
         """React when ``wire`` is no longer blocked by any partition. Subclasses may override this hook."""

@@ -205,3 +205,37 @@ def test_a_wrong_latency_is_refused(wrong):
     with pytest.raises(ValueError, match="latency"):
         Latency(**wrong)
     Latency()
+
+
+def test_queued_frames_arrive_in_order_when_the_last_throttle_ends():
+    stage = Stage()
+
+    async def scene(cluster):
+        first, second = [await cluster.shape([LINK], LinkRule(rate_bytes_s=1)) for _ in range(2)]
+        await stage.ask("n0", "say", to="n1", text="queued", times=3)
+        await cluster.release(first)
+        await stage.sleep(50)
+        assert stage.heard("n1") == []
+        await cluster.release(second)
+        await cluster.shape([LINK], LinkRule(rate_bytes_s=100_000))  # it must not inherit the backlog
+        await stage.ask("n0", "say", to="n1", text="later")
+        await stage.sleep(5)
+
+    stage.play(scene)
+    assert stage.heard("n1") == ["queued0", "queued1", "queued2", "later0"]
+
+
+def test_the_end_of_a_throttle_keeps_the_delay_of_another_fault():
+    stage = Stage()
+
+    async def scene(cluster):
+        await cluster.shape([LINK], LinkRule(delay_us=100_000))
+        throttle = await cluster.shape([LINK], LinkRule(rate_bytes_s=1))
+        await stage.ask("n0", "say", to="n1", text="late")
+        await cluster.release(throttle)
+        await stage.sleep(50)
+        assert stage.heard("n1") == []
+        await stage.sleep(100)
+
+    stage.play(scene)
+    assert stage.heard("n1") == ["late0"]
