@@ -163,7 +163,8 @@ def standstill_s(n: int, config: Mapping[str, Any]) -> float:
     maximum suspicion timeout must outlast both pauses and the gap between them, so the result is a third of that
     timeout.
 
-    Return 0 if that maximum does not apply: without Lifeguard, or with fewer than ``suspicion_mult`` members.
+    Return 0 without Lifeguard, or with fewer than ``suspicion_mult`` members. The maximum also does not apply if
+    ``suspicion_mult`` is below 3 or the cluster shrinks; ``judging`` passes those conditions to the checker.
     """
     settings = msgspec.convert(dict(config), GossipConfig)
     if not settings.lifeguard or n < settings.suspicion_mult:

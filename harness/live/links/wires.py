@@ -64,7 +64,10 @@ class Wire:
             self._queued[timer] = deliver, not_before
 
     def drain(self) -> None:
-        """Empty the queue of a link that is no longer throttled, so that a healed fault delays nothing."""
+        """Empty the queue of a link that is no longer throttled, so that a healed fault delays nothing.
+
+        Unlike in simulation, the queued frames also skip any latency and any delay from other faults.
+        """
         queued, self._queued, self.busy_until_us = self._queued, {}, 0
         for timer, (deliver, not_before) in queued.items():
             timer.cancel()
