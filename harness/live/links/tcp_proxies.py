@@ -23,7 +23,6 @@ from nemeses.port import Link
 from nodes.tcp.frames import FrameError, FrameParser, frame
 
 HANDSHAKE_FRAMES = 2
-TICK_S = 1e-5
 HIGH_WATER = 1 << 20
 """A proxy has two connections: the near end to the node that dials, the far end to the node that is dialled. While
 more bytes than this wait to be sent to the far end, nothing is read from the near end."""
@@ -118,8 +117,9 @@ class NearEnd(asyncio.Protocol):
         self._seen = 0
         self._early: list[bytes] = []
         """frames that arrived while the far end was being dialled"""
-        self._not_before = 0.0
-        """No later frame may be delivered before this time, when the delayed handshake will have arrived."""
+        self._handshake_in_flight = 0
+        self._held: list[bytes] = []
+        """frames that are due, but must not overtake a delayed frame of the handshake"""
         self.handshake_dropped = False
         """whether a cut has dropped a frame of this connection's handshake"""
 
@@ -136,15 +136,12 @@ class NearEnd(asyncio.Protocol):
             self.abort()
             return
         latency = self._proxies.latency
-        if wire.cuts or wire.rules or latency.mean_us or self._seen < HANDSHAKE_FRAMES or self._early:
+        connecting = self._seen < HANDSHAKE_FRAMES or self._handshake_in_flight or self._early
+        if wire.cuts or wire.rules or latency.mean_us or connecting:
             for body in bodies:
                 self._forward(frame(body))
         elif bodies:
-            if self._loop.time() < self._not_before:
-                for body in bodies:
-                    self._plan(frame(body), 0)
-            else:
-                self._arrive(b"".join(map(frame, bodies)), len(bodies))
+            self._arrive(b"".join(map(frame, bodies)), len(bodies))
 
     def connection_lost(self, exc: Exception | None) -> None:
         del exc
@@ -190,7 +187,7 @@ class NearEnd(asyncio.Protocol):
         delay = proxies.latency.draw(wire.stream) if proxies.latency.mean_us else 0
         if handshake:
             delay += sum(rule.delay_us for rule in wire.rules)
-            self._not_before = self._loop.time() + delay / US
+            self._handshake_in_flight += 1
             self._plan(data, delay, handshake=True)
             return
         copies, corrupt = 1, False
@@ -210,19 +207,23 @@ class NearEnd(asyncio.Protocol):
         return bytes(damaged)
 
     def _plan(self, data: bytes, delay_us: int, *, handshake: bool = False) -> None:
-        after = delay_us / US
-        if not handshake:
-            after = max(after, self._not_before - self._loop.time() + TICK_S if self._not_before else 0)
-        if after > 0:
-            self._proxies.in_flight += 1
-            not_before = self._not_before + (0 if handshake else TICK_S)
-            self._wire.delay(after, partial(self._land, data, handshake), not_before=not_before)
+        self._proxies.in_flight += 1
+        if delay_us > 0:
+            self._wire.delay(delay_us / US, partial(self._land, data, handshake=handshake))
         else:
-            self._arrive(data, 1, handshake=handshake)
+            self._land(data, handshake=handshake)
 
-    def _land(self, data: bytes, handshake: bool) -> None:
+    def _land(self, data: bytes, *, handshake: bool = False) -> None:
+        if self._handshake_in_flight and not handshake:
+            self._held.append(data)
+            return
         self._proxies.in_flight -= 1
         self._arrive(data, 1, handshake=handshake)
+        if handshake:
+            self._handshake_in_flight -= 1
+            held, self._held = self._held, []
+            for waiting in held:
+                self._land(waiting)
 
     def _arrive(self, data: bytes, frames: int, *, handshake: bool = False) -> None:
         wire = self._wire

@@ -45,15 +45,15 @@ class Wire:
         self.rules: tuple[LinkRule, ...] = ()
         self.busy_until_us = 0
         """under a limited rate: when the last frame that was sent so far will have passed the link"""
-        self._queued: dict[asyncio.TimerHandle, tuple[Callable[[], None], float]] = {}
-        """frames that wait on a throttled link, oldest first: timer -> (delivery, its earliest time)"""
+        self._queued: dict[asyncio.TimerHandle, Callable[[], None]] = {}
+        """frames that wait on a throttled link, oldest first: timer -> delivery"""
 
     @property
     def throttled(self) -> bool:
         return any(rule.rate_bytes_s for rule in self.rules)
 
-    def delay(self, seconds: float, deliver: Callable[[], None], *, not_before: float = 0.0) -> None:
-        """Call ``deliver`` after ``seconds``. ``drain`` may call it sooner, but not before the given loop time."""
+    def delay(self, seconds: float, deliver: Callable[[], None]) -> None:
+        """Call ``deliver`` after ``seconds``. ``drain`` may call it sooner."""
 
         def land() -> None:
             self._queued.pop(timer, None)
@@ -61,7 +61,7 @@ class Wire:
 
         timer = asyncio.get_running_loop().call_later(seconds, land)
         if self.throttled:
-            self._queued[timer] = deliver, not_before
+            self._queued[timer] = deliver
 
     def drain(self) -> None:
         """Empty the queue of a link that is no longer throttled, so that a healed fault delays nothing.
@@ -69,13 +69,9 @@ class Wire:
         Unlike in simulation, the queued frames also skip any latency and any delay from other faults.
         """
         queued, self._queued, self.busy_until_us = self._queued, {}, 0
-        for timer, (deliver, not_before) in queued.items():
+        for timer, deliver in queued.items():
             timer.cancel()
-            loop = asyncio.get_running_loop()
-            if not_before > loop.time():
-                loop.call_at(not_before, deliver)
-            else:
-                loop.call_soon(deliver)
+            asyncio.get_running_loop().call_soon(deliver)
 
 
 class Delivery(NamedTuple):

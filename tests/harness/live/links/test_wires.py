@@ -1,10 +1,16 @@
 """Link faults on real transports end when they are released."""
 
 import asyncio
+from contextlib import closing
+
+import pytest
 
 from harness.live.links.stdio_network import Latency, Network
+from harness.live.links.tcp_proxies import HANDSHAKE_FRAMES, HOST, LinkProxies
 from harness.planning.random_streams import Streams
 from nemeses.port import LinkRule
+from nodes.tcp.frames import frame
+from tests.harness.live.clusters import until
 
 LINK = ("n0", "n1")
 
@@ -28,3 +34,30 @@ def test_queued_frames_arrive_in_order_when_the_last_throttle_ends():
         assert network.in_flight == 0
 
     asyncio.run(scene())
+
+
+@pytest.mark.parametrize("delay_us", [0, 200_000])
+def test_queued_tcp_frames_arrive_after_the_handshake_when_a_throttle_ends(delay_us):
+    handshake = b"".join(frame(b"hello %d" % number) for number in range(HANDSHAKE_FRAMES))
+    message = frame(b"x" * 1000)
+
+    async def scene():
+        accepted = asyncio.Queue()
+        server = await asyncio.start_server(lambda *streams: accepted.put_nowait(streams), HOST, 0)
+        with closing(server), closing(LinkProxies(LINK, Streams(1))) as proxies:
+            await proxies.open()
+            proxies.listens("n1", server.sockets[0].getsockname())
+            _, sender = await asyncio.open_connection(*proxies.address_book("n0")["n1"])
+            reader, receiver = await accepted.get()
+            with closing(sender), closing(receiver):
+                proxies.shape([LINK], LinkRule(delay_us=delay_us))
+                sender.write(handshake)
+                await until(lambda: proxies.in_flight or proxies.counts()[LINK].delivered)
+                throttle = proxies.shape([LINK], LinkRule(rate_bytes_s=1))
+                sender.write(message)
+                await until(lambda: proxies.counts()[LINK].altered)
+                proxies.release(throttle)
+                assert await reader.readexactly(len(handshake + message)) == handshake + message
+                assert proxies.in_flight == 0
+
+    asyncio.run(asyncio.wait_for(scene(), 30))
