@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import msgspec
 import typer
 
-from harness.cli.common import DEFAULT_STORE, StoreOption, console, say
+from harness.cli.common import DEFAULT_STORE, StoreOption, console, say, say_error
 from harness.errors import UsageError, nearest, one_line
 from harness.storage.store import slug
 
@@ -220,12 +220,16 @@ def sweep(
         return sweep_over_ssh(hosts, force=force)
     if force:
         raise UsageError("cluster sweep: --force requires --hosts FILE")
-    files, mounts = sweep_files(), lazyfs.sweep()
+    warnings: list[str] = []
+    mounts = lazyfs.sweep(warnings.append)  # first, because a mount keeps its directory from being removed
+    files = sweep_files()
     swept = _sweep_engine() if engine.is_there() else engine.Swept()
     say(
         f"removed: {swept.containers} containers, {swept.networks} networks, {swept.folders + files} "
         "temporary directories" + (f", {mounts} mounts" if mounts else "")
     )
+    for warning in warnings:
+        say_error(warning)
     return 0
 
 

@@ -51,11 +51,12 @@ def run_scratch() -> tempfile.TemporaryDirectory[str]:
 
 
 def sweep_files() -> int:
-    """Remove temporary folders left by dead harness processes, and return how many there were."""
+    """Remove temporary folders left by dead harness processes, and return how many were removed."""
     folders = 0
     for folder in Path(tempfile.gettempdir()).glob(f"{SCRATCH}*"):
         pid, _, rest = folder.name.removeprefix(SCRATCH).partition("-")
         if gone(f"{pid}:{rest.partition('-')[0]}", None):
             shutil.rmtree(folder, ignore_errors=True)
-            folders += 1
+            if not folder.exists():
+                folders += 1
     return folders

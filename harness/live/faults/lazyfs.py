@@ -17,6 +17,7 @@ import re
 import shutil
 import subprocess
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
 from importlib.util import find_spec
@@ -25,6 +26,7 @@ from pathlib import Path
 import msgspec
 
 import harness
+from harness.errors import one_line
 from harness.live.errors import StartError
 from harness.live.reaper import start_time
 
@@ -32,6 +34,7 @@ DEVICE = Path("/dev/fuse")
 KIND = "fuse.splitbrain"
 SOURCE = "splitbrain-"
 PATIENCE_S = 30.0
+NO_FUSERMOUNT = "fusermount3 is not on the PATH (Debian: fuse3)"
 PACKAGES = str(Path(harness.__file__).absolute().parent.parent)
 
 
@@ -40,7 +43,7 @@ def missing() -> str:
     if not os.access(DEVICE, os.R_OK | os.W_OK):
         return f"cannot open {DEVICE}"
     if shutil.which("fusermount3") is None:
-        return "fusermount3 is not on the PATH (Debian: fuse3)"
+        return NO_FUSERMOUNT
     if find_spec("mfusepy") is None:
         return "the package mfusepy is not installed (pip install 'splitbrain[fuse]')"
     return _unloadable()
@@ -147,14 +150,20 @@ def settle(folder: Path) -> None:
                 os.close(fd)
 
 
-def sweep() -> int:
-    """Remove the mounts left by dead harness processes, and return how many there were."""
+def sweep(warn: Callable[[str], None] = lambda _: None) -> int:
+    """Remove the mounts left by dead harness processes, and return how many were removed.
+
+    ``warn`` is called with a message for each mount that cannot be removed.
+    """
     removed = 0
     for folder, source in mounts():
         pid, _, started = source.removeprefix(SOURCE).partition("-")
         if pid.isdecimal() and start_time(int(pid)) == started:
             continue
-        _unmount(folder)
+        error = _unmount(folder)
+        if error and (folder, source) in mounts():  # another process may have removed it first
+            warn(f"cannot unmount {folder}: {error}")
+            continue
         shutil.rmtree(folder.parent / "limbo", ignore_errors=True)
         removed += 1
     return removed
@@ -172,5 +181,14 @@ def mounts() -> list[tuple[Path, str]]:
     return found
 
 
-def _unmount(folder: Path) -> None:
-    subprocess.run(["fusermount3", "-u", "-z", str(folder)], capture_output=True, check=False)
+def _unmount(folder: Path) -> str:
+    """Unmount the folder. Return why that failed, or "" on success."""
+    try:
+        done = subprocess.run(["fusermount3", "-u", "-z", str(folder)], capture_output=True, check=False)
+    except FileNotFoundError:
+        return NO_FUSERMOUNT
+    except OSError as e:
+        return f"cannot run fusermount3: {e.strerror}"
+    if done.returncode == 0:
+        return ""
+    return one_line(done.stderr.decode(errors="replace")) or f"fusermount3 exited with code {done.returncode}"

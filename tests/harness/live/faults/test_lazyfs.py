@@ -13,10 +13,12 @@ from typing import Any
 
 import pytest
 
+from harness.cli import main as command_line
 from harness.errors import UsageError
 from harness.live.errors import StartError
 from harness.live.faults import lazyfs
 from harness.live.faults.lazyfs import Lossy, mounts, settle, sweep
+from harness.live.leftovers import SCRATCH, sweep_files
 from harness.planning.plan import check_spec
 from harness.planning.spec import RunSpec
 from tests.harness.live.third_party.test_systems import bit, result, run
@@ -148,35 +150,89 @@ async def main():
     disk = Lossy("n0", Path(sys.argv[1]))
     await disk.open()
     print(disk._process.pid, flush=True)
-    await asyncio.sleep(600)
+    await asyncio.to_thread(sys.stdin.read)
 asyncio.run(main())
 """
+
+
+def start_harness(folder: Path) -> subprocess.Popen[str]:
+    """Start a process that mounts the folder, prints the server's pid, and exits when its input is closed."""
+    return subprocess.Popen(
+        [sys.executable, "-c", HARNESS, str(folder)],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+        start_new_session=True,
+    )
 
 
 @pytest.mark.parametrize("server_too", [False, True])
 @pytest.mark.needs("fuse")
 def test_no_mount_outlives_a_killed_harness(folder: Path, *, server_too: bool) -> None:
     (folder / "kept").write_text("data")
-    harness = subprocess.Popen(
-        [sys.executable, "-c", HARNESS, str(folder)],
-        stdout=subprocess.PIPE,
-        text=True,
-        start_new_session=True,
-    )
-    with harness:
+    with start_harness(folder) as harness:
         assert harness.stdout is not None
         server = int(harness.stdout.readline())
         assert mounted(folder)
-        assert sweep() == 0  # its harness is there
+        sweep()  # the count depends on what else has run on this machine
         assert mounted(folder)
         if server_too:
             os.kill(server, signal.SIGKILL)
         harness.kill()
     if server_too:
-        until(lambda: sweep() == 1)
+        sweep()
     until(lambda: not mounted(folder))
     assert (folder / "kept").read_text() == "data"
     until(lambda: not (folder.parent / "limbo").exists())
+
+
+@pytest.mark.parametrize(
+    ("script", "reason"),
+    [
+        (None, "fusermount3 is not on the PATH (Debian: fuse3)"),
+        ("#!/bin/sh\necho Operation not permitted >&2; exit 1", "Operation not permitted"),
+        ("#!/bin/sh\nexit 3", "fusermount3 exited with code 3"),
+        ("not a program", "cannot run fusermount3: Exec format error"),
+    ],
+)
+@pytest.mark.needs("fuse")
+def test_sweep_reports_a_mount_that_it_cannot_remove(folder, tmp_path, monkeypatch, capsys, script, reason):
+    if script:
+        (tmp_path / "fusermount3").write_text(script)
+        (tmp_path / "fusermount3").chmod(0o755)
+    monkeypatch.setattr("harness.live.containers.engine.is_there", lambda: False)
+    # The mount looks stale to this process only, so sweeps in parallel tests leave it alone.
+    monkeypatch.setattr(lazyfs, "mounts", lambda: [(folder, "splitbrain-0-1")] if mounted(folder) else [])
+    with start_harness(folder) as harness:
+        harness.stdout.readline()
+        with monkeypatch.context() as patch:
+            patch.setenv("PATH", str(tmp_path))
+            assert command_line(["cluster", "sweep"]) == 0
+        out, err = capsys.readouterr()
+        assert err == f"splitbrain: cannot unmount {folder}: {reason}\n"
+        assert "mounts" not in out
+        assert (folder.parent / "limbo").exists()
+
+        assert command_line(["cluster", "sweep"]) == 0
+        out, err = capsys.readouterr()
+        assert out.endswith(", 1 mounts\n")
+        assert not err
+        assert not mounted(folder)
+
+
+@pytest.mark.needs("fuse")
+def test_one_sweep_removes_a_temporary_directory_with_a_stale_mount(tmp_path, monkeypatch, capsys):
+    scratch = tmp_path / f"{SCRATCH}0-1-run"
+    folder = scratch / "n0" / "data"
+    folder.mkdir(parents=True)
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    monkeypatch.setattr("harness.live.containers.engine.is_there", lambda: False)
+    with start_harness(folder) as harness:
+        os.kill(int(harness.stdout.readline()), signal.SIGKILL)
+        assert sweep_files() == 0
+    assert command_line(["cluster", "sweep"]) == 0
+    assert " 1 temporary directories" in capsys.readouterr().out
+    assert not scratch.exists()
 
 
 @pytest.mark.needs("etcd")
