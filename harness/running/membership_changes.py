@@ -218,8 +218,9 @@ class Roster:
         if answer != "ok":
             return answer
         if membership.joins and name in self._outside:
+            peers = await self._await_learner(name) if membership.add and membership.promote else self.members
             self.asleep.discard(name)
-            await self._cluster.admit(name, (*self.members, name))
+            await self._cluster.admit(name, (*peers, name))
             if not self._cluster.up(name):
                 return "the node did not start"
             self._outside.discard(name)
@@ -229,6 +230,28 @@ class Roster:
             # Mark errors as retryable: the member that replied may not know about the new node yet.
             answer = answer.replace("error", "refused", 1)
         return answer
+
+    async def _await_learner(self, name: str) -> tuple[str, ...]:
+        """Wait until the running members agree on a member list that includes ``name``. Return its other members.
+
+        A new etcd node compares its member list with that of any one peer, and exits if they differ. The wait is
+        limited, because a partition can keep the members from agreeing.
+        """
+        assert self._membership is not None
+        cluster, peers, present = self._cluster, self.members, {LEARNER, *self._membership.belongs}
+        deadline_ns = cluster.now() + ATTEMPTS * self._attempt_ns
+        while cluster.now() < deadline_ns:
+            views = {
+                node: tuple(n for n in cluster.nodes if n != name and view.get(n) in present)
+                for node, view in (await self.seen()).items()
+                if name in view
+            }
+            if views:
+                peers = Counter(views.values()).most_common(1)[0][0]
+                if all(views.get(n) == peers for n in peers if cluster.serving(n)):
+                    break
+            await cluster.sleep_until(cluster.now() + self._pause_ns)
+        return peers
 
     async def _remove(self, membership: Membership, name: str, deadline_ns: int) -> str:
         self._msg_id += 1

@@ -55,7 +55,12 @@ class Cluster:
         self.log.append(f"kill {node}")
 
     async def ask_all(self, _client, _nodes, _body, _msg_id, _timeout_ns, believe):
-        believe("n1", {"members": {name: {"state": state} for name, state in self.states.items()}})
+        for node in self.states:
+            if view := self.view(node):
+                believe(node, {"members": {name: {"state": state} for name, state in view.items()}})
+
+    def view(self, _node):
+        return self.states
 
     async def call(self, _client, _node, body, _msg_id, _timeout_ns):
         if self.errors.get(body["type"]):
@@ -87,6 +92,38 @@ def test_a_promotion_is_repeated_until_the_member_that_is_asked_knows_the_learne
     cluster = Cluster(promote_member=[22] * 10)
     assert cluster.regroup(*cluster.nodes)[-1] == "add n3: ok"
     assert cluster.states["n3"] == "voter"
+
+
+class Lagging(Cluster):
+    """n1 reports the ``stale`` members until ``until_ns``. If ``stale`` is empty, it does not respond."""
+
+    def __init__(self, stale, until_ns):
+        super().__init__()
+        self.stale, self.until_ns = dict.fromkeys(stale, "voter"), until_ns
+
+    def view(self, node):
+        return self.stale if node == "n1" and self.time < self.until_ns else self.states
+
+    async def admit(self, _node, members):
+        self.log.append((members, self.time))
+
+
+@pytest.mark.parametrize("stale", [FOUNDERS, ()])
+@pytest.mark.parametrize("until_ns", [0, SECOND // 2])
+def test_a_learner_starts_as_soon_as_every_member_lists_it(stale, until_ns):
+    cluster = Lagging(stale, until_ns)
+    assert cluster.regroup(*cluster.nodes) == ["add n3: ok"]
+    assert cluster.log == [(cluster.nodes, until_ns)]
+
+
+@pytest.mark.parametrize("until_ns", [SECOND // 2, 1000 * SECOND])
+def test_a_learner_is_not_given_a_removed_member_that_an_old_leader_still_lists(until_ns):
+    cluster = Lagging(FOUNDERS, until_ns)
+    del cluster.states["n0"]
+    cluster.regroup("n1", "n2", "n3")
+    [(members, started_ns)] = cluster.log
+    assert members == ("n1", "n2", "n3")
+    assert started_ns < 1000 * SECOND  # a member that never catches up does not block the join
 
 
 def test_the_last_member_is_not_removed(tmp_path):
