@@ -90,7 +90,8 @@ class Outages:
         self._local = frozenset(names(options, "local_operations"))
         self._overload = self.options.get("overload_error") or None
         self._asks_one = not options.get("asks_all")
-        self._fails_over = not options.get("answers", True) and options.get("retries", True)
+        self.fails_over = not options.get("answers", True) and options.get("retries", True)
+        """whether clients resend unanswered requests"""
         self._leaderless = options.get("leader") == ""
         self._open: dict[tuple[str, str | None], _Streak] = {}
         self._closed: list[_Streak] = []
@@ -231,7 +232,7 @@ class Outages:
         asked: set[str] = set()
         began = ended = None
         # A client that fails over may run out of time before it gets to the one node that reaches the leader.
-        everywhere = streak.node is not None or (self._fails_over and quorum.whole) or not self._asks_one
+        everywhere = streak.node is not None or (self.fails_over and quorum.whole) or not self._asks_one
         for failure in failures:
             if failure.ended <= first:
                 continue

@@ -4,7 +4,8 @@ The pace before the first fault tells how many operations the system should have
 number is the *demand*. There are two estimates of it, and the greater one counts:
 
 - by time: the earlier number of operations per second, times the seconds in which clients waited for answers. Idle
-  time is excluded, so a slower workload lowers the demand.
+  time is excluded, so a slower workload lowers the demand. Unless clients retry, a request that was sent before the
+  heal and never answered is excluded too, because the fault may have lost it.
 - by requests: the number of requests after the heal, times the share of requests that were served earlier. For
   example, of 200 requests 180 should succeed if nine in ten did before. This estimate is the greater one if the
   system refuses requests at once, because then clients hardly wait.
@@ -42,6 +43,8 @@ class _Window(msgspec.Struct):
     """Statistics of the operations that completed in a time window starting at ``since`` (ns)."""
 
     since: int
+    lost_until: int | None = None
+    """an unanswered request invoked up to this time may have been lost; None if all waiting counts"""
     served: int = 0
     unserved: int = 0
     waited: int = 0
@@ -54,9 +57,15 @@ class _Window(msgspec.Struct):
     """when the last operation ended"""
     shown: list[int] = []
 
+    def wait(self, invoke: Op, until: int, *, unanswered: bool) -> int:
+        """Return how much of a client's wait for a response counts as demand in this window."""
+        if unanswered and self.lost_until is not None and invoke.time <= self.lost_until:
+            return 0
+        return max(0, until - max(invoke.time, self.since))
+
     def add(self, invoke: Op, op: Op) -> None:
         """Count a completed operation. A failure counts only if the operation was invoked within the window."""
-        self.waited += op.time - max(invoke.time, self.since)
+        self.waited += self.wait(invoke, op.time, unanswered=timed_out(op.error))
         self.last = op.time
         if is_served(op):
             self.served += 1
@@ -71,11 +80,12 @@ class _Window(msgspec.Struct):
 
 class Pace:
     """A comparison of throughput before and after faults. ``bound``: the recovery time allowed after a heal, in
-    ns.
+    ns. ``retries``: whether clients resend unanswered requests.
     """
 
-    def __init__(self, bound: int) -> None:
+    def __init__(self, bound: int, *, retries: bool = False) -> None:
         self._bound = bound
+        self._retries = retries
         self._before: _Window | None = None
         self._until: int | None = None
         """when the first fault was applied"""
@@ -98,7 +108,8 @@ class Pace:
         """Record a heal. If no fault remains active, restart measuring throughput after the allowed recovery time."""
         self._in_force = max(0, self._in_force - 1)
         if not self._in_force:
-            self._main, self._late = _Window(time + self._bound), _Window(time + self._bound)
+            self._main = _Window(time + self._bound, lost_until=None if self._retries else time)
+            self._late = _Window(time + self._bound)
 
     def finish(self) -> None:
         """Record the start of the final reads, whose request rate is not comparable with that of the main phase."""
@@ -145,7 +156,7 @@ class Pace:
         if before is None or after is None or self._until is None or before.served < KNOWN_MIN:
             return None
         end = after.last
-        waited = after.waited + sum(max(0, end - max(op.time, after.since)) for op in waiting)
+        waited = after.waited + sum(after.wait(op, end, unanswered=True) for op in waiting)
         by_time = before.served * waited // (max(1, self._until - before.since) * self._clients)
         by_requests = before.served * (after.served + after.unserved) // (before.served + before.unserved)
         demand = max(by_time, by_requests)

@@ -116,7 +116,6 @@ class Progress(Running):
         bound_s = number(self.options, "max_recovery_s", BOUND_S) if self._gated else usual_s
         self._bound = int(bound_s * SECOND)
         self._nemesis = Disturbances()
-        self._pace = Pace(self._bound)
         self._contention = Contention(self._bound)
         self._final: dict[str | None, tuple[int, int, bool]] | None = None
         """node -> its requests in the final phase, how many of them succeeded, and whether the last one did"""
@@ -131,6 +130,7 @@ class Progress(Running):
         self._overloaded_until = -1
         self._begin: int | None = None
         self._outages = Outages(self.options)
+        self._pace = Pace(self._bound, retries=self._outages.fails_over)
         self._main: int | None = None
         """when the main phase began"""
         self._trace: Iterable[TraceEvent] = ()

@@ -312,6 +312,28 @@ def test_a_tenth_of_the_earlier_rate_is_asked_for() -> None:
     assert (served(7), served(8)) == (["slow-after-heal"], [])
 
 
+@pytest.mark.parametrize(
+    ("sent_ms", "error", "options", "slow"),
+    [
+        (2500, "timeout", {"answers": False, "retries": False}, False),
+        (2500, "timeout", {"answers": True, "retries": True}, False),  # clients need sessions to retry
+        (2500, "timeout", {"answers": False, "retries": True}, True),  # a retry should have succeeded
+        (2500, [11, "busy"], {}, True),  # answered, so it was not lost
+        (3500, "timeout", {}, True),  # sent after the heal
+        (2500, None, {}, False),  # never completed
+        (3500, None, {}, True),
+    ],
+)
+def test_waiting_for_a_lost_request_is_not_low_throughput(sent_ms, error, options, slow):
+    h = healed()
+    h.invoke(0, "write", 1, at_ms=sent_ms)
+    h.done(1, "write", 2, at_ms=29_000)
+    if error:
+        h.op(0, "info", "write", 1, error=error, at_ms=30_000)
+    h.ops.sort(key=lambda op: op.time)
+    assert types(h.judge(Progress(), **options)) == (["slow-after-heal"] if slow else [])
+
+
 def test_a_workload_that_slows_down_by_itself_is_no_slow_system() -> None:
     h = healed()
     for n in range(4):
