@@ -17,6 +17,7 @@ before.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 
 import msgspec
@@ -65,7 +66,9 @@ class _Window(msgspec.Struct):
 
     def add(self, invoke: Op, op: Op) -> None:
         """Count a completed operation. A failure counts only if the operation was invoked within the window."""
-        self.waited += self.wait(invoke, op.time, unanswered=timed_out(op.error))
+        # Stricter than ``timed_out``, which also matches "RuntimeError".
+        unanswered = isinstance(op.error, str) and bool(re.search(r"\btime(out|d)?\b", op.error))
+        self.waited += self.wait(invoke, op.time, unanswered=unanswered)
         self.last = op.time
         if is_served(op):
             self.served += 1

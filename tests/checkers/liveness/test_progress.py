@@ -319,6 +319,10 @@ def test_a_tenth_of_the_earlier_rate_is_asked_for() -> None:
         (2500, "timeout", {"answers": True, "retries": True}, False),  # clients need sessions to retry
         (2500, "timeout", {"answers": False, "retries": True}, True),  # a retry should have succeeded
         (2500, [11, "busy"], {}, True),  # answered, so it was not lost
+        (2500, "RuntimeError", {}, True),
+        (2500, "stale timestamp", {}, True),
+        (2500, "no response in time", {}, False),
+        (2500, "timed out", {}, False),
         (3500, "timeout", {}, True),  # sent after the heal
         (2500, None, {}, False),  # never completed
         (3500, None, {}, True),
