@@ -123,8 +123,8 @@ defaults:
   workload: register
   nemesis: [kill]
   rate: 100
-  interval: 1.5
-  time_limit: 4
+  interval: 3
+  time_limit: 6
   quiet: 1
 seeds: {start: 1, count: 5}
 baseline: false
