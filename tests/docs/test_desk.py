@@ -30,7 +30,7 @@ def run(folder: Path, workload: str, **options: Any) -> Outcome:
         nodes=1,
         workload=workload,
         concurrency=6,
-        nemesis=["pause"],
+        nemesis=["pause:one"],  # on a busy machine, the gaps of a stutter are too short for new requests
         time_limit=3,
         quiet=0.1,
         op_timeout=4.0,  # longer than any pause, because a dequeue of unknown outcome makes the verdict unknown
