@@ -362,7 +362,7 @@ class Gossip:
         """Return the time until the next attempt to reconnect, which is shorter if most neighbours are dead.
 
         Otherwise a few survivors would stay apart long after a partition, while they try members that have crashed
-        for good. Each attempt gets time for a reply, because overlapping ones would all fetch the same updates.
+        for good. The probe timeout limits the speed-up, because overlapping attempts fetch the same updates.
         """
         interval_ms = self.config.reconnect_interval_ms
         most = min(RECONNECTS_MAX, interval_ms // self.config.probe_timeout_ms)
