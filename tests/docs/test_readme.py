@@ -15,7 +15,7 @@ README = "../README.md"
 
 @pytest.mark.parametrize(
     ("backup_reads", "summary"),
-    [(True, "1 failed in "), pytest.param(False, "1 passed in ", marks=pytest.mark.nightly)],
+    [(True, "= 1 failed"), pytest.param(False, "= 5 passed in ", marks=pytest.mark.nightly)],
 )
 def test_the_gate_fails_until_the_service_is_fixed(tmp_path: Path, backup_reads: bool, summary: str) -> None:
     assert len(pages.files(README)) == pages.text(README).count("```python")
@@ -23,7 +23,8 @@ def test_the_gate_fails_until_the_service_is_fixed(tmp_path: Path, backup_reads:
     (tmp_path / "splitbrain").mkdir()
     service = SERVICE.replace("BACKUP_READS = True", f"BACKUP_READS = {backup_reads}")
     (tmp_path / "splitbrain" / "service.py").write_text(service)
-    out = pytest_in(tmp_path, "--splitbrain-effort=0.2")
+    # One seed is not enough: if the killed backup restarts slowly, it may serve no stale read in that run.
+    out = pytest_in(tmp_path, "--exitfirst")
     assert summary in out, out
     # If the first stale read follows two concurrent writes, the history does not show which node is at fault.
     is_ambiguous = "or an acknowledged write is rolled back" in out and "Suspect:" not in out
