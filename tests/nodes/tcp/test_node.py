@@ -248,7 +248,8 @@ def test_a_node_of_another_key_takes_no_part_and_both_logs_say_why(tmp_path: Pat
     try:
         assert leader(nodes[:2]).connect().call(type="write", msg_id=1, key=1, value=1)["type"] == "write_ok"
         for _ in range(PATIENCE_S * 20):
-            if nodes[2].events("peer_refused") and nodes[0].events("peer_refused"):
+            refused_by_n2 = {event["peer"] for event in nodes[2].events("peer_refused")}
+            if "n0" in refused_by_n2 and nodes[0].events("peer_refused"):
                 break
             time.sleep(0.05)
         assert "wrong key: n0 does not hold" in str(nodes[2].events("peer_refused"))
