@@ -22,12 +22,12 @@ import numpy as np
 
 from checkers.columns import BOOL, INT, LIST, MAP, NIL, OK, STR, History, Int64
 from checkers.formats._vocabulary import OUTCOMES, PREVIOUS_NAMES, role_of
+from checkers.formatting import canonical, listing
 from checkers.models.locks import token_in
 from checkers.models.returning import IGNORED, NEW, PREVIOUS, SUCCESS
 from checkers.operations import Pairs, pair
 from checkers.synonyms import spelled, usual
 from checkers.unused import ANY, INVALID, NOT_INVALID, Options, Then, Unused
-from checkers.words import canonical, listing
 
 UPDATES = frozenset(
     {

@@ -38,6 +38,7 @@ from checkers.columns import (
     Column,
     History,
 )
+from checkers.formatting import listing
 from checkers.history import MalformedHistoryError
 from checkers.keys import check_keys
 from checkers.micro_ops import is_transaction
@@ -45,7 +46,6 @@ from checkers.models import MODELS
 from checkers.operations import Pairs, pair
 from checkers.synonyms import meant, synonym, usual
 from checkers.unused import flags
-from checkers.words import listing
 
 NAMES = "names"
 """the name of the option that renames functions"""

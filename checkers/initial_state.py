@@ -9,14 +9,14 @@ import numpy as np
 
 from checkers.answers import COUNTERS
 from checkers.columns import INT, INVOKE, NEMESIS, NIL, OK, STR, History
-from checkers.linearizability.tell import value as shown
+from checkers.formatting import canonical
+from checkers.linearizability.descriptions import value as shown
 from checkers.models import Model, ModelError, thaw
 from checkers.models.values import beginning
 from checkers.operations import pair
 from checkers.options import READ
 from checkers.synonyms import usual
 from checkers.unused import ANY, INVALID, Then, Unused
-from checkers.words import canonical
 
 
 def stated(history: History, checkers: Sequence[str], model: Model | None) -> Iterator[Unused]:

@@ -24,9 +24,9 @@ from functools import cache
 import msgspec
 
 from checkers.faults import away, faults
+from checkers.formatting import canonical
 from checkers.history import Op
 from checkers.record import Record, TraceEvent
-from checkers.words import canonical
 
 KIND = "disk_lost"
 """the trace event of a member that lost its disk"""

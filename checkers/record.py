@@ -49,7 +49,7 @@ class Checker(Protocol):
     valid and an invalid history that differ in one op (checkers/selftest.py).
 
     A class may set ``lasting = True`` to declare that later ops cannot undo a violation, which allows online checking
-    (checkers/following.py). If that holds only for some anomaly types, ``lasting`` is a static method that takes the
+    (checkers/periodic.py). If that holds only for some anomaly types, ``lasting`` is a static method that takes the
     options and returns those types.
     """
 

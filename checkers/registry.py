@@ -112,7 +112,7 @@ def online(name: str, options: Mapping[str, Any], clock: Callable[[], float] | N
     """Create an online checker, or return None if the named checker can only check finished runs.
 
     A class with an ``observe`` method is instantiated directly. A batch checker that declares ``lasting`` (later ops
-    cannot undo its violations) is wrapped in ``Following``, which re-runs it periodically. ``clock`` returns the time
+    cannot undo its violations) is wrapped in ``Periodic``, which re-runs it periodically. ``clock`` returns the time
     in seconds and is passed for real-time runs. Raises ValueError for invalid options.
     """
     factory = _factory(name)
@@ -121,9 +121,9 @@ def online(name: str, options: Mapping[str, Any], clock: Callable[[], float] | N
         return judge
     if not getattr(factory, "lasting", False):
         return None
-    from checkers.following import Following  # noqa: PLC0415 (it needs numpy, which names and help do not)
+    from checkers.periodic import Periodic  # noqa: PLC0415 (it needs numpy, which names and help do not)
 
-    return Following(factory(), options, clock)
+    return Periodic(factory(), options, clock)
 
 
 def _observes(factory: Any) -> bool:
@@ -133,7 +133,7 @@ def _observes(factory: Any) -> bool:
 def _factory(name: str) -> Any:
     """Return the class or function that creates the checker of this name; None if there is none."""
     if name.endswith(".py"):
-        from checkers.own import checker  # noqa: PLC0415 (it needs numpy, which names and help do not)
+        from checkers.user_file import checker  # noqa: PLC0415 (it needs numpy, which names and help do not)
 
         return checker(name)
     target = BUILT_IN.get(name)

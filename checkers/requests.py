@@ -13,10 +13,10 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.operations import Operation, operations
 from checkers.result import Anomaly, Result
-from checkers.words import seconds
 
 ENTRIES = "entries"
 """the field of an anomaly's ``data`` that lists the identities of the entries that it is about"""

@@ -37,10 +37,10 @@ class Findings:
         self._kept.append(Anomaly(kind, sorted(set(ops)), explanation=explanation, data=data))
 
     def copy(self) -> Findings:
-        twin = Findings()
-        twin.counts = dict(self.counts)
-        twin._kept = list(self._kept)
-        return twin
+        copy = Findings()
+        copy.counts = dict(self.counts)
+        copy._kept = list(self._kept)
+        return copy
 
     def anomalies(self, order: tuple[str, ...]) -> list[Anomaly]:
         """Return the kept anomalies, sorted by type in the checker's order, then in the order of their discovery."""

@@ -11,7 +11,7 @@ from typing import Any
 
 from fleet.client import Claim, Fleet
 from fleet.errors import MALFORMED, PRECONDITION_FAILED, Refused
-from fleet.keeper import Keeper
+from fleet.lease_renewal import LeaseRenewer
 from fleet.presence import Presence
 from fleet.settings import SETTINGS, TRIES, may_try_again
 
@@ -47,7 +47,7 @@ class Agent:
         self._presence: Presence | None = None
         self._lock = threading.Lock()
         self._fleet: Fleet | None = None
-        self._keeper: Keeper
+        self._renewer: LeaseRenewer
         self._waiting: dict[threading.Thread, Fleet] = {}
         """thread of a call that waits -> the client that it has to itself"""
 
@@ -67,7 +67,7 @@ class Agent:
             self._presence.close()
         if self._fleet is not None:
             self._fleet.close()
-            self._keeper.close()
+            self._renewer.close()
 
     def withdraw(self, thread: threading.Thread) -> None:
         """End the wait of the call that runs in ``thread``, if it waits."""
@@ -96,7 +96,7 @@ class Agent:
         with self._lock:
             if self._fleet is None:
                 self._fleet = Fleet(patience_s=PATIENCE_S)
-                self._keeper = Keeper(self._fleet)
+                self._renewer = LeaseRenewer(self._fleet)
             return self._fleet
 
     def store(self, key: str, value: Any, namespace: str = "default", if_revision: int | None = None) -> Json:
@@ -178,7 +178,7 @@ class Agent:
         # Fetch the dependencies' results before starting lease renewal. If the fetch raises, the lease then expires
         # and another agent can claim the task.
         results = self.fleet.dependency_results(task.name)
-        self._keeper.keep(task)
+        self._renewer.keep(task)
         return {
             "success": True,
             "name": task.name,
@@ -201,20 +201,20 @@ class Agent:
     def lock(self, name: str, wait_s: float = 0) -> Json:
         with self._own_client(wait_s) as fleet:
             claim = fleet.lock(name, holder=self.name, wait_s=min(max(wait_s, 0), WAIT_MAX_S))
-        self._keeper.keep(claim)
+        self._renewer.keep(claim)
         return {"success": True, "name": name, "token": claim.token}
 
     def unlock(self, name: str, token: int | None = None) -> Json:
         claim = self._find_claim(name, task=False)
         if token not in (None, claim.token):
             claim = self._find_claim(name, token)
-        self._keeper.drop(claim)
+        self._renewer.drop(claim)
         self.fleet.release(claim)
         return {"success": True}
 
     def status(self) -> Json:
         status = self.fleet.status()
-        held = {"you": self.name, "yours": [claim.name for claim in self._keeper.held]}
+        held = {"you": self.name, "yours": [claim.name for claim in self._renewer.held]}
         return {**status, "stuck": status["stuck"][:LIST_LIMIT], **held}
 
     @contextmanager
@@ -225,12 +225,12 @@ class Agent:
             yield task
         except Refused as e:
             if "holder" in e.body:  # the token is stale
-                self._keeper.drop(task)
+                self._renewer.drop(task)
             raise
-        self._keeper.drop(task)
+        self._renewer.drop(task)
 
     def _find_claim(self, name: str, token: int | None = None, *, task: bool = True) -> Claim:
-        claim = self._keeper.get(name, task=task) if self.fleet else None
+        claim = self._renewer.get(name, task=task) if self.fleet else None
         if token is not None and (claim is None or claim.token != token):
             return Claim(name, token, until=0)  # another process's claim; the server checks the token
         if claim is None:

@@ -3,7 +3,7 @@
 Every change increments one counter, the revision. A note's revision and a claim's fencing token are both taken from
 that counter, so they only increase.
 
-A board has format 1 until it applies one of the requests in ``requests.SECOND_EDITION``, which a leader accepts only
+A board has format 1 until it applies one of the requests in ``requests.SECOND_VERSION``, which a leader accepts only
 once every node knows them. Until then its replies to writes, and its snapshots, are those of the first release.
 Format 2 adds a table of locks, the state ``cancelled``, and fields at the end of tasks and claims.
 """
@@ -25,7 +25,7 @@ from fleet.claims import Claims
 from fleet.graph import Graph, rank
 from fleet.index import Index, with_prefix
 from fleet.records import Note, Records
-from fleet.requests import READS, SECOND_EDITION, STATES, TYPES, RejectedError, parse
+from fleet.requests import READS, SECOND_VERSION, STATES, TYPES, RejectedError, parse
 from fleet.stuck import STOPPED, reason
 from nodes import kernel
 from nodes.kv import unwritable
@@ -161,7 +161,7 @@ class Board(Machine):
             return e.reply
 
     def apply(self, body: Body) -> Body:
-        if self._format == 1 and body["type"] in SECOND_EDITION:
+        if self._format == 1 and body["type"] in SECOND_VERSION:
             self._migrate()
         reply = self.read(body)
         # Error texts are hashed too, so rewording one would make nodes of different releases diverge.

@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from fleet.board import Board
-from fleet.requests import OUTDATED, SECOND_EDITION, TYPES
+from fleet.requests import OUTDATED, SECOND_VERSION, TYPES
 from nodes import kernel
 from nodes.kernel import Effect, Now
 from nodes.raft.config import LONG_AGO
@@ -35,15 +35,15 @@ class Waiting(msgspec.Struct):
 
 class Member(Raft):
     machine_type = Board
-    first_edition = 1
-    last_edition = 2
+    first_version = 1
+    last_version = 2
     machine: Board
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: RaftConfig) -> None:
         super().__init__(node_id, node_ids, config)
         self.waiting: dict[tuple[str, int], Waiting] = {}
         self._is_founder = node_id in node_ids
-        self._editions: dict[str, int] = {}
+        self._versions: dict[str, int] = {}
         """peer -> the version that it last reported to this node"""
 
     # --- versions ---------------------------------------------------------------------------------------------
@@ -54,21 +54,21 @@ class Member(Raft):
 
     def _on_heartbeat_reply(self, src: str, m: HeartbeatReply) -> None:
         if m.round:
-            self._editions[src] = m.edition
-            if m.edition < self.last_edition and src in self.followers:
-                self.followers[src].edition = 0  # it may have gone back to the earlier release
+            self._versions[src] = m.version
+            if m.version < self.last_version and src in self.followers:
+                self.followers[src].version = 0  # it may have gone back to the earlier release
         super()._on_heartbeat_reply(src, m)
 
-    def _note_edition(self, peer: str, m: HeartbeatReply) -> None:
+    def _note_version(self, peer: str, m: HeartbeatReply) -> None:
         """Wait for a membership change to commit: the next leader may undo the removal of an old node."""
         if m.agreed or self.configurations.latest[0] <= self.commit:
-            super()._note_edition(peer, m)
+            super()._note_version(peer, m)
 
     def _outdated(self) -> list[str]:
         """Return the peers that may not know the later request types, as far as this leader can tell."""
-        if self.edition == self.last_edition:
+        if self.version == self.last_version:
             return []
-        return [peer for peer in self.peers if self.followers[peer].edition < self.last_edition] or [self.id]
+        return [peer for peer in self.peers if self.followers[peer].version < self.last_version] or [self.id]
 
     def _may_change_members(self) -> bool:
         """Let a cluster that seems new settle its version first, which only a majority of its founders can do."""
@@ -79,9 +79,9 @@ class Member(Raft):
     def _has_caught_up(self, at: int, name: str) -> bool | None:
         """Give no vote to a node of an earlier release, once the log may hold requests that it cannot apply."""
         caught_up = super()._has_caught_up(at, name)
-        if not caught_up or name == self.id or self.edition < self.last_edition:
+        if not caught_up or name == self.id or self.version < self.last_version:
             return caught_up
-        return self._editions[name] >= self.edition if name in self._editions else None
+        return self._versions[name] >= self.version if name in self._versions else None
 
     def _refuse(self, body: dict[str, Any]) -> dict[str, Any] | None:
         return None if body == {"type": OUTDATED} else super()._refuse(body)
@@ -109,7 +109,7 @@ class Member(Raft):
         wait_ms, request = self._held_ms(body), (client, msg_id)
         if body["type"] == OUTDATED:
             self._answer(client, msg_id, {"type": "outdated_ok", "members": self._outdated()}, origin)
-        elif body["type"] in SECOND_EDITION and (outdated := self._outdated()):
+        elif body["type"] in SECOND_VERSION and (outdated := self._outdated()):
             # An earlier leader may have accepted a copy, so the outcome is open.
             why = f"{body['type']}: {', '.join(outdated)} may run an earlier release"
             self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, why), origin)

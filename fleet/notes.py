@@ -58,8 +58,8 @@ class IndexedData(Data):
 class NotesReplica(Replica):
     data: IndexedData
 
-    def begin(self, origin: str, *, young: bool = False) -> None:
-        super().begin(origin, young=young)
+    def begin(self, origin: str, *, syncing: bool = False) -> None:
+        super().begin(origin, syncing=syncing)
         self.data = IndexedData()
 
     def _stamp(self, time_ns: int, seen: Sequence[Update]) -> int:

@@ -237,7 +237,7 @@ First: TypeAlias = (
 )
 Second: TypeAlias = Lock | Create | Edit | Cancel | Postpone | Purge | Find
 AnyRequest: TypeAlias = First | Second
-SECOND_EDITION = frozenset(kind.__name__.lower() for kind in get_args(Second))
+SECOND_VERSION = frozenset(kind.__name__.lower() for kind in get_args(Second))
 """the requests that nodes of the first release do not know"""
 OUTDATED = "outdated"
 """type of the request for the nodes that keep the leader from accepting those; the board never sees it"""

@@ -26,7 +26,7 @@ class UsageError(Exception):
     """Bad arguments, a bad campaign or input file. ``str(e)`` is one line."""
 
 
-class OwnCodeError(UsageError):
+class UserCodeError(UsageError):
     """An error in user-written code (a client file or plug-in) during a run. The history so far can still be
     checked.
     """
@@ -54,3 +54,6 @@ def one_line(text: str) -> str:
     """Return ``text`` without line breaks and control characters, cut to 300 characters."""
     flat = " ".join("".join(c if c.isprintable() else " " for c in text).split())
     return flat if len(flat) <= _LINE_MAX else flat[: _LINE_MAX - 3] + "..."
+
+
+OwnCodeError = UserCodeError  # released name

@@ -15,6 +15,17 @@ from types import CodeType, ModuleType
 from typing import Any
 
 MOVED = {
+    "checkers.byzantine.testimony": "checkers.byzantine.honest_checker",
+    "checkers.collections.set_words": "checkers.collections.set_explanations",
+    "checkers.following": "checkers.periodic",
+    "checkers.formats._beginnings": "checkers.formats._detection",
+    "checkers.formats._begun": "checkers.formats._missing_invocations",
+    "checkers.linearizability.tell": "checkers.linearizability.descriptions",
+    "checkers.models.own": "checkers.models.user_file",
+    "checkers.own": "checkers.user_file",
+    "checkers.testimony": "checkers.honest_trace",
+    "checkers.txn.tell": "checkers.txn.descriptions",
+    "fleet.keeper": "fleet.lease_renewal",
     "harness.accounts": "harness.running.self_checks",
     "harness.advice": "harness.campaigns.fleet_advice",
     "harness.caller": "harness.running.caller",
@@ -35,6 +46,8 @@ MOVED = {
     "harness.conduct": "harness.campaigns.runner",
     "harness.decode": "harness.user_input",
     "harness.demo": "harness.demos.cluster",
+    "harness.diagnosis.event_words": "harness.diagnosis.event_descriptions",
+    "harness.diagnosis.words": "harness.diagnosis.prose",
     "harness.entry": "harness.campaigns.journal_entry",
     "harness.environment": "harness.planning.environment",
     "harness.failure_signs": "harness.diagnosis.severity",
@@ -84,7 +97,7 @@ MOVED = {
     "harness.report.suspicion": "harness.diagnosis.suspicion",
     "harness.report.timeline": "harness.report.anomaly_timeline",
     "harness.report.verdict": "harness.diagnosis.verdict_summary",
-    "harness.report.words": "harness.diagnosis.words",
+    "harness.report.words": "harness.diagnosis.prose",
     "harness.report.wrong_answers": "harness.diagnosis.wrong_responses",
     "harness.report.wrong_steps": "harness.diagnosis.protocol_violations",
     "harness.report:campaign_report": "harness.campaigns.html_report",
@@ -109,8 +122,24 @@ MOVED = {
     "harness.untimed": "harness.diagnosis.untimed",
     "harness.vary": "harness.planning.random_settings",
     "harness.watch": "harness.running.online_checking",
+    "nemeses.own": "nemeses.user_file",
+    "nodes.bft.testimony": "nodes.bft.vote_log",
+    "nodes.gossip.youth": "nodes.gossip.initial_sync",
+    "workloads.own": "workloads.user_file",
 }
 """old module, package or ``module:attribute`` -> the module or package that has it now"""
+
+RENAMED = {
+    "checkers.byzantine.honest_checker": {"Testimony": "HonestChecker"},
+    "checkers.honest_trace": {"Testimony": "HonestTrace", "Witnesses": "ByzantineFilter"},
+    "checkers.periodic": {"Following": "Periodic"},
+    "checkers.user_file": {"OwnCheck": "FunctionChecker"},
+    "fleet.lease_renewal": {"Keeper": "LeaseRenewer"},
+    "nodes.bft.vote_log": {"Testimony": "VoteLog"},
+    "nodes.gossip.initial_sync": {"Youth": "InitialSync"},
+    "workloads.user_file": {"OwnClient": "UserClient"},
+}
+"""module -> the classes that were renamed when it moved. An import by the old path adds the old names"""
 
 
 def new_name(name: str) -> str | None:
@@ -137,7 +166,9 @@ class _Redirect:
 
     def exec_module(self, module: ModuleType) -> None:
         assert module.__spec__ is not None
-        sys.modules[module.__name__] = import_module(module.__spec__.loader_state.name)
+        moved = sys.modules[module.__name__] = import_module(module.__spec__.loader_state.name)
+        for old, new in RENAMED.get(moved.__name__, {}).items():
+            setattr(moved, old, getattr(moved, new))
 
     def get_code(self, name: str) -> CodeType:
         """Support ``python -m OLD_NAME``."""

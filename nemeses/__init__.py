@@ -11,10 +11,10 @@
 | ``disk``, ``resource``, ``byzantine``, ``membership`` | one family of faults in each |
 | ``step``, ``request`` | faults at single steps, and requests at critical moments; in simulation only |
 | ``crash`` | what ``kill``, ``power_loss`` and ``pause`` share |
-| ``own`` | families that users write in files of their own |
+| ``user_file`` | families that users write in files of their own |
 | ``registry`` | looks up built-in and plugin families by name |
 | ``links`` | compact sets of network links |
-| ``words`` | helpers that phrase faults for a report |
+| ``phrases`` | helpers that phrase faults for a report |
 | ``draws`` | the interface of the random stream that faults draw from |
 | ``strict_yaml`` | a YAML reader that refuses a key given twice |
 """

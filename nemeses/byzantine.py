@@ -28,9 +28,9 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
+from nemeses.phrases import Phrase, count, listing, of_nodes
 from nemeses.port import FaultPort, Lie, NodeState
 from nemeses.targets import resolve
-from nemeses.words import Phrase, count, listing, of_nodes
 
 PPM = 1_000_000
 SPAN_MS_MAX = 60_000

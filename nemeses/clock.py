@@ -23,9 +23,9 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
+from nemeses.phrases import Phrase, duration, listing, number, of_nodes, were
 from nemeses.port import FaultPort, NodeState
 from nemeses.targets import resolve
-from nemeses.words import Phrase, duration, listing, number, of_nodes, were
 
 MS = 1_000_000
 OFFSET_MS_MAX = 300_000

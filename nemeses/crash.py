@@ -14,9 +14,9 @@ from typing import Any
 from nemeses.draws import Draws, weighted
 from nemeses.family import BRIEF, LIFE, PAIR, PERHAPS_LIFE, Effect, Shape, Slot, each, linger, on_new_leader
 from nemeses.fault import Fault, Target
+from nemeses.phrases import of_nodes
 from nemeses.port import FaultPort, NodeState
 from nemeses.targets import resolve
-from nemeses.words import of_nodes
 
 Strike = Callable[[FaultPort, str], Awaitable[None]]
 NEEDS = (LIFE, PERHAPS_LIFE)

@@ -37,9 +37,9 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
+from nemeses.phrases import Phrase, count, duration, listing, number, of_nodes
 from nemeses.port import Damage, DiskTrouble, FaultPort, NodeState
 from nemeses.targets import resolve
-from nemeses.words import Phrase, count, duration, listing, number, of_nodes
 
 DELAY_US_MAX = 10_000_000
 PPM = 1_000_000

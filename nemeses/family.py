@@ -15,8 +15,8 @@ import msgspec
 
 from nemeses.draws import Draws, weighted
 from nemeses.fault import Fault, Trigger
+from nemeses.phrases import Phrase
 from nemeses.port import FaultPort
-from nemeses.words import Phrase
 
 LENGTH_MS_MIN = 200
 """the minimum duration of a planned fault, except within a rapid series such as a crash loop"""

@@ -13,8 +13,8 @@ from nemeses.crash import NEEDS, crashing, observed, shapes
 from nemeses.draws import Draws
 from nemeses.family import LIFE, Effect, Family, Shape, Words
 from nemeses.fault import Fault
+from nemeses.phrases import Phrase, listing, were
 from nemeses.port import FaultPort
-from nemeses.words import Phrase, listing, were
 
 NEVER_STARTS = "never-starts"
 FAREWELL_NS = 500_000_000

@@ -23,9 +23,9 @@ from nemeses.family import (
 )
 from nemeses.fault import Fault
 from nemeses.links import OTHERS, Touching, counted, frames, messages, named, on_one_link
+from nemeses.phrases import Phrase, duration, listing, mapping
 from nemeses.port import FaultPort, LinkRule
 from nemeses.targets import resolve
-from nemeses.words import Phrase, duration, listing, mapping
 
 IDLE = "no message on these links was affected; more clients or a higher rate would produce more messages"
 """the reason that a report gives for a fault without effect"""

@@ -12,8 +12,8 @@ from typing import Any
 import msgspec
 
 from nemeses.fault import Fault
+from nemeses.phrases import count, listing, mapping
 from nemeses.port import ANY, EACH_MAX, FaultPort, Link, LinkCount
-from nemeses.words import count, listing, mapping
 
 NONE = LinkCount()
 

@@ -18,9 +18,9 @@ from msgspec.structs import replace
 from nemeses.draws import Draws
 from nemeses.family import LIFE, MESSAGES, MOTION, Effect, Family, Shape, Shrinking, Words, linger
 from nemeses.fault import Fault
+from nemeses.phrases import Phrase, listing, mapping, were
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
-from nemeses.words import Phrase, listing, mapping, were
 
 PATIENCE_NS = 10_000_000_000
 """A membership change that fails is tried again for the planned length of the fault, but at least for this long"""

@@ -42,9 +42,9 @@ from nemeses.links import (
     on_one_link,
     only_between,
 )
+from nemeses.phrases import Phrase, listing, were
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
-from nemeses.words import Phrase, listing, were
 
 Cut: TypeAlias = tuple[Links, dict[str, Any]]
 """(links to cut, details of the cut for the run's record)"""

@@ -14,9 +14,9 @@ from nemeses.crash import shapes
 from nemeses.draws import Draws
 from nemeses.family import MOTION, SPOKEN_TO, Effect, Family, Shape, Slot, Words, each, linger
 from nemeses.fault import Fault
+from nemeses.phrases import Phrase, count, listing, of_nodes, unasked, were
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
-from nemeses.words import Phrase, count, listing, of_nodes, unasked, were
 
 BETWEEN_MS = (1, 2, 5, 20)
 """how long a node that stutters runs between two pauses"""

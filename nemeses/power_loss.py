@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from nemeses.crash import NEEDS, crashing, observed, shapes
 from nemeses.family import LIFE, Family, Words
-from nemeses.words import Phrase, listing
+from nemeses.phrases import Phrase, listing
 
 FAMILY = Family(
     "power-loss",

@@ -18,13 +18,13 @@ from nemeses import (
     kill,
     link,
     membership,
-    own,
     partition,
     pause,
     power_loss,
     request,
     resource,
     step,
+    user_file,
 )
 from nemeses.family import Family, Shape
 
@@ -77,7 +77,7 @@ def parse(name: str) -> tuple[Family, Shape | None]:
     """Resolve ``family`` or ``family:shape`` to the fault family and its variant, which is None if not given."""
     family_name, colon, shape_name = name.partition(":")
     if family_name.endswith(".py"):
-        family: Family | None = own.from_file(family_name)
+        family: Family | None = user_file.from_file(family_name)
     elif family_name in SIMULATED:
         family = _simulated(family_name)
     else:
@@ -101,7 +101,9 @@ def _from_others(name: str) -> Family | None:
             raise ValueError(f"nemesis {name!r}: {entry.value} cannot be loaded: {e}") from e
         if not isinstance(family, Family):
             raise ValueError(f"nemesis {name!r}: {entry.value} is not a Family")  # noqa: TRY004  bad input
-        return own.guarded(family, getattr(import_module(entry.module), "__file__", None) or entry.value)
+        return user_file.guarded(
+            family, getattr(import_module(entry.module), "__file__", None) or entry.value
+        )
     return None
 
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import Any
 
 from nemeses.family import SPOKEN_TO, Family, Shape, Words
+from nemeses.phrases import Phrase
 from nemeses.step import observed, trapped
-from nemeses.words import Phrase
 
 NEW_LEADER, OLD_LEADER, RETRY, HAND_OVER = "new-leader", "old-leader", "retry", "hand-over"
 

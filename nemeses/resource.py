@@ -28,9 +28,9 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
+from nemeses.phrases import Phrase, count, duration, listing, number, of_nodes, unasked, were
 from nemeses.port import FaultPort, NodeState
 from nemeses.targets import resolve
-from nemeses.words import Phrase, count, duration, listing, number, of_nodes, unasked, were
 
 HEADROOM_KB_MAX = 1 << 30
 NO_LIMIT = 100

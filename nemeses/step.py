@@ -27,9 +27,9 @@ from nemeses.family import (
     linger,
 )
 from nemeses.fault import Fault
+from nemeses.phrases import Phrase, listing, mapping, were
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
-from nemeses.words import Phrase, listing, mapping, were
 
 MS = 1_000_000
 ANY, REPLY = "any", "reply"

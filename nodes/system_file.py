@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from nodes.description import System
 from nodes.systems import completed
-from splitbrain_loader import OwnFileError
+from splitbrain_loader import UserFileError
 from splitbrain_loader.references import is_file, is_local, module_of, resolve, split
 
 CLIENT_NAMES = frozenset({"ADAPTER", "port", "server"})
@@ -15,7 +15,7 @@ _found: dict[str, tuple[System, System]] = {}
 
 
 def system_in(reference: str) -> System | None:
-    """Return the protocol that ``FILE.py``, ``FILE.py:NAME`` or ``<object>`` names. Raises OwnFileError.
+    """Return the protocol that ``FILE.py``, ``FILE.py:NAME`` or ``<object>`` names. Raises UserFileError.
 
     The result is None for a plain name, and for a file that defines no protocol.
     """
@@ -25,7 +25,7 @@ def system_in(reference: str) -> System | None:
     if name or is_local(reference):
         given = resolve(reference)
         if not isinstance(given, System):
-            raise OwnFileError(f"{reference}: expected a splitbrain.System, got {type(given).__name__}")
+            raise UserFileError(f"{reference}: expected a splitbrain.System, got {type(given).__name__}")
     elif (given := _only_system(file)) is None:
         return None
     if reference not in _found or _found[reference][0] is not given:
@@ -46,6 +46,6 @@ def _only_system(file: str) -> System | None:
     first, *others = systems
     if "SYSTEM" in systems or all(systems[other] is systems[first] for other in others):
         return systems.get("SYSTEM", systems[first])
-    raise OwnFileError(
+    raise UserFileError(
         f"{file} defines several systems ({', '.join(systems)}); choose one, as in {file}:{first}"
     )

@@ -25,7 +25,7 @@ from splitbrain._arguments import (
     brief_errors,
     expect,
 )
-from splitbrain_loader import OwnFileError, check_late_imports
+from splitbrain_loader import UserFileError, check_late_imports
 from splitbrain_loader.names import own_packages
 from splitbrain_loader.references import is_file, is_local, is_test, reference_of, split
 
@@ -337,7 +337,7 @@ def _protocol_reference(system: System) -> str:
     if is_file(reference) and not is_test(file):  # tests run outside of runs
         try:
             check_late_imports(file)
-        except OwnFileError as e:
+        except UserFileError as e:
             raise UsageError(f"system: {e}") from e
     return reference
 

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, ParamSpec, TypeVar
 from splitbrain_loader.names import own_packages
 
 with own_packages():
-    from harness.errors import OwnCodeError, UsageError, one_line
+    from harness.errors import UsageError, UserCodeError, one_line
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -37,7 +37,7 @@ def brief_errors(function: Callable[P, T]) -> Callable[P, T]:
         __tracebackhide__ = True
         try:
             return function(*arguments, **keywords)
-        except OwnCodeError:
+        except UserCodeError:
             raise
         except UsageError as e:
             raise e.with_traceback(None) from None

@@ -4,10 +4,10 @@ from splitbrain_loader.names import own_packages
 
 with own_packages():
     from checkers import Anomaly, Checker, Model, Op, Record, Result, TraceEvent, check
+    from checkers.formatting import moment, seconds
     from checkers.registry import online
     from checkers.running import Running, conclude
     from checkers.stepwise import SECOND, Stepwise, number
-    from checkers.words import moment, seconds
 
 __all__ = [
     "SECOND",

@@ -6,9 +6,9 @@ with own_packages():
     from nemeses.draws import Draws
     from nemeses.family import HONESTY, SPOKEN_TO, Effect, Family, Shape, Words, each, linger
     from nemeses.fault import Fault, Trigger
+    from nemeses.phrases import Phrase, count, listing, of_nodes
     from nemeses.port import FaultPort, Lie
     from nemeses.targets import resolve
-    from nemeses.words import Phrase, count, listing, of_nodes
     from nodes.liar import Way
 
 __all__ = [

@@ -41,8 +41,11 @@ SETTINGS = BARE_NAMES | {"max_clusters"}
 """All settings. Add new ones here."""
 
 
-class OwnFileError(ValueError):
+class UserFileError(ValueError):
     """A user's Python file is unusable or raised an exception. The message names the file and, if known, the line."""
+
+
+OwnFileError = UserFileError  # released name
 
 
 @dataclass(frozen=True, eq=False)
@@ -59,10 +62,10 @@ class UserFile:
 
 
 def load(name: str) -> UserFile:
-    """Run a Python file, unless it has run and not changed since. Raises OwnFileError."""
+    """Run a Python file, unless it has run and not changed since. Raises UserFileError."""
     path = Path(name).absolute()
     if not path.is_file():
-        raise OwnFileError(f"{name}: no such file; expected a Python file")
+        raise UserFileError(f"{name}: no such file; expected a Python file")
     return _run(name, path, path.stat().st_mtime_ns)
 
 
@@ -78,7 +81,7 @@ def _run(name: str, path: Path, version: int) -> UserFile:
     try:
         _execute(module, path)
     except (Exception, SystemExit) as e:
-        raise OwnFileError(f"{name}: {failure(name, e)}") from e
+        raise UserFileError(f"{name}: {failure(name, e)}") from e
     declared = _declared(name, vars(module).get(DECLARATIONS, {}))
     bare = {key: value for key, value in vars(module).items() if key in BARE_NAMES and key not in declared}
     given = {key: value for key, value in declared.items() if value is not None}
@@ -112,7 +115,7 @@ def _execute(module: ModuleType, path: Path) -> None:
 
 
 def check_late_imports(name: str) -> None:
-    """Raise OwnFileError if a function in the file, or in a module beside it, imports a user's module that has the
+    """Raise UserFileError if a function in the file, or in a module beside it, imports a user's module that has the
     name of one of Splitbrain's packages. During a run it would get Splitbrain's.
     """
     path = Path(name).absolute()
@@ -123,7 +126,7 @@ def check_late_imports(name: str) -> None:
                 top, _, rest = step.argval.partition(".") if step.opname == "IMPORT_NAME" else ("", "", "")
                 if top in theirs and not (rest and theirs[top].is_file()):
                     line = step.positions.lineno if step.positions else code.co_firstlineno
-                    raise OwnFileError(
+                    raise UserFileError(
                         f"{file}:{line}: imports {top} inside a function, where that name refers to "
                         "Splitbrain's own package; import it at the top of the file, or rename "
                         f"{theirs[top]}"
@@ -132,12 +135,12 @@ def check_late_imports(name: str) -> None:
 
 def _declared(name: str, given: Any) -> Mapping[str, Any]:
     if not isinstance(given, Mapping):
-        raise OwnFileError(f"{name}: {DECLARATIONS}: expected a mapping of settings, got {given!r}")
+        raise UserFileError(f"{name}: {DECLARATIONS}: expected a mapping of settings, got {given!r}")
     for key in given:
         if key not in SETTINGS:
             close = get_close_matches(str(key), SETTINGS, n=1)
             hint = f"did you mean {close[0]!r}?" if close else f"available: {', '.join(sorted(SETTINGS))}"
-            raise OwnFileError(f"{name}: {DECLARATIONS}: unknown setting {key!r}; {hint}")
+            raise UserFileError(f"{name}: {DECLARATIONS}: unknown setting {key!r}; {hint}")
     return given
 
 

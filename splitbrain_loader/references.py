@@ -17,7 +17,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from splitbrain_loader import PREFIX, OwnFileError, load, package_of
+from splitbrain_loader import PREFIX, UserFileError, load, package_of
 
 _given: dict[str, Any] = {}
 """``<name>``, or a reference with an absolute path -> the object that a program passed"""
@@ -72,7 +72,7 @@ def reference_of(value: object, name: str) -> str:
 
 
 def module_of(file: str) -> ModuleType:
-    """Return the one module of a file: imported earlier, or loaded now and then importable. Raises OwnFileError.
+    """Return the one module of a file: imported earlier, or loaded now and then importable. Raises UserFileError.
 
     A second copy would have classes of its own, which an invariant in another file would not recognize.
     """
@@ -102,20 +102,20 @@ def _is_imported(name: str, path: Path) -> bool:
 
 
 def resolve(reference: str) -> Any:
-    """Return the object that a reference names. Raises OwnFileError."""
+    """Return the object that a reference names. Raises UserFileError."""
     file, name = split(reference)
     key = reference if is_local(reference) else f"{Path(file).resolve()}:{name}"
     if key in _given:
         return _given[key]
     if is_local(reference):
-        raise OwnFileError(
+        raise UserFileError(
             f"{reference} was an in-memory Python object that cannot be imported by name. Define it at the "
             "top level of an imported module so that FILE.py:NAME can refer to it. Alternatively, repeat "
             "the run from the original program."
         )
     if not is_file(reference) or not name:
-        raise OwnFileError(f"expected FILE.py:NAME, got {reference!r}")
+        raise UserFileError(f"expected FILE.py:NAME, got {reference!r}")
     try:
         return getattr(module_of(file), name)
     except AttributeError:
-        raise OwnFileError(f"{file}: does not define {name!r}") from None
+        raise UserFileError(f"{file}: does not define {name!r}") from None

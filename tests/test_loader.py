@@ -11,13 +11,13 @@ import pytest
 
 import splitbrain_loader
 from checkers import create
-from checkers.models.own import from_file as model
+from checkers.models.user_file import from_file as model
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import adapter
 from harness.storage.provenance import own_files
 from nemeses import registry as nemeses
-from splitbrain_loader import BARE_NAMES, OwnFileError, load
+from splitbrain_loader import BARE_NAMES, UserFileError, load
 from workloads import registry as workloads
 
 
@@ -83,7 +83,7 @@ def test_a_new_setting_is_read_only_where_it_is_declared(
     [("{'restart': 2}", "unknown setting 'restart'; did you mean 'restart_s'"), ("2", "expected a mapping")],
 )
 def test_a_mistyped_declaration_is_rejected(tmp_path: Path, value: str, words: str) -> None:
-    with pytest.raises(OwnFileError, match=words):
+    with pytest.raises(UserFileError, match=words):
         load(write(tmp_path / "mine.py", f"__splitbrain__ = {value}"))
 
 

@@ -24,7 +24,7 @@
 | ``holding`` | what ``locks`` and ``lease`` share |
 | ``replies`` | turning a node's reply into a completion |
 | ``options`` | options of workloads, with defaults and bounds |
-| ``own`` | user-defined workloads, loaded from files |
+| ``user_file`` | user-defined workloads, loaded from files |
 | ``registry`` | all workloads by name, also those of other packages |
 """
 

@@ -25,13 +25,13 @@ from workloads import (
     mv_register,
     notes_tasks_locks,
     or_set,
-    own,
     queue,
     register,
     rw_register,
     store,
     tasks,
     unique_ids,
+    user_file,
 )
 from workloads.port import Workload
 
@@ -81,7 +81,7 @@ def names() -> list[str]:
 def get(name: str) -> Workload:
     """Return the workload of that name or alias. Raises UnknownNameError."""
     if name.endswith(".py"):
-        return own.from_file(name)
+        return user_file.from_file(name)
     found = WORKLOADS.get(ALIASES.get(name, name))
     if found is not None:
         return found

@@ -25,13 +25,13 @@ from typing import Any
 import msgspec
 
 from checkers.byzantine.evidence import Guilty, Signed
+from checkers.byzantine.honest_checker import HonestChecker
 from checkers.byzantine.signatures import Chain, NoCryptographyError
 from checkers.byzantine.statement import Conviction, Statement, convictions, line, offence, short
-from checkers.byzantine.testimony import Testimony
+from checkers.formatting import listing
+from checkers.honest_trace import liars
 from checkers.record import TraceEvent
 from checkers.result import Result
-from checkers.testimony import liars
-from checkers.words import listing
 
 HEIGHTS_MAX = 10_000
 """All statements of this many latest heights are kept. Those of an earlier height are kept only if they were the
@@ -44,7 +44,7 @@ Heard = dict[Statement, dict[str, int]]
 """statement -> honest member -> index of the trace event by which it accepted the statement"""
 
 
-class Accountability(Testimony):
+class Accountability(HonestChecker):
     """Checks that every fork leaves proof against its liars, and that no honest member is accused.
 
     Options: ``byzantine``: members whose traces are ignored, in addition to the targets of Byzantine faults.

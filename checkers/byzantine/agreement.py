@@ -18,13 +18,13 @@ from typing import Any
 
 import msgspec
 
+from checkers.byzantine.honest_checker import HonestChecker
 from checkers.byzantine.signatures import Chain, NoCryptographyError
 from checkers.byzantine.statement import Statement, short
-from checkers.byzantine.testimony import Testimony
+from checkers.formatting import canonical, plural, seconds
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
 from checkers.stepwise import integer
-from checkers.words import canonical, plural, seconds
 
 HEIGHTS_MAX = 100_000
 """decisions are kept for this many of the latest heights"""
@@ -54,7 +54,7 @@ class _Known(msgspec.Struct, gc=False):
     event: int
 
 
-class BftAgreement(Testimony):
+class BftAgreement(HonestChecker):
     """Checks that honest members decide the same chain, with quorum-signed decisions and client-signed requests.
 
     Options: ``byzantine``: members whose traces do not count.

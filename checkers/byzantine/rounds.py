@@ -10,15 +10,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from checkers.byzantine.testimony import Testimony
+from checkers.byzantine.honest_checker import HonestChecker
 from checkers.faults import HONESTY
+from checkers.formatting import seconds
 from checkers.record import TraceEvent
 from checkers.result import Result
 from checkers.stepwise import integer, number, span
-from checkers.words import seconds
 
 
-class BftProgress(Testimony):
+class BftProgress(HonestChecker):
     """Finds BFT decisions that took too many rounds while no faults other than Byzantine ones were active.
 
     Options: ``rounds_max`` (default twice the number of members). The harness multiplies that for a simulated

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from checkers.byzantine.statement import TEXT, Statement, line
-from checkers.words import canonical
+from checkers.formatting import canonical
 
 
 class NoCryptographyError(ValueError):

@@ -24,10 +24,10 @@ from typing import Any
 import msgspec
 
 from checkers.faults import FINAL, PHASE
+from checkers.formatting import canonical, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
-from checkers.words import canonical, identity, moment, plural, who
 
 SIGNS = {"add": 1, "increment": 1, "inc": 1, "decrement": -1, "dec": -1}
 SPAN_MAX = 1 << 22

@@ -7,11 +7,11 @@ from typing import Any
 import numpy as np
 
 from checkers.columns import OK, columnar
+from checkers.formatting import canonical, listing, moment, who
 from checkers.operations import operations, pair
 from checkers.record import Record
 from checkers.result import Anomaly, Result
 from checkers.running import KEPT_MAX, Findings, conclude
-from checkers.words import canonical, listing, moment, who
 
 
 class Echo:

@@ -51,10 +51,10 @@ from checkers.collections.kafka_log import (
     messages,
     uncommitted_polls,
 )
+from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
-from checkers.words import canonical, identity, listing, moment, plural, who
 
 VERBS = {SEND: "sent", POLL: "polled"}
 MESSAGE_FUNCTIONS = frozenset({"send", "poll", "txn"})

@@ -15,11 +15,11 @@ import numpy as np
 
 from checkers.collections.kafka_log import Log, Witness
 from checkers.columns import FAIL, INFO, OK, Int8, Int64
+from checkers.formatting import moment, who
 from checkers.history import Op
 from checkers.txn.cycles import search
 from checkers.txn.graph import PROCESS, WR, WW, build
 from checkers.txn.isolation import VARIANTS
-from checkers.words import moment, who
 
 CYCLES = tuple(kind + variant for variant in VARIANTS for kind in ("G0", "G1c"))
 OUTCOMES = {"ok": OK, "fail": FAIL, "info": INFO}

@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from checkers.formatting import identity
 from checkers.history import MalformedHistoryError, Op
-from checkers.words import identity
 
 SEND, POLL = "send", "poll"
 

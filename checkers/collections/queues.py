@@ -26,11 +26,11 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import canonical, how_often, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
 from checkers.runs.stats import error_code
-from checkers.words import canonical, how_often, identity, moment, plural, who
 
 EMPTY = ("empty", "exhausted")
 NO_SUCH_KEY = 20

@@ -14,13 +14,13 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from checkers.collections.set_words import ADDS, Element
+from checkers.collections.set_explanations import ADDS, Element
 from checkers.columns import FAIL, INT, LIST, NEMESIS, NIL, OK, Column, History, Int8, Int64
 from checkers.faults import FINAL, PHASE
+from checkers.formatting import canonical
 from checkers.history import MalformedHistoryError
 from checkers.kernels import memberships, view
 from checkers.operations import Operation, Pairs, pair
-from checkers.words import canonical
 
 REMOVES = frozenset({"remove"})
 NEVER = 1 << 62

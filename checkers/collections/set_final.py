@@ -18,10 +18,10 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
-from checkers.words import canonical, identity, moment, who
 
 
 class _Element(msgspec.Struct, eq=False):

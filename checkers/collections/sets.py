@@ -23,15 +23,15 @@ from typing import Any
 
 import numpy as np
 
-from checkers.collections import set_words
+from checkers.collections import set_explanations
 from checkers.collections.set_columns import NEVER, REMOVES, Sets
-from checkers.collections.set_words import ADDS
+from checkers.collections.set_explanations import ADDS
 from checkers.columns import Int64, columnar
+from checkers.formatting import quantiles_ms
 from checkers.operations import Operation
 from checkers.record import Record
 from checkers.result import Result
 from checkers.running import KEPT_MAX, Findings, conclude
-from checkers.words import quantiles_ms
 
 
 class SetFull:
@@ -122,13 +122,13 @@ class _SetAnalysis:
         counts["never-read"] = int(never.sum())
         self._report_lost(np.flatnonzero(lost), lacking)
         for number in self._count_and_sample("stale", np.flatnonzero(wait > 0), judged=self._linearizable):
-            set_words.stale(self._found, sets.element(number))
+            set_explanations.stale(self._found, sets.element(number))
         if counts["removed"]:
             self._judge_removed(np.flatnonzero(removed))
         for number in self._count_and_sample("unexpected", np.flatnonzero(unexpected)):
-            set_words.unexpected(self._found, sets.element(number))
+            set_explanations.unexpected(self._found, sets.element(number))
         for number in self._count_and_sample("duplicated", np.flatnonzero(sets.twice)):
-            set_words.duplicated(self._found, sets.read(number))
+            set_explanations.duplicated(self._found, sets.read(number))
 
     def _count_and_sample(self, kind: str, numbers: Int64, *, judged: bool = True) -> list[int]:
         """Add the element or read ids in ``numbers`` to the count for ``kind``, and return a few as examples.
@@ -156,7 +156,7 @@ class _SetAnalysis:
             for _, read in sorted(last.items()):
                 late = sets.known[number] < sets.reads.begin[read]
                 (without if late and not sets.has(read, number) else having).append(sets.read(read))
-            set_words.lost(self._found, sets.element(number), without, having)
+            set_explanations.lost(self._found, sets.element(number), without, having)
 
     def _judge_removed(self, elements: Int64) -> None:
         sets = self._sets
@@ -164,4 +164,4 @@ class _SetAnalysis:
             last = read + 1 == len(sets.reads.key) or sets.reads.key[read + 1] != sets.reads.key[read]
             kind = "resurrected" if had else "lost" if last or not self._linearizable else "stale"
             for _ in self._count_and_sample(kind, np.array([number])):
-                set_words.misread(self._found, kind, sets.element(number), sets.read(read))
+                set_explanations.misread(self._found, kind, sets.element(number), sets.read(read))

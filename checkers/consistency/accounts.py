@@ -7,9 +7,9 @@ from itertools import combinations
 from typing import Any, NamedTuple
 
 from checkers.consistency.subsets import Subsets, Transfer
+from checkers.formatting import listing, moment, plural, who
 from checkers.history import Op
 from checkers.running import Findings
-from checkers.words import listing, moment, plural, who
 
 ROUNDING = 1e-9
 """the fraction by which a fractional balance may differ from the sum of its transfers"""

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from checkers.formatting import canonical, moment, who
 from checkers.history import Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, moment, who
 
 
 class AdyaG2(Running):

@@ -31,10 +31,10 @@ from typing import Any
 
 from checkers.consistency.accounts import ExpectedBalances
 from checkers.faults import FINAL, PHASE
+from checkers.formatting import canonical, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, listing, moment, who
 
 READS = frozenset({"read", "txn"})
 ROUNDING = 1e-12

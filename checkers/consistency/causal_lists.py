@@ -13,18 +13,18 @@ from typing import Any
 import numpy as np
 
 from checkers.columns import Int32, Int64
+from checkers.formatting import who
 from checkers.result import Result
 from checkers.txn import isolation
 from checkers.txn.cycles import search
+from checkers.txn.descriptions import AnomalyBuilder, named, shown
 from checkers.txn.graph import WR, WW, build
 from checkers.txn.kinds import Edge
 from checkers.txn.list_append import NonCycleAnomalies, unknown_lists
 from checkers.txn.lists import Lists, versions
 from checkers.txn.micro import APPEND, Micro, scratch
 from checkers.txn.past import Past, ReadsFrom
-from checkers.txn.tell import AnomalyBuilder, named, shown
 from checkers.txn.verdict import AnomalyCollector, conclude
-from checkers.words import who
 
 MODEL = "causal-consistency"
 FORBIDDEN = isolation.FORBIDDEN[MODEL] - {"incompatible-order", "dirty-update"}

@@ -18,10 +18,10 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, moment, who
 
 READS = frozenset({"read", "read-init"})
 

@@ -16,10 +16,10 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Any
 
+from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, listing, moment, plural, who
 
 WRITES = frozenset({"write", "insert", "add"})
 SHOWN = 8

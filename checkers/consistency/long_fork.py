@@ -19,11 +19,11 @@ from bisect import bisect_left
 from collections.abc import Hashable
 from typing import Any, NamedTuple
 
+from checkers.formatting import canonical, identity, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.micro_ops import R, micro_ops, outcome
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, listing, moment, who
 
 
 class _Read(NamedTuple):

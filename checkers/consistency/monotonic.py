@@ -17,10 +17,10 @@ from collections import deque
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, moment, who
 
 CHANGES = ("add", "append", "cas", "dec", "decrement", "inc", "increment", "put", "txn", "write")
 """functions that change a value and do not return it, unless the option ``fs`` lists them"""

@@ -34,12 +34,12 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from checkers.formatting import canonical, identity, seconds
 from checkers.history import Op
 from checkers.kernels.ordering import AGAINST, Order
 from checkers.micro_ops import FUNCTIONS, R, micro_ops, outcome
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, seconds
 
 SHOWN, MONOTONIC_WRITES, FOLLOW_READS, READ_WRITES, MONOTONIC_READS = range(5)
 GUARANTEES = ("monotonic-writes", "writes-follow-reads", "read-your-writes", "monotonic-reads")

@@ -32,11 +32,11 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import canonical, identity, seconds, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
 from checkers.stepwise import MS, number
-from checkers.words import canonical, identity, seconds, who
 
 PPM = 1_000_000
 

@@ -23,11 +23,11 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.models.locks import token_in
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, moment, who
 
 
 class Hold(msgspec.Struct):

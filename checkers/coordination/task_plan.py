@@ -11,9 +11,9 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import identity
 from checkers.history import MalformedHistoryError, Op
 from checkers.stepwise import MS, number
-from checkers.words import identity
 
 PLANNING = frozenset({"add", "create", "edit", "cancel", "postpone", "purge"})
 NEVER = 1 << 62

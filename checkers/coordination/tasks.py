@@ -56,13 +56,13 @@ import msgspec
 
 from checkers.coordination.task_plan import NEVER, PLANNING, Plan, listed, new_tasks
 from checkers.faults import CLOCK, FINAL, PHASE, Fault
+from checkers.formatting import canonical, identity, listing, plural, seconds, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.liveness.elections import SETTLE_S
 from checkers.result import Result
 from checkers.running import Running, conclude
 from checkers.runs.stats import answers, refused
 from checkers.stepwise import MS, SECOND, number
-from checkers.words import canonical, identity, listing, plural, seconds, who
 
 HOLDER_REQUESTS = {
     "renew": "renewal",
@@ -331,9 +331,9 @@ class Tasks(Running):
         self._check_claim_order(task, claim, begin, given)
         self._check_cancelled(task, begin, given, claim.invoke, claim.done)
         self._check_backoff(task, claim, given)
-        twin = task.claims.setdefault(claim.token, claim)
-        if twin is not claim or (last is not None and last.end < begin and claim.token < last.token):
-            other = twin if twin is not claim or last is None else last
+        same = task.claims.setdefault(claim.token, claim)
+        if same is not claim or (last is not None and last.end < begin and claim.token < last.token):
+            other = same if same is not claim or last is None else last
             text = f"{given}, after {who(other.done)} had claimed the same task with token {other.token}"
             self._report("token-not-monotonic", task, text, claim.invoke, claim.done, other.done)
             task.claims[claim.token] = claim  # if a token is issued twice, the later claim owns it

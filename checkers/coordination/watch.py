@@ -42,10 +42,10 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, moment, who
 
 WRITES = frozenset({"put", "write", "cas", "delete", "txn"})
 

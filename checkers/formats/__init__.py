@@ -21,7 +21,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple
 
-from checkers.formats._beginnings import BEGINNINGS, uncommented
+from checkers.formats._detection import BEGINNINGS, uncommented
 from checkers.formats._errors import CannotWriteError
 from checkers.formats._input import unmarked
 from checkers.formats._plain import plain
@@ -153,9 +153,9 @@ def _read(file: Path, name: str, meant: Meant) -> History:
 
 def _normalize(history: History, fields: Fields, meant: Meant, *, register: bool) -> History:
     """Normalize a parsed history: rename functions, add missing invocations and processes, and split off keys."""
-    from checkers.formats._begun import apart, begun, without_markers  # noqa: PLC0415 (they need numpy)
     from checkers.formats._drained import drained  # noqa: PLC0415
     from checkers.formats._keyed import keyed  # noqa: PLC0415
+    from checkers.formats._missing_invocations import apart, begun, without_markers  # noqa: PLC0415 (they need numpy)
 
     size, history = len(history), without_markers(history)
     fields.markers += size - len(history)

@@ -12,11 +12,11 @@ from typing import Any
 
 from checkers.columns import LIST, NEMESIS, NIL, TYPES, History
 from checkers.formats._vocabulary import FIELDS, OUTCOMES, ROLES, is_incidental, role_of, time_of
+from checkers.formatting import plural
 from checkers.history import NEMESIS as NEMESIS_NAME
 from checkers.history import MalformedHistoryError
 from checkers.synonyms import spelled, usual
 from checkers.unused import ANY, ERROR, INVALID, Then, Unused, flags
-from checkers.words import plural
 
 Record = dict[str, Any]
 

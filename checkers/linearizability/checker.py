@@ -16,7 +16,7 @@ from checkers.linearizability.budget import Budget, effort
 from checkers.linearizability.engine_choice import NAME, judge
 from checkers.linearizability.engines import engine_named
 from checkers.memory import peak_mb
-from checkers.models import CAS_REGISTER, MODELS, Model, ModelError, beginning, own
+from checkers.models import CAS_REGISTER, MODELS, Model, ModelError, beginning, user_file
 from checkers.models.prefilled import prefilled
 from checkers.models.returning import returning
 from checkers.record import Record
@@ -31,8 +31,8 @@ def model_named(name: str) -> Model:
 
     Raises ModelError if there is no such model.
     """
-    if own.is_in_file(name):
-        return own.from_file(name)
+    if user_file.is_in_file(name):
+        return user_file.from_file(name)
     found = MODELS.get(name)
     if found is None:
         near = get_close_matches(name, sorted(MODELS), 1)

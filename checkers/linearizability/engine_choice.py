@@ -134,7 +134,7 @@ def _result(
         anomalies.sort(key=_last_op)
         return Result("invalid", NAME, anomalies, coverage=coverage)
     if open_keys:
-        from checkers.linearizability.tell import value  # noqa: PLC0415
+        from checkers.linearizability.descriptions import value  # noqa: PLC0415
 
         unknown = np.flatnonzero((status == UNKNOWN) | (status == DECLINED))
         key = int(unknown[np.argmin(decided.position[unknown])])

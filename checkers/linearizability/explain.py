@@ -9,12 +9,9 @@ from typing import Any
 
 import numpy as np
 
+from checkers.formatting import identity
 from checkers.linearizability.budget import UNBOUNDED, Budget
-from checkers.linearizability.engines import CRASHED, Engine
-from checkers.linearizability.objects import Objects
-from checkers.linearizability.register_reasons import Reason, register_reason
-from checkers.linearizability.smallest import Extent, Smallest, smallest
-from checkers.linearizability.tell import (
+from checkers.linearizability.descriptions import (
     Describer,
     Operation,
     brief,
@@ -22,9 +19,12 @@ from checkers.linearizability.tell import (
     decode_operations,
     value,
 )
+from checkers.linearizability.engines import CRASHED, Engine
+from checkers.linearizability.objects import Objects
+from checkers.linearizability.register_reasons import Reason, register_reason
+from checkers.linearizability.smallest import Extent, Smallest, smallest
 from checkers.models import Model, Role
 from checkers.result import Anomaly
-from checkers.words import identity
 
 STATES_MAX = 10
 """how many possible states of the object an explanation lists"""

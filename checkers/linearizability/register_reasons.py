@@ -8,12 +8,12 @@ from typing import NamedTuple
 import numpy as np
 
 from checkers.columns import INT, STR
+from checkers.formatting import how_often, perhaps_initial
+from checkers.linearizability.descriptions import Describer, Operation, decode_operation, failures, value
 from checkers.linearizability.engines import CRASHED, NONE, Objects
 from checkers.linearizability.smallest import Smallest
-from checkers.linearizability.tell import Describer, Operation, decode_operation, failures, value
 from checkers.models import thaw
 from checkers.models.model import REGISTERS
-from checkers.words import how_often, perhaps_initial
 
 
 class Reason(NamedTuple):

@@ -13,10 +13,10 @@ import math
 from collections.abc import Hashable, Iterable
 from typing import NamedTuple
 
+from checkers.formatting import identity
 from checkers.history import Op
 from checkers.runs.stats import answers, refused
 from checkers.stepwise import MS
-from checkers.words import identity
 
 TAKES = frozenset({"acquire", "grant"})
 

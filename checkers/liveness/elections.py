@@ -19,12 +19,12 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import listing, plural, seconds
 from checkers.history import Op
 from checkers.liveness.quorums import allowance_ns
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names, number
-from checkers.words import listing, plural, seconds
 
 SETTLE_S = 2.0
 LEADER_CHANGES_MAX = 2

@@ -7,10 +7,10 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import identity
 from checkers.history import Op
 from checkers.kernels.paired import Paired
 from checkers.stepwise import MS
-from checkers.words import identity
 
 
 class Lease(msgspec.Struct, gc=False):

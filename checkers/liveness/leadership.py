@@ -33,13 +33,13 @@ from typing import Any
 import msgspec
 
 from checkers.faults import CLOCK, LIFE, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES
+from checkers.formatting import seconds
 from checkers.history import Op
+from checkers.honest_trace import LYING
 from checkers.liveness.elections import ENDS
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names, number, span
-from checkers.testimony import LYING
-from checkers.words import seconds
 
 PATIENCE_S = 2.0
 CANDIDACIES_MAX = 3

@@ -32,6 +32,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from checkers.faults import Fault
+from checkers.formatting import listing, plural, seconds
 from checkers.history import Op
 from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, timed_out
 from checkers.liveness.quorums import KINDS, RECOVERIES, STEPS, Health, Quorum, allowance_ns
@@ -40,7 +41,6 @@ from checkers.record import TraceEvent
 from checkers.result import Anomaly
 from checkers.runs.stats import refused, shows_life
 from checkers.stepwise import KEPT_MAX, names
-from checkers.words import listing, plural, seconds
 
 UNAVAILABLE, UNSERVED = "quorum-unavailable", "node-unavailable"
 READS, WRITES = "reads", "writes"

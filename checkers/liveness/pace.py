@@ -22,9 +22,9 @@ from collections.abc import Iterable
 
 import msgspec
 
+from checkers.formatting import plural, seconds
 from checkers.history import Op
 from checkers.runs.stats import ANSWERS, error_code
-from checkers.words import plural, seconds
 
 SHARE = 10
 """a system is slow if it serves less than 1 / SHARE of the operations that it should have served"""

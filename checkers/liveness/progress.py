@@ -44,6 +44,7 @@ from typing import Any
 import msgspec
 
 from checkers.faults import FINAL, MAIN, PHASE, Fault
+from checkers.formatting import canonical, identity, plural, seconds
 from checkers.history import Op
 from checkers.liveness.contention import Contention
 from checkers.liveness.outages import SHED_MAX, UNAVAILABLE, UNSERVED, Outages
@@ -56,7 +57,6 @@ from checkers.result import Anomaly, Result
 from checkers.running import Running
 from checkers.runs.stats import answered, shows_life
 from checkers.stepwise import SECOND, Disturbances, number, span
-from checkers.words import canonical, identity, plural, seconds
 
 BOUND_S = 2.0
 """the default time within which an operation must succeed after a heal"""

@@ -22,11 +22,11 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
-from checkers.words import seconds
 
 SETTLE_S = 10.0
 RECOVERY_S = 1.0

@@ -27,12 +27,12 @@ from typing import Any
 import msgspec
 
 from checkers.faults import away
+from checkers.formatting import plural, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
 from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, names, number, span
 from checkers.voters import Voters
-from checkers.words import plural, seconds
 
 STARTUP_S = 10.0
 PANICS_MAX = 3

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checkers.formatting import listing, seconds
 from checkers.record import TraceEvent
 from checkers.result import Result
 from checkers.stepwise import Stepwise
-from checkers.words import listing, seconds
 
 
 class Storm(Stepwise):

@@ -23,6 +23,7 @@ from typing import Any
 import msgspec
 
 from checkers.faults import LIFE, MESSAGES, MOTION, PHASE, Fault
+from checkers.formatting import how_often, seconds
 from checkers.history import Op
 from checkers.liveness.held import Held
 from checkers.liveness.quorums import CONTESTED
@@ -31,7 +32,6 @@ from checkers.result import Result, Verdict
 from checkers.runs.stats import answers, refused
 from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, number, span
 from checkers.voters import Voters
-from checkers.words import how_often, seconds
 
 LED = frozenset({LIFE, MESSAGES, MOTION})
 """what a leader needs in order to lead: a running process that is not paused, and messages (checkers/faults.py)"""

@@ -32,13 +32,13 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import identity, plural, seconds
 from checkers.history import NEMESIS, MalformedHistoryError, Op
 from checkers.record import TraceEvent
 from checkers.replicas.replica_logs import KINDS, UNKNOWN, Log, Positions
 from checkers.requests import named, parse
 from checkers.result import Anomaly, Result
 from checkers.stepwise import Stepwise, integer, names
-from checkers.words import identity, plural, seconds
 
 REMEMBERED = 100_000
 """how many values are remembered with the place of their first decision, to find duplicates"""

@@ -15,7 +15,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from checkers.formatting import listing, seconds
 from checkers.history import Op
+from checkers.honest_trace import LYING
 from checkers.liveness.positions import SCALES, Stall
 from checkers.liveness.quorums import KINDS, STEPS, Health
 from checkers.liveness.startup import OUTSIDE
@@ -23,8 +25,6 @@ from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
-from checkers.testimony import LYING
-from checkers.words import listing, seconds
 
 SETTLE_S = 10.0
 

@@ -28,15 +28,7 @@ from typing import Any
 import msgspec
 
 from checkers.faults import FINAL, PHASE
-from checkers.history import Op
-from checkers.liveness.positions import NEVER
-from checkers.operations import Operation
-from checkers.replicas.in_flight import TAKES_EFFECT_S, InFlight, separates
-from checkers.result import Anomaly, Result
-from checkers.running import Running
-from checkers.runs.stats import refused
-from checkers.stepwise import SECOND, number
-from checkers.words import (
+from checkers.formatting import (
     canonical,
     identities,
     identity,
@@ -47,6 +39,14 @@ from checkers.words import (
     seconds,
     who,
 )
+from checkers.history import Op
+from checkers.liveness.positions import NEVER
+from checkers.operations import Operation
+from checkers.replicas.in_flight import TAKES_EFFECT_S, InFlight, separates
+from checkers.result import Anomaly, Result
+from checkers.running import Running
+from checkers.runs.stats import refused
+from checkers.stepwise import SECOND, number
 
 NODES_MIN = 2
 ADDS = frozenset({"add", "broadcast"})

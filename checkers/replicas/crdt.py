@@ -30,6 +30,7 @@ from typing import Any
 import msgspec
 
 from checkers.faults import FINAL, PHASE, faults
+from checkers.formatting import canonical, identity, moment, who
 from checkers.history import Op
 from checkers.record import Record
 from checkers.replicas.crdt_merges import MERGES, Case, Shown, Update, listed
@@ -38,7 +39,6 @@ from checkers.replicas.resurrections import explain_resurrections
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
 from checkers.stepwise import number
-from checkers.words import canonical, identity, moment, who
 
 LWW = "lww-register"
 SETS = frozenset({"g-set", "or-set", "mv-register"})

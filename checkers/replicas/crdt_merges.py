@@ -30,8 +30,8 @@ from typing import Any
 import msgspec
 
 from checkers.collections.counters import Sums
+from checkers.formatting import canonical, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
-from checkers.words import canonical, identity, moment, plural, who
 
 MS = 1_000_000
 

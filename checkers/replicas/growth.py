@@ -20,11 +20,11 @@ from itertools import groupby, pairwise
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, names, number, span
-from checkers.words import seconds
 
 INTERVALS, ENTRIES_SLACK = 4, 32
 """a snapshot is overdue after this many intervals and entries more"""

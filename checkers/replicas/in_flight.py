@@ -17,10 +17,10 @@ from typing import Any
 import msgspec
 
 from checkers.collections.counters import Sums
+from checkers.formatting import canonical
 from checkers.history import Op
 from checkers.operations import Operation
 from checkers.replicas.crdt_merges import delta
-from checkers.words import canonical
 
 TAKES_EFFECT_S = 10.0
 

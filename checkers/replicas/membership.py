@@ -28,11 +28,11 @@ from typing import Any
 import msgspec
 
 from checkers.faults import HONESTY, LIFE, MESSAGES, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES, Fault
+from checkers.formatting import how_often, listing, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
 from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, integer, names, number
-from checkers.words import how_often, listing, seconds
 
 SETTLE_S = 10.0
 ALIVE, SUSPECT, DEAD, LEFT = "alive", "suspect", "dead", "left"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checkers.formatting import seconds
 from checkers.replicas.raft_members import Electorate, Voters
 from checkers.replicas.raft_mirror import NO_VOTE, Entries, Mirror
 from checkers.stepwise import Stepwise, names
-from checkers.words import seconds
 
 
 class ElectionRules(Stepwise):

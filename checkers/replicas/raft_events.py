@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from checkers.history import MalformedHistoryError
+from checkers.honest_trace import LYING
 from checkers.record import TraceEvent
 from checkers.replicas.replica_logs import entries_of
 from checkers.stepwise import integer
-from checkers.testimony import LYING
 
 INTEGERS: dict[str, tuple[tuple[str, int], ...]] = {
     "started": (("term", 0), ("last_index", 0), ("last_term", 0)),

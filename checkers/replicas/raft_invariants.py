@@ -40,14 +40,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from checkers.formatting import listing, seconds
+from checkers.honest_trace import LYING
 from checkers.record import Record, TraceEvent
 from checkers.replicas.raft_elections import ElectionRules
 from checkers.replicas.raft_events import INTEGERS, expect
 from checkers.replicas.raft_mirror import INDEX_BITS, Mirror
 from checkers.requests import named
 from checkers.result import Result
-from checkers.testimony import LYING
-from checkers.words import listing, seconds
 
 
 class RaftInvariants(ElectionRules):

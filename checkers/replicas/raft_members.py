@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import insort
 from collections.abc import Sequence
 
-from checkers.words import listing
+from checkers.formatting import listing
 
 Voters = tuple[str, ...]
 

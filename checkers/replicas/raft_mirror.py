@@ -7,8 +7,8 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from checkers.formatting import seconds
 from checkers.requests import named
-from checkers.words import seconds
 
 ENTRIES_MAX = 3
 """how many entries an anomaly names"""

@@ -17,8 +17,8 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from checkers.faults import Fault
+from checkers.formatting import canonical, identity, moment
 from checkers.history import Op
-from checkers.words import canonical, identity, moment
 
 VANISHED, RETURNED = "vanished-update", "returned-value"
 

@@ -11,9 +11,9 @@ from collections.abc import Iterable
 
 import msgspec
 
+from checkers.formatting import canonical, listing, plural, seconds
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
-from checkers.words import canonical, listing, plural, seconds
 
 KIND = "resurrected-element"
 

@@ -20,11 +20,11 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import quantiles_ms, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Result
 from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, names, number
-from checkers.words import quantiles_ms, seconds
 
 CHANGES = frozenset({"add", "broadcast", "remove", "write"})
 POINTS = 240

@@ -12,12 +12,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checkers.formatting import listing, seconds
 from checkers.record import TraceEvent
 from checkers.replicas.replica_logs import KINDS, UNKNOWN, Log, Positions
 from checkers.requests import named
 from checkers.result import Result
 from checkers.stepwise import Stepwise, integer, names
-from checkers.words import listing, seconds
 
 ENTRIES_MAX = 3
 """how many entries an anomaly names"""

@@ -16,11 +16,11 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import listing, plural, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
-from checkers.words import listing, plural, seconds
 
 SETTLE_S = 10.0
 SHOWN_MAX = 5

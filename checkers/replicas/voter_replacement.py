@@ -22,6 +22,7 @@ from typing import Any
 import msgspec
 
 from checkers.faults import Fault
+from checkers.formatting import listing, seconds
 from checkers.history import Op
 from checkers.liveness.positions import RECEIVING
 from checkers.liveness.quorums import ENDS, allowance_ns
@@ -29,7 +30,6 @@ from checkers.liveness.timeline import HARMLESS, overlaps
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, number
-from checkers.words import listing, seconds
 
 CRASHES = frozenset({"kill", "power-loss"})
 """fault types whose whole effect shows in the trace, as the end of a process"""

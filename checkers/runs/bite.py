@@ -14,10 +14,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from checkers.faults import Fault, faults
+from checkers.formatting import listing, plural, seconds
 from checkers.record import Record
 from checkers.result import Anomaly, Result, Verdict
 from checkers.runs.hidden import hidden
-from checkers.words import listing, plural, seconds
 
 BIT, MISSED, HIDDEN = "bit", "did_not_bite", "hidden"
 UNFIRED, UNHEALED = "unfired", "unhealed"

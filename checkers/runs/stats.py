@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from checkers.faults import LIFE, faults
+from checkers.formatting import quantiles_ms
 from checkers.history import Op
 from checkers.operations import Operation, operations
 from checkers.record import Record
 from checkers.result import Result
-from checkers.words import quantiles_ms
 
 MIN_OK_FRACTION = 0.1
 

@@ -20,10 +20,10 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from checkers.faults import KEPT, PHASE
+from checkers.formatting import plural
 from checkers.history import NEMESIS, Op
 from checkers.record import Record
 from checkers.result import Anomaly, Result
-from checkers.words import plural
 
 RULES = ("index", "time", "busy", "answer", "retired", "fault", "open")
 KEPT_MAX = 20

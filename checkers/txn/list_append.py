@@ -25,13 +25,13 @@ from checkers.kernels import view
 from checkers.record import Record
 from checkers.result import Result
 from checkers.txn.cycles import search
+from checkers.txn.descriptions import AnomalyBuilder, named, shown, text
 from checkers.txn.graph import build
 from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known, without_real_time
 from checkers.txn.list_reasons import ListReasons
 from checkers.txn.lists import CONTRADICTS, GARBAGE, NOTHING, TWICE, Lists, edges, reads_from, versions
 from checkers.txn.micro import APPEND, Bools, Micro, extract, scratch
 from checkers.txn.snapshots import Snapshots
-from checkers.txn.tell import AnomalyBuilder, named, shown, text
 from checkers.txn.verdict import AnomalyCollector, conclude
 from checkers.txn.visibility import Visibility
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from checkers.formatting import who
+from checkers.txn.descriptions import named, shown, text
 from checkers.txn.graph import RWS, WR
 from checkers.txn.kinds import Edge
 from checkers.txn.lists import Lists
 from checkers.txn.micro import APPEND
-from checkers.txn.tell import named, shown, text
-from checkers.words import who
 
 
 class ListReasons:

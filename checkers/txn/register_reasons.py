@@ -7,14 +7,14 @@ from typing import Any
 import numpy as np
 
 from checkers.columns import OK
+from checkers.formatting import who
+from checkers.txn.descriptions import named, text
 from checkers.txn.evidence import LINEARIZABLE, SEQUENTIAL, WFR, Pairs, Source, Touches, touches, used_pairs
 from checkers.txn.graph import RWS, WR
 from checkers.txn.kinds import Edge
 from checkers.txn.micro import R
 from checkers.txn.registers import CONTRADICTS, EXTERNAL, Registers
-from checkers.txn.tell import named, text
 from checkers.txn.weighing import Step
-from checkers.words import who
 
 
 class RegisterReasons:

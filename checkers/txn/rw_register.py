@@ -21,9 +21,11 @@ from typing import Any
 import numpy as np
 
 from checkers.columns import FAIL, Int64, columnar
+from checkers.formatting import perhaps_initial
 from checkers.record import Record
 from checkers.result import Result
 from checkers.txn.cycles import Found, search
+from checkers.txn.descriptions import AnomalyBuilder, named, text
 from checkers.txn.evidence import Pairs, edges, order, sources
 from checkers.txn.graph import build
 from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known, without_real_time
@@ -31,11 +33,9 @@ from checkers.txn.micro import Micro, W, extract
 from checkers.txn.register_reasons import RegisterReasons
 from checkers.txn.registers import CONTRADICTS, EXTERNAL, Registers, reads, reads_from, registers
 from checkers.txn.snapshots import Snapshots
-from checkers.txn.tell import AnomalyBuilder, named, text
 from checkers.txn.verdict import AnomalyCollector, conclude
 from checkers.txn.visibility import Visibility
 from checkers.txn.weighing import TRANSACTIONS_MAX, Read, weigh
-from checkers.words import perhaps_initial
 
 _OF_LISTS = ("duplicate-elements", "incompatible-order", "dirty-update", "G-cursor")
 

@@ -18,11 +18,11 @@ from typing import Any
 import numpy as np
 
 from checkers.txn.cycles import Cycle, Found, search
+from checkers.txn.descriptions import Reasons, named
 from checkers.txn.graph import FAN, RWS, WW, Graph, components
 from checkers.txn.isolation import VARIANTS
 from checkers.txn.kinds import LEVELS, Edge
 from checkers.txn.micro import Micro, R
-from checkers.txn.tell import Reasons, named
 
 MEMBERS_MAX = 20_000
 """if more transactions than this are in (allowed) cycles, this module does not search"""

@@ -11,10 +11,10 @@ import numpy.typing as npt
 
 from checkers.result import Anomaly, Result
 from checkers.txn.cycles import KEPT_MAX, Found
+from checkers.txn.descriptions import AnomalyBuilder
 from checkers.txn.graph import Graph
 from checkers.txn.isolation import ANOMALIES, ruled_out
 from checkers.txn.micro import Micro
-from checkers.txn.tell import AnomalyBuilder
 
 T = TypeVar("T")
 

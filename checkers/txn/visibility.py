@@ -29,15 +29,15 @@ from typing import Any
 import numpy as np
 
 from checkers.columns import Int32, Int64
+from checkers.formatting import who
 from checkers.kernels import view
 from checkers.kernels import visibility as kernel
 from checkers.txn.cycles import KEPT_MAX, Cycle, Found, search
+from checkers.txn.descriptions import Reasons, named, shown, text
 from checkers.txn.graph import PROCESS, RW, WR, WW, Graph
 from checkers.txn.kinds import Edge
 from checkers.txn.micro import Micro
 from checkers.txn.past import Past, ReadsFrom, pairs
-from checkers.txn.tell import Reasons, named, shown, text
-from checkers.words import who
 
 FRACTURED, CAUSALITY = "fractured-read", "causality-violation"
 

@@ -88,7 +88,7 @@ class Relay:
             return
         if self._silent_ns is None:
             self._silent_ns = self.now_ns
-            self._seek([self.view.leader], healthy=not self.edge.replica.young)
+            self._seek([self.view.leader], healthy=not self.edge.replica.syncing)
             self._resend()
             self._arm(self._timeout_ns)
             return

@@ -13,7 +13,7 @@ from rich.text import Text
 
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.printable import printable
-from nemeses.words import count
+from nemeses.phrases import count
 
 LINES_MAX = 200
 """A campaign with more runs than this prints a line only for about this many of them, and for each unexpected

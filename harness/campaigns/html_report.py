@@ -17,7 +17,7 @@ import msgspec
 from harness.campaigns.failure_rate import said
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, ShortRuns
 from harness.campaigns.recurrence import Recurrence
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.severity import is_late
 from harness.errors import UsageError
 from harness.report import assets
@@ -146,11 +146,11 @@ def sentence(runs: Sequence[dict[str, Any]], hunted: Sequence[dict[str, Any]]) -
     share = f", {100 * ok / operations:.1f} % of them ok" if operations else ""
     caught = sum(hunt.get("caught") is True for hunt in hunted)
     bugs = "planted bug" if all(hunt.get("bug") for hunt in hunted) else "broken system"
-    hunting = f"; {caught} of {words.count(len(hunted), bugs)} caught" if hunted else ""
+    hunting = f"; {caught} of {prose.count(len(hunted), bugs)} caught" if hunted else ""
     failed = sum(bool(run.get("failed")) for run in runs)
-    harness_errors = f"; the harness itself failed in {words.count(failed, 'run')}" if failed else ""
-    head = f"{words.count(len(runs), 'run')}: {words.listing(parts)}"
-    return f"{head}; {words.count(operations, 'operation')}{share}{hunting}{harness_errors}."
+    harness_errors = f"; the harness itself failed in {prose.count(failed, 'run')}" if failed else ""
+    head = f"{prose.count(len(runs), 'run')}: {prose.listing(parts)}"
+    return f"{head}; {prose.count(operations, 'operation')}{share}{hunting}{harness_errors}."
 
 
 def _int(v: Any) -> int:
@@ -174,7 +174,7 @@ def _row(run: dict[str, Any], folder: Path, caught: AbstractSet[Any]) -> Row:
         env=str(run.get("env", "")),
         verdict=str(run.get("verdict", "unknown")),
         expected=_expected(run, caught),
-        why=words.shorten(str(run.get("why") or ""), 400),
+        why=prose.shorten(str(run.get("why") or ""), 400),
         anomalies=""
         if run.get("verdict") == "valid"
         else ", ".join(str(a) for a in _list(run.get("anomalies"))),
@@ -252,9 +252,9 @@ def _failures(
         found.append(
             {
                 "sign": sign,
-                "meaning": words.meaning(sign.partition(":")[2])
-                or words.shorten(str(first.get("why") or sign), 200),
-                "runs": words.count(
+                "meaning": prose.meaning(sign.partition(":")[2])
+                or prose.shorten(str(first.get("why") or sign), 200),
+                "runs": prose.count(
                     sum(run.get("group") != SHORT for run in alike) + short[sign]
                     if sign in short
                     else len(alike),
@@ -321,14 +321,14 @@ def _coverage(found: Any) -> dict[str, Any] | None:
     judged, bit = (sum(count > 0 for _, count in counted) for counted in (workloads, shapes))
     changes = _int(found.get("leader_changes"))
     done = (
-        f"{judged} of {words.count(len(workloads), 'workload')} got a definite verdict in at least one run",
-        f"{bit} of {words.count(len(shapes), 'fault variant')} took effect",
-        *([f"the leader changed {words.count(changes, 'time')}"] if changes else []),
+        f"{judged} of {prose.count(len(workloads), 'workload')} got a definite verdict in at least one run",
+        f"{bit} of {prose.count(len(shapes), 'fault variant')} took effect",
+        *([f"the leader changed {prose.count(changes, 'time')}"] if changes else []),
     )
     return {
         "workloads": workloads,
         "shapes": shapes,
-        "done": f"{words.listing(done)}.",
+        "done": f"{prose.listing(done)}.",
         "unreached": [str(line) for line in _list(found.get("unreached"))],
     }
 

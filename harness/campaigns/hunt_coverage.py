@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from nemeses.words import count
+from nemeses.phrases import count
 
 SHORT = "short"
 """the group of the journal entries of failed short runs"""

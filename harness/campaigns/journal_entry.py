@@ -15,7 +15,7 @@ from checkers.result import Result, Verdict
 from harness.campaigns.resource_use import Use
 from harness.diagnosis.run_summary import MORE, convergence
 from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
-from nemeses.words import count
+from nemeses.phrases import count
 
 BRIEF_MAX = 200
 

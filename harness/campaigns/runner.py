@@ -152,7 +152,7 @@ def _lane_of(run: Planned) -> tuple[bool, int]:
     return not run.spec.simulated, run.cell if run.expect == "invalid" else 0
 
 
-class Conductor:
+class CampaignRunner:
     """The executor of a campaign's planned runs. When resuming a campaign, it skips the runs that
     already finished.
     """
@@ -562,3 +562,6 @@ def read_trend(path: Path) -> list[Figures]:
             with suppress(msgspec.MsgspecError):
                 found.append(msgspec.json.decode(line, type=Figures))
     return found
+
+
+Conductor = CampaignRunner  # released name

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from checkers import registry
-from checkers.models import MODELS, own
+from checkers.models import MODELS, user_file
 from harness.errors import UsageError, nearest
 
 # names of workloads, checkers and models elsewhere (Jepsen, Knossos, elle-cli, Maelstrom) -> the name here
@@ -38,7 +38,7 @@ def named(model: str | None, workload: str | None) -> tuple[str | None, str | No
         if name in INSTEAD:
             raise UsageError(f"check: {flag}: {name!r} is not supported; {INSTEAD[name]}")
     name = workload if model is None else model
-    if name is None or own.is_in_file(name):
+    if name is None or user_file.is_in_file(name):
         return model, workload
     is_model = name in MODELS or name in FORBIDDEN or name in ALIASES
     if model is not None and is_model:
@@ -65,7 +65,7 @@ def checker_of_model(name: str, write: str) -> str:
     """
     from checkers.txn.isolation import ALIASES, FORBIDDEN  # noqa: PLC0415
 
-    if own.is_in_file(name):
+    if user_file.is_in_file(name):
         return "linearizability"
     if name not in MODELS and name not in FORBIDDEN and name not in ALIASES:
         known = (*MODELS, *FORBIDDEN, *ALIASES)

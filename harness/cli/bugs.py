@@ -14,7 +14,7 @@ from harness.campaigns.campaign import Overrides, load, plan
 from harness.campaigns.display import progress
 from harness.campaigns.expected_bugs import Hunt, hunts
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.runner import Conductor
+from harness.campaigns.runner import CampaignRunner
 from harness.cli.catalogue import columns
 from harness.cli.checker_choice import checkers_of
 from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, say
@@ -68,18 +68,18 @@ def bugs(
             else "bugs: no built-in campaign enables all of the requested bugs"
         )
     check_plan(planned, str(path))
-    conductor = Conductor(content, planned, str(path), open_store(store), progress(console()))
-    conductor.open(resume=False)
+    runner = CampaignRunner(content, planned, str(path), open_store(store), progress(console()))
+    runner.open(resume=False)
     names = dict.fromkeys((run.spec.system, run.spec.bug or "") for run in planned)
     several = _count_bugs(len(names))
     say(f"{several}; again: {shlex.join(['splitbrain', 'bugs', *(bug or ())])}")
-    judgement = conductor.run(jobs or os.cpu_count() or 1)
-    runs = conductor.state.runs
+    judgement = runner.run(jobs or os.cpu_count() or 1)
+    runs = runner.state.runs
     rows = []
     for system, name in names:
         own = [e for e in runs if (e.system, e.bug) == (system, name)]
         # A bug may be tested in several configurations; each gets a row.
-        rows += [_row(SYSTEMS[system], name, hunt, own, conductor.folder) for hunt in hunts(own)]
+        rows += [_row(SYSTEMS[system], name, hunt, own, runner.folder) for hunt in hunts(own)]
     for line in columns([HEAD, *rows]):
         say(line)
     for line in judgement.lines:

@@ -21,7 +21,7 @@ from harness.cli.common import VerboseOption, say, say_results
 from harness.cli.histories import FORMATS
 from harness.errors import VERDICT_CODES, UsageError, nearest
 from harness.printable import printable
-from nemeses.words import count
+from nemeses.phrases import count
 
 
 def register(app: typer.Typer) -> None:

@@ -16,11 +16,11 @@ from checkers.attempts import LINEARIZABILITY, attempt, remembering, stated_mode
 from checkers.columns import History, columnar
 from checkers.formats import AUTO, Meant
 from checkers.history import Op
+from checkers.honest_trace import HonestTrace
 from checkers.lost_disks import inputs
 from checkers.record import Checker, Record, TraceEvent
 from checkers.result import Result
 from checkers.stepwise import Stepwise
-from checkers.testimony import Testimony
 from checkers.unused import Checked, Options, settle
 from harness.cli import guesses, inference, run_folder
 from harness.cli.aliases import checker_of_model
@@ -113,7 +113,7 @@ class _Check:
         self.names.update({judge.name: name for judge, name in zip(judges, names, strict=True)})
 
         def run(fitted: History, passed: dict[str, Any]) -> list[Result]:
-            testimony = Testimony(_Trace(self.trace)) if self.trace is not None else ()
+            testimony = HonestTrace(_Trace(self.trace)) if self.trace is not None else ()
             input_of = inputs(
                 Record(fitted, testimony, tuple(passed.get("nodes", ())), passed), _sees(request)
             )
@@ -272,11 +272,11 @@ def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[s
     ``traced`` says whether a trace is available. The ``convergence`` checker applies only if the history marks its
     final reads. If ``workload`` is itself a checker name, return just that name.
     """
-    from workloads import own  # noqa: PLC0415
     from workloads import registry as workloads  # noqa: PLC0415
+    from workloads import user_file  # noqa: PLC0415
 
     try:
-        if own.judges_only(workload):
+        if user_file.judges_only(workload):
             return (workload,)
     except ValueError as e:
         raise UsageError(f"check: --workload: {e}") from e

@@ -8,7 +8,7 @@ import numpy as np
 
 from checkers.columns import OK, History
 from checkers.formats import AUTO
-from checkers.linearizability.tell import value
+from checkers.linearizability.descriptions import value
 from checkers.models import MODELS, thaw
 from checkers.unused import INVALID, VALID, Checked, Options, Then, Unused
 from harness.cli.check_request import Request

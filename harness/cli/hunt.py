@@ -19,7 +19,7 @@ from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
 from harness.cli.test import RecoveryOption, default_env, one_of_envs, options, spec_of
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError
 from harness.storage.store import slug, utc_now
-from nemeses.words import count
+from nemeses.phrases import count
 
 SHARE = 0.25
 """shrinking the failures of a hunt may take this share of its time"""

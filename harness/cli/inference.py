@@ -9,10 +9,10 @@ from pathlib import Path
 import numpy as np
 
 from checkers.columns import FLOAT, INT, INVOKE, LIST, MAP, NEMESIS, NIL, OK, STR, History
+from checkers.formatting import canonical
 from checkers.functions import as_transactions, in_words_of, proposal
 from checkers.synonyms import LIKELY, SYNONYMS, meant
 from checkers.unused import flags
-from checkers.words import canonical
 from harness.errors import UsageError
 
 REGISTER = frozenset({"read", "write", "cas"})

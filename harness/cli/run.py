@@ -19,7 +19,7 @@ from harness.campaigns.gate import LIMITS, Judgement
 from harness.campaigns.journal_entry import warnings
 from harness.campaigns.known_failures import of_systems, remember, tries
 from harness.campaigns.markdown_summary import bite_text
-from harness.campaigns.runner import Conductor, State
+from harness.campaigns.runner import CampaignRunner, State
 from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, console, open_store, say, say_error
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.shrink import say_failures, shrink_failures
@@ -28,7 +28,7 @@ from harness.errors import UsageError, one_line
 from harness.planning.spec import EnvName
 from harness.planning.subject import Subject
 from harness.storage.store import utc_now, write_atomic
-from nemeses.words import count
+from nemeses.phrases import count
 
 
 def register(app: typer.Typer) -> None:
@@ -88,29 +88,29 @@ def run(
     place = place_of(dask, jobs)
     where = open_store(store)
     known = of_systems(where, (run.spec for run in planned if run.expect == "valid"))
-    conductor = Conductor(content, planned, str(campaign), where, progress(console()), known)
-    resumed = conductor.open(resume=resume)
-    size = _size(len(planned), len(conductor.baseline_runs), len(tries(known)))
+    runner = CampaignRunner(content, planned, str(campaign), where, progress(console()), known)
+    resumed = runner.open(resume=resume)
+    size = _size(len(planned), len(runner.baseline_runs), len(tries(known)))
     say(f"{content.name}: {_seeds(planned)}, {size}; again: {rerun_command(campaign, overrides, store)}")
     if any(run.spec.env == "sim" for run in planned) and (slow := slow_python()):
         say(slow)
     if resumed:
-        say(f"resuming {conductor.folder}: {count(len(conductor.entries), 'run is', 'runs are')} done")
+        say(f"resuming {runner.folder}: {count(len(runner.entries), 'run is', 'runs are')} done")
     elif resume:
         say("nothing to resume: no unfinished campaign has these settings, so a new one is starting")
     processes = jobs or os.cpu_count() or 1
-    judgement = conductor.run(place or processes)
+    judgement = runner.run(place or processes)
     if no_shrink:
-        say_failures(conductor.folder, conductor.state.runs)
+        say_failures(runner.folder, runner.state.runs)
     else:
-        shrink_failures(conductor.folder, conductor.state.runs, processes)
-    remember(where, conductor.folder, conductor.state.runs, conductor.state.known, utc_now())
-    page = _report(conductor.folder)
+        shrink_failures(runner.folder, runner.state.runs, processes)
+    remember(where, runner.folder, runner.state.runs, runner.state.known, utc_now())
+    page = _report(runner.folder)
     for path, name in ((junit, "junit.xml"), (summary, "summary.md")):
         if path is not None:
-            write_atomic(path, (conductor.folder / name).read_bytes())
-    say_outcome(conductor.state, judgement, page)
-    say_refused(conductor.state, campaign)
+            write_atomic(path, (runner.folder / name).read_bytes())
+    say_outcome(runner.state, judgement, page)
+    say_refused(runner.state, campaign)
     return judgement.code
 
 

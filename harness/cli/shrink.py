@@ -25,7 +25,7 @@ from harness.running.replay import load_spec
 from harness.shrinking.regression import FILE
 from harness.shrinking.search import REPEATS
 from harness.shrinking.search import shrink as make_small
-from nemeses.words import count
+from nemeses.phrases import count
 
 
 def register(app: typer.Typer) -> None:

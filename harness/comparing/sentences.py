@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.campaigns.failure_rate import said
 from harness.comparing.comparison import Answer, Comparison
-from nemeses.words import count, listing
+from nemeses.phrases import count, listing
 
 
 def headline(found: Comparison) -> str:

@@ -23,5 +23,5 @@
 | `suspected_node` | the fallback: blames the node that responded wrongly or stopped responding |
 | `leader_changes` | adds leadership changes to anomalies about lost or stale writes |
 | `untimed` | detects histories that have no times |
-| `words`, `event_words` | values, times, numbers, anomaly types and trace events as plain text |
+| `prose`, `event_descriptions` | values, times, numbers, anomaly types and trace events as plain text |
 """

@@ -10,14 +10,14 @@ import msgspec
 
 from checkers.columns import NIL, History
 from checkers.result import Result, merge
-from harness.diagnosis import untimed, words
+from harness.diagnosis import prose, untimed
 from harness.diagnosis.operations import Operations, last_time
 from harness.planning.spec import RunSpec
 from harness.storage import run_reader
 from harness.storage.provenance import recorded_roles
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER, read_shrunk
-from nemeses.words import mapping
+from nemeses.phrases import mapping
 from nodes.description import LED, Roles
 from nodes.system_file import loaded
 from nodes.systems import SYSTEMS, System
@@ -66,12 +66,12 @@ class Case(msgspec.Struct, kw_only=True):
     @property
     def size(self) -> str:
         """Return the run's size, as in ``3 operations, 2 nodes and no faults``."""
-        faults = words.count(len(self.schedule), "fault") if self.schedule else "no faults"
-        spares = f" (plus {words.count(self.spares, 'spare')})" if self.spares else ""
-        return words.listing(
+        faults = prose.count(len(self.schedule), "fault") if self.schedule else "no faults"
+        spares = f" (plus {prose.count(self.spares, 'spare')})" if self.spares else ""
+        return prose.listing(
             [
-                words.count(len(self.operations), "operation"),
-                words.count(len(self.nodes), "node") + spares,
+                prose.count(len(self.operations), "operation"),
+                prose.count(len(self.nodes), "node") + spares,
                 faults,
             ]
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.roles import LOOKS
 from harness.diagnosis.suspicion import Evidence, Suspicion
@@ -23,8 +23,8 @@ def from_leadership(incident: Incident, run: Evidence) -> Suspicion | None:
                 continue
             if others := _leaders(run, away.start, away.stop - 1):
                 return Suspicion(
-                    how=f"{words.listing(others)} took over while {node} was {LOOKS[away.role]}. Between the "
-                    f"conflicting responses, {node} came back (at {words.seconds(away.stop)} s) and acted as "
+                    how=f"{prose.listing(others)} took over while {node} was {LOOKS[away.role]}. Between the "
+                    f"conflicting responses, {node} came back (at {prose.seconds(away.stop)} s) and acted as "
                     f"{run.leader}.",
                     who=node,
                     defect="After rejoining, a node acts as leader with stale data instead of catching up first.",
@@ -34,7 +34,7 @@ def from_leadership(incident: Incident, run: Evidence) -> Suspicion | None:
     if len(leaders) < 2:
         return None
     return Suspicion(
-        how=f"{words.listing(leaders)} each acted as {run.leader} at {words.seconds(moment)} s.",
+        how=f"{prose.listing(leaders)} each acted as {run.leader} at {prose.seconds(moment)} s.",
         who=run.suspects(leaders, moment),
         defect="Several nodes act as leader at once (split brain): a leader responds without the support of a "
         "majority.",

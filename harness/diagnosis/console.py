@@ -7,7 +7,7 @@ from pathlib import Path
 
 from checkers.columns import History
 from checkers.result import Result
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.case import Case, of_history, of_run
 from harness.diagnosis.findings import Findings, findings, of_smallest
 from harness.diagnosis.headline import headline, missed_target_warnings
@@ -47,5 +47,5 @@ def _failover(found: Findings) -> list[str]:
             elected = [time for time, node, _ in found.roles.leaders if node != old and not fault.gap(time)]
             taken += [time - (fault.start or 0) for time in elected[:1]]
     return (
-        [f"longest failover: {words.duration(max(taken))} from the fault to the next leader"] if taken else []
+        [f"longest failover: {prose.duration(max(taken))} from the fault to the next leader"] if taken else []
     )

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checkers.faults import LIFE
-from harness.diagnosis import words
-from harness.diagnosis.event_words import trace_words
+from harness.diagnosis import prose
+from harness.diagnosis.event_descriptions import trace_words
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.operations import answered_by, end_time
+from harness.diagnosis.prose import sentence
 from harness.diagnosis.suspected_faults import targeted_leader
 from harness.diagnosis.suspicion import Evidence, Suspicion
-from harness.diagnosis.words import sentence
 
 FAULTS_MAX = 3
 ELECTION_NS = 1_000_000_000
@@ -50,7 +50,7 @@ def _name(fault: Fault, faults: Sequence[Fault]) -> str:
     if fault.family not in ("partition", "kill", "pause", "power-loss"):
         name += " fault"
     if sum(other.family == fault.family for other in faults) > 1:
-        name += f" at {words.seconds(fault.start or 0)} s"
+        name += f" at {prose.seconds(fault.start or 0)} s"
     return name
 
 
@@ -73,7 +73,7 @@ def _lost_writes(fault: Fault, name: str) -> str:
     """Describe which nodes lost unsynced data in a power-loss fault."""
     lost = fault.lost_writes
     return (
-        f"during {name}, {words.listing(lost)} lost writes that had not been synced to disk" if lost else ""
+        f"during {name}, {prose.listing(lost)} lost writes that had not been synced to disk" if lost else ""
     )
 
 

@@ -15,12 +15,12 @@ import msgspec
 import checkers.faults
 import checkers.runs.bite
 from checkers.result import Result
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.operations import of_nemesis
 from nemeses import registry
 from nemeses.family import Words
-from nemeses.words import Phrase, mapping
+from nemeses.phrases import Phrase, mapping
 from nodes.wal_files import marker
 
 _OUTCOMES = {
@@ -128,7 +128,7 @@ def _fault(
     if fault.stop or fault.kept:
         seen = _observed(wording, evidence)
     if fault.start and fault.kept and not fault.stop and evidence.keys() & {"refused", "altered"}:
-        seen += f" in the first {words.duration(fault.kept.time - fault.start.time)}"  # counting ended then
+        seen += f" in the first {prose.duration(fault.kept.time - fault.start.time)}"  # counting ended then
     # Splitbrain's log updates a marker after each sync. To lose only that update is to lose no write.
     harmless = (None, 0, len(marker(0))) if case.has_own_log else (None, 0)
     return Fault(
@@ -174,7 +174,7 @@ def _describe_availability(row: dict[str, Any]) -> str:
         parts.append(
             "no successful response afterwards"
             if first is None
-            else f"first successful response {words.duration(int(first * 1_000_000))} after the fault healed"
+            else f"first successful response {prose.duration(int(first * 1_000_000))} after the fault healed"
         )
     return "; ".join(parts)
 
@@ -220,11 +220,11 @@ def _phrase(wording: Words, fault: checkers.faults.Fault, nodes: Sequence[str]) 
     if wording.phrase is not None:
         with suppress(*_FORMAT_ERRORS):
             return wording.phrase(targets, fault.detail)
-    return Phrase(words.listing(targets) or "the cluster", "suffered", fault.family)
+    return Phrase(prose.listing(targets) or "the cluster", "suffered", fault.family)
 
 
 def _observed(wording: Words, evidence: dict[str, Any]) -> str:
     if wording.observed is not None:
         with suppress(*_FORMAT_ERRORS):
             return wording.observed(evidence)
-    return words.compact(evidence)
+    return prose.compact(evidence)

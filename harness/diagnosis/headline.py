@@ -13,17 +13,17 @@ import msgspec
 
 from checkers.requests import ENTRIES
 from checkers.result import Result
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings, is_first
 from harness.diagnosis.guarantees import promise
 from harness.diagnosis.incidents import UNDATED, Incident, count_of_type
 from harness.diagnosis.outages import SILENCES, served_again
+from harness.diagnosis.prose import sentence
 from harness.diagnosis.severity import signs, worst_first
 from harness.diagnosis.suspected_faults import describe_fault
 from harness.diagnosis.suspicion import Suspicion
-from harness.diagnosis.words import sentence
 
 KINDS_MAX = 3
 """The maximum number of anomaly types listed in the summary."""
@@ -95,7 +95,7 @@ def missed_target_warnings(faults: Sequence[Fault]) -> list[str]:
         (
             f"warning: fault {group[0].number} was aimed at the leader but hit a random node instead: {why}"
             if len(group) == 1
-            else f"warning: faults {words.listing([str(f.number) for f in group], 12)} were aimed at the leader "
+            else f"warning: faults {prose.listing([str(f.number) for f in group], 12)} were aimed at the leader "
             f"but hit a random node instead: {why}"
         )
         for why, group in missed.items()
@@ -118,7 +118,7 @@ def _describe_anomalies(case: Case, incidents: Sequence[Incident]) -> list[str]:
     if case.is_run and traced:
         descriptions[0] += "; clients saw no incorrect response"
     more = len(descriptions) - KINDS_MAX
-    return descriptions[:KINDS_MAX] + ([words.count(more, "more anomaly type")] if more > 0 else [])
+    return descriptions[:KINDS_MAX] + ([prose.count(more, "more anomaly type")] if more > 0 else [])
 
 
 def _describe_extent(case: Case, result: Result, incident: Incident) -> str:
@@ -126,16 +126,16 @@ def _describe_extent(case: Case, result: Result, incident: Incident) -> str:
     size = _EXTENT_FORMATTERS.get((result.checker, incident.type))
     if size is not None and (text := size(case, result, incident)):
         return text
-    lead = incident.meaning or words.quote(incident.anomaly) or incident.type
+    lead = incident.meaning or prose.quote(incident.anomaly) or incident.type
     n = count_of_type(result, incident.type)
     # With several anomalies of this type, use the generic description instead of the first one's details.
     if n > 1:
-        lead = words.meaning(incident.kind) or words.meaning(incident.type) or lead
+        lead = prose.meaning(incident.kind) or prose.meaning(incident.type) or lead
     if result.checker == "linearizability":
         keys = result.coverage.get("keys")
         if n > 1 and isinstance(keys, int):
             kinds = {a.data.get("kind") for a in result.anomalies if a.type == incident.type}
-            of_keys = f"on {n:,} of {words.count(keys, 'key')}"
+            of_keys = f"on {n:,} of {prose.count(keys, 'key')}"
             return (
                 f"{of_keys}, {lead}"
                 if len(kinds) == 1
@@ -160,7 +160,7 @@ def _describe_loss(_: Case, result: Result, incident: Incident) -> str:
     # ``had`` lists the nodes that still hold a lost element. Checking the first anomaly is enough, because elements
     # that no node holds are reported first.
     partly = next((a.data.get("had") for a in result.anomalies if a.type == "lost"), None)
-    elements = words.count(
+    elements = prose.count(
         all_, f"{'acknowledged or observed' if incident.was_read else 'acknowledged'} element"
     )
     if partly:
@@ -173,7 +173,7 @@ def _describe_outage(_case: Case, result: Result, _: Incident) -> str:
     if not isinstance(asked, int) or asked < 2 or result.coverage.get("answered_since_heal"):
         return ""
     return (
-        f"none of the last {words.count(asked, 'operation')} succeeded, although every fault had been healed"
+        f"none of the last {prose.count(asked, 'operation')} succeeded, although every fault had been healed"
     )
 
 
@@ -187,11 +187,11 @@ def _describe_unavailability(case: Case, result: Result, incident: Incident) -> 
     nodes = sorted({a.data["node"] for a in during if "node" in a.data})
     kinds = " or ".join(sorted({a.data["requests"] for a in during}))
     again = min((time for a in during if (time := served_again(case.history, a)) is not None), default=None)
-    lasted = words.duration((case.end if again is None else again) - incident.damaged)
+    lasted = prose.duration((case.end if again is None else again) - incident.damaged)
     healthy = first.get("healthy_since_ns", 0)
-    who, quorum = words.listing(nodes) or "the cluster", words.listing(first["quorum"])
+    who, quorum = prose.listing(nodes) or "the cluster", prose.listing(first["quorum"])
     lasted += " (until the end of the run)" if again is None else ""
-    since = f" from {words.seconds(healthy)} s onwards" if healthy > incident.damaged else ""
+    since = f" from {prose.seconds(healthy)} s onwards" if healthy > incident.damaged else ""
     if len(first["quorum"]) == 1:
         return f"{who} served no {kinds} for {lasted}, although {quorum} was up and free of faults{since}"
     return f"{who} served no {kinds} for {lasted}, although {quorum} were up, connected and free of faults{since}"
@@ -204,8 +204,8 @@ def _describe_standstill(_case: Case, _: Result, incident: Incident) -> str:
         return ""
     successor = data.get("successor")
     return (
-        f"no client was served for {words.duration(data['until_ns'] - data['since_ns'])} after the leader "
-        f"failed (limit: {words.duration(data['allowance_ns'])}), "
+        f"no client was served for {prose.duration(data['until_ns'] - data['since_ns'])} after the leader "
+        f"failed (limit: {prose.duration(data['allowance_ns'])}), "
         f"{f'although {successor} took over' if successor else 'and no node took over'}"
     )
 
@@ -227,7 +227,7 @@ def _cause(case: Case, found: Findings) -> str:
     if not case.is_timed:
         return ""
     incident, faults = found.incidents[0], found.faults
-    when = words.span(incident.start, incident.stop)
+    when = prose.span(incident.start, incident.stop)
     if not (faults or case.is_run):
         return f"This happened at {when}."
     if not faults:
@@ -243,7 +243,7 @@ def _cause(case: Case, found: Findings) -> str:
     earlier = [fault for fault in faults if fault.active(0, incident.seen)]
     if earlier and incident.type in UNDATED and found.suspicion.step is None:
         families = Counter(fault.family for fault in earlier)
-        counts = words.listing([words.count(n, f"{family} fault") for family, n in families.items()])
+        counts = prose.listing([prose.count(n, f"{family} fault") for family, n in families.items()])
         latest = describe_fault(max(earlier, key=lambda fault: fault.start or 0), found.roles)
         return (
             f"Only the final reads show the anomaly, so any of the faults ({counts}) may have caused it. "
@@ -251,12 +251,12 @@ def _cause(case: Case, found: Findings) -> str:
         )
     if not descriptions:
         when = (
-            f"{words.seconds(incident.damaged)} s"
+            f"{prose.seconds(incident.damaged)} s"
             if incident.type in SILENCES or incident.damaged < incident.start
             else when
         )
         gaps = [fault.gap(incident.damaged) for fault in earlier if fault.active(0, incident.damaged)]
-        ended = f"; the last one had ended {words.duration(min(gaps))} earlier" if gaps else ""
+        ended = f"; the last one had ended {prose.duration(min(gaps))} earlier" if gaps else ""
         return f"No fault was active at the time ({when}){ended}."
     moment, last = incident.damaged, incident.suspects[0]
     # A fault that starts after ``moment`` can still prolong an outage, or destroy an earlier, unreplicated write.
@@ -266,11 +266,11 @@ def _cause(case: Case, found: Findings) -> str:
             incident.type.endswith("-unavailable") and last.stop is not None and last.stop < incident.seen
         )
         outlasted = "; it continued after that fault was healed" if healed else ""
-        return f"The outage began at {words.seconds(moment)} s, {order} {descriptions[0]}{outlasted}."
+        return f"The outage began at {prose.seconds(moment)} s, {order} {descriptions[0]}{outlasted}."
     if not last.gap(moment):
-        text = f"while {words.listing(descriptions)}"
+        text = f"while {prose.listing(descriptions)}"
     else:
-        text = f"at {words.seconds(moment)} s, {order} {descriptions[0]}"
+        text = f"at {prose.seconds(moment)} s, {order} {descriptions[0]}"
     return f"This {'first ' if is_first(found.incidents) else ''}happened {text}."
 
 

@@ -13,7 +13,7 @@ import msgspec
 from checkers.record import TraceEvent
 from checkers.requests import ENTRIES
 from checkers.result import Anomaly, Result
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import Operation, end_time, history_indexes
@@ -88,14 +88,14 @@ class Incident(msgspec.Struct):
     @property
     def quote(self) -> str:
         """Return the checker's own words as a sentence, or "" if it gave none."""
-        text = words.quote(self.anomaly)
-        return text and words.sentence(text)
+        text = prose.quote(self.anomaly)
+        return text and prose.sentence(text)
 
     @property
     def when(self) -> str:
         if self.type in SILENCES:
-            return f"since {words.seconds(self.damaged)} s"
-        return words.span(self.start, self.stop, 3)
+            return f"since {prose.seconds(self.damaged)} s"
+        return prose.span(self.start, self.stop, 3)
 
 
 def witnesses(results: Sequence[Result]) -> tuple[frozenset[int], frozenset[int]]:
@@ -284,28 +284,28 @@ def _keys(anomaly: Anomaly) -> frozenset[str]:
     steps = cycle if isinstance(cycle, list) else []
     found = {str(step["key"]) for step in steps if isinstance(step, dict) and step.get("key") is not None}
     if (named := anomaly.data.get("key")) is not None:
-        found.add(words.compact(named))
+        found.add(prose.compact(named))
     return frozenset(found)
 
 
 def _meaning(anomaly: Anomaly) -> str:
     """Return a plain-language description of the anomaly, or an empty string if its type is not known."""
     kind = anomaly.data.get("kind")
-    description = (words.meaning(kind) if isinstance(kind, str) else "") or words.meaning(anomaly.type)
+    description = (prose.meaning(kind) if isinstance(kind, str) else "") or prose.meaning(anomaly.type)
     if type(term := anomaly.data.get("term")) is int:
         description = description.replace("in the same term", f"in term {term}")
     subjects = ("element", "an element", "element "), ("member", "a member", ""), ("member", "a node", "")
     for name, subject, called in subjects:
         value = anomaly.data.get(name)
         if value is not None and description.startswith(f"{subject} "):
-            shown = value if isinstance(value, str) and not called else words.compact(value)
-            return f"{called}{words.shorten(shown, 40)}{description.removeprefix(subject)}"
+            shown = value if isinstance(value, str) and not called else prose.compact(value)
+            return f"{called}{prose.shorten(shown, 40)}{description.removeprefix(subject)}"
     return description
 
 
 def _key(anomaly: Anomaly, ordered: Sequence[Operation]) -> str:
     """Return the data key that the anomaly reports, falling back to the key shared by all its operations."""
     if (named := anomaly.data.get("key")) is not None:
-        return words.shorten(named if isinstance(named, str) else words.compact(named), 80)
-    keys = {words.compact(o.invoke.key) for o in ordered if o.invoke.key is not None}
-    return words.shorten(min(keys).strip('"'), 80) if len(keys) == 1 else ""
+        return prose.shorten(named if isinstance(named, str) else prose.compact(named), 80)
+    keys = {prose.compact(o.invoke.key) for o in ordered if o.invoke.key is not None}
+    return prose.shorten(min(keys).strip('"'), 80) if len(keys) == 1 else ""

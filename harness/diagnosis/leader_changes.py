@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 import msgspec
 
+from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
-from checkers.words import seconds
 from nodes.description import LED
 
 LATER_NS = 30_000_000_000

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from checkers.faults import MESSAGES
 from checkers.requests import deed
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import Operation, end_time, responding_node
 from harness.diagnosis.suspicion import Evidence, Suspicion
@@ -42,8 +42,8 @@ def from_power_loss(known: int, seen: int, what: str, run: Evidence) -> Suspicio
     fault = min((fault for fault, _ in unsynced), key=lambda fault: fault.start or 0)
     nodes = sorted(node for other, node in unsynced if other is fault)
     return Suspicion(
-        how=f"{what} {words.listing(nodes)} did not sync between {words.seconds(known)} s and the power loss at "
-        f"{words.seconds(fault.start or 0)} s, so unsynced writes were dropped.",
+        how=f"{what} {prose.listing(nodes)} did not sync between {prose.seconds(known)} s and the power loss at "
+        f"{prose.seconds(fault.start or 0)} s, so unsynced writes were dropped.",
         who=run.suspects(nodes, known),
         defect=UNSYNCED,
         nodes=frozenset(nodes),
@@ -64,8 +64,8 @@ def from_other_disks(
         return None
     nodes = sorted(fault.lost_writes)
     return Suspicion(
-        how=f"{what} The power loss at {words.seconds(fault.start or 0)} s dropped unsynced writes on "
-        f"{words.listing(nodes)}. No writes were dropped on {words.listing(writers)}.",
+        how=f"{what} The power loss at {prose.seconds(fault.start or 0)} s dropped unsynced writes on "
+        f"{prose.listing(nodes)}. No writes were dropped on {prose.listing(writers)}.",
         who=run.suspects(nodes, known),
         defect=UNSYNCED,
         nodes=frozenset(nodes),
@@ -109,7 +109,7 @@ def from_uncommitted(
         node, known = responding_node(read), end_time(read)
         if is_replaced(node, known, reader, seen, run):
             return Suspicion(
-                how=f"At {words.seconds(known)} s, a read on {node} observed {deed(write.invoke)}, which was never "
+                how=f"At {prose.seconds(known)} s, a read on {node} observed {deed(write.invoke)}, which was never "
                 f"acknowledged. {reader} replaced {node} as {run.leader} but did not have that write.",
                 who=run.suspects([node], known),
                 defect=UNCOMMITTED,

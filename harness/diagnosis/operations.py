@@ -10,7 +10,7 @@ import numpy as np
 
 from checkers.columns import INVOKE, NEMESIS, TYPES, History, Int64
 from checkers.history import Op
-from harness.diagnosis import words
+from harness.diagnosis import prose
 
 GOLDEN = 0x9E3779B9
 """2**32 divided by the golden ratio: the multiplier of the Fibonacci hash used to sample operations."""
@@ -136,7 +136,7 @@ def responding_node(operation: Operation) -> str:
 
 def error_of(operation: Operation) -> str:
     """Return the error with which the operation completed, in words, or ""."""
-    return "" if operation.complete is None else words.shorten(words.error(operation.complete.error), 120)
+    return "" if operation.complete is None else prose.shorten(prose.error(operation.complete.error), 120)
 
 
 def answered_by(operation: Operation) -> str:
@@ -151,13 +151,13 @@ def steps_on(operation: Operation, keys: Collection[str]) -> list[str]:
     """
     done = operation.complete
     value = done.value if done is not None and done.value is not None else operation.invoke.value
-    steps = [s for s in value if words.is_step(s)] if isinstance(value, list) else []
+    steps = [s for s in value if prose.is_step(s)] if isinstance(value, list) else []
     answered = done is not None and done.type == "ok"
     return [
-        words.brief("txn", [[*step[:2], _abbreviate_to_duplicate(step[2])]])
+        prose.brief("txn", [[*step[:2], _abbreviate_to_duplicate(step[2])]])
         + (" = nothing" if answered and step[0] == "r" and not step[2] else "")
         for step in steps
-        if words.compact(step[1]) in keys
+        if prose.compact(step[1]) in keys
     ]
 
 

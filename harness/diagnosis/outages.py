@@ -8,7 +8,7 @@ import numpy as np
 
 from checkers.columns import INVOKE, NEMESIS, OK, History
 from checkers.result import Anomaly
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import Operation, Operations
 
@@ -99,5 +99,5 @@ def _matching_lines(history: History, field: str, name: object) -> np.ndarray[tu
         return np.equal(history.node, history.strings.index(name) if name in history.strings else -2)
     codes, firsts = history.codes(history.key)
     shown = [history.decode(history.key.kind[at], history.key.word[at]) for at in firsts.tolist()]
-    same = [name == (key if isinstance(key, str) else words.compact(key)) for key in shown]
+    same = [name == (key if isinstance(key, str) else prose.compact(key)) for key in shown]
     return np.array(same, np.bool_)[codes]

@@ -11,7 +11,7 @@ import msgspec
 from checkers.record import TraceEvent
 from checkers.requests import ENTRIES
 from checkers.result import Anomaly
-from harness.diagnosis import log_replicas, words
+from harness.diagnosis import log_replicas, prose
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.severity import worst_first
 from harness.diagnosis.suspicion import Evidence, Suspicion
@@ -31,12 +31,12 @@ class _Step(NamedTuple):
 
     @property
     def at(self) -> str:
-        return f"at {words.seconds(self.time)} s"
+        return f"at {prose.seconds(self.time)} s"
 
     @property
     def quote(self) -> str:
         """Return the checker's own words."""
-        text = words.quote(self.anomaly)
+        text = prose.quote(self.anomaly)
         return text and f"{text}."
 
     @property
@@ -101,7 +101,7 @@ def _voted_twice(step: _Step, run: Evidence) -> Suspicion:
     alike = [a for a in step.all_anomalies if a.type == "SingleVote" and a.data.get("term") == term]
     nodes = sorted({str(a.data["node"]) for a in alike})
     restarted = all(run.was_down(node, step.events[0].time, step.time) for node in nodes)
-    (first, second), who = candidates, words.listing(nodes)
+    (first, second), who = candidates, prose.listing(nodes)
     if restarted:
         how = f"{who} voted for {first} in {run.term(term)}, restarted, and voted for {second} in the same term."
         defect = (
@@ -137,7 +137,7 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
     if "node" in step.anomaly.data or event.kind == "truncate":
         commit = step.events[0]
         how = f"{event.node} removed {entry} {step.at}, "
-        how += f"although {commit.node} had committed it at {words.seconds(commit.time)} s."
+        how += f"although {commit.node} had committed it at {prose.seconds(commit.time)} s."
         return _suspect(step, run, how, "A node removes committed entries from its log.")
     if event.kind == "started":
         how = f"{event.node} had acknowledged {entry}, but no longer had it after a restart."
@@ -146,11 +146,11 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
     stored, unsynced, removed = log_replicas.copies(
         step.anomaly.data["index"], step.anomaly.data.get("term"), event, run
     )
-    holders = f" (only {words.listing(stored)})" if stored else ""
+    holders = f" (only {prose.listing(stored)})" if stored else ""
     how = f"{event.node} committed {entry} when fewer than a majority of the nodes had it on disk{holders}."
     nodes = [append.node for append in unsynced]
     if nodes:
-        how += f" {words.listing(nodes)} had appended the entry but not yet synced it."
+        how += f" {prose.listing(nodes)} had appended the entry but not yet synced it."
     members = [e.data["voters"] for e in log_replicas.before(event, run, "members") if e.node == event.node]
     voters = set(members[-1] if members else run.case.nodes)
     if nodes and 2 * len(voters & {*stored, *nodes}) > len(voters):
@@ -169,7 +169,7 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
     suspects = sorted(cut.node for _, cut in removed)
     if removed and 2 * len(voters & {*stored, *suspects}) > len(voters):
         return Suspicion(
-            how=f"{words.listing(suspects)} had stored {entry}, and then truncated it. {how}",
+            how=f"{prose.listing(suspects)} had stored {entry}, and then truncated it. {how}",
             who=run.suspects(suspects, step.time),
             defect="A node truncates log entries that do not conflict with the leader's log.",
             nodes=frozenset(suspects),
@@ -254,12 +254,12 @@ def _incomplete_leader(step: _Step, run: Evidence) -> Suspicion:
         - {leader}
     )
     how = (
-        f"{words.listing(voters) or 'A majority'} voted for {leader} in {run.term(term)}, although {leader} "
+        f"{prose.listing(voters) or 'A majority'} voted for {leader} in {run.term(term)}, although {leader} "
         f"lacked committed log entry {data['index']}."
     )
     return Suspicion(
         how=how,
-        who=words.listing(voters) or leader,
+        who=prose.listing(voters) or leader,
         defect="A node votes for a candidate whose log is less up to date than its own.",
         nodes=frozenset(voters or [leader]),
         votes=term,
@@ -270,15 +270,15 @@ def _resurrected(step: _Step, _: Evidence) -> Suspicion:
     """Diagnose a set element that is present after its removal."""
     forgot = [event.node for event in step.events if event.kind == "forgot"]
     nodes = list(dict.fromkeys(forgot)) or [step.events[-1].node]
-    element = f"Element {words.shorten(words.compact(step.anomaly.data.get('element')), 40)}"
+    element = f"Element {prose.shorten(prose.compact(step.anomaly.data.get('element')), 40)}"
     remove = next((e for e in step.events if e.kind == "update" and e.data.get("f") == "remove"), None)
-    how = f"{element} was removed" + (f" on {remove.node} ({words.seconds(remove.time)} s)" if remove else "")
+    how = f"{element} was removed" + (f" on {remove.node} ({prose.seconds(remove.time)} s)" if remove else "")
     if unaware := step.anomaly.data.get("unaware"):
-        how += f", but {words.listing(unaware)} never learned of the removal"
+        how += f", but {prose.listing(unaware)} never learned of the removal"
     elif "returned" not in step.anomaly.data:
-        how += f", yet {words.listing(step.nodes)} still had the element at the end of the run"
+        how += f", yet {prose.listing(step.nodes)} still had the element at the end of the run"
     if dropped := next((event for event in step.events if event.kind == "forgot"), None):
-        how += f". {words.listing(nodes)} dropped the tombstone, starting at {words.seconds(dropped.time)} s"
+        how += f". {prose.listing(nodes)} dropped the tombstone, starting at {prose.seconds(dropped.time)} s"
     if returned := step.anomaly.data.get("returned"):
         how += f", and {returned['from']} sent the element back to {returned['to']} {step.at}"
     defect = (
@@ -288,7 +288,7 @@ def _resurrected(step: _Step, _: Evidence) -> Suspicion:
     )
     return Suspicion(
         how=f"{how}.",
-        who=words.listing(nodes),
+        who=prose.listing(nodes),
         defect=defect,
         nodes=frozenset(nodes),
         decisive=frozenset(step.anomaly.op_indexes),
@@ -299,7 +299,7 @@ def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
     """Diagnose why a live member is considered dead: its refutation was missing, outdated or ignored."""
     member, accusers = str(step.anomaly.data["member"]), [str(node) for node in step.anomaly.data["by"]]
     incarnation = max(e.data.get("incarnation", 0) if e.kind == "member" else 0 for e in step.events)
-    how = f"{words.listing(accusers)} marked {member} as dead in incarnation {incarnation}"
+    how = f"{prose.listing(accusers)} marked {member} as dead in incarnation {incarnation}"
     refutation = _refutation(member, step.time, incarnation, run)
     suspects = accusers
     if refutation is None:
@@ -316,7 +316,7 @@ def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
         else:
             defect = "A refutation does not reach the other members, or they ignore it."
     return Suspicion(
-        how=how, who=words.listing(suspects), defect=defect, nodes=frozenset(suspects), step=refutation
+        how=how, who=prose.listing(suspects), defect=defect, nodes=frozenset(suspects), step=refutation
     )
 
 

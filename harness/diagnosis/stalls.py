@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.operations import contacted_node, responding_node
 from harness.diagnosis.roles import LOOKS
@@ -33,11 +33,11 @@ def _leaderless(incident: Incident, run: Evidence) -> Suspicion | None:
         if LOOKS[spans[-1].role] == "candidate" and spans[-1].start < incident.stop:
             stuck.setdefault(spans[-1].term, []).append(node)
     stayed = "".join(
-        f"; {words.listing(nodes)} remained {run.labels[1]}{f' in {run.term(term)}' if term else ''}"
+        f"; {prose.listing(nodes)} remained {run.labels[1]}{f' in {run.term(term)}' if term else ''}"
         for term, nodes in stuck.items()
     )
     return Suspicion(
-        how=f"There was no {run.leader} after {words.seconds(max(led))} s{stayed}.",
+        how=f"There was no {run.leader} after {prose.seconds(max(led))} s{stayed}.",
         defect="The nodes fail to elect a leader.",
         stalled=max(led),
     )
@@ -64,8 +64,8 @@ def _idle_leader(incident: Incident, run: Evidence) -> Suspicion | None:
         return None
     return Suspicion(
         how=f"{node} was {run.leader}{f' of {run.term(term)}' if term else ''} from "
-        f"{words.seconds(span.start)} s until at least {words.seconds(end)} s, but decided nothing "
-        f"{'in that time' if last is None else f'after {words.seconds(last)} s'}.",
+        f"{prose.seconds(span.start)} s until at least {prose.seconds(end)} s, but decided nothing "
+        f"{'in that time' if last is None else f'after {prose.seconds(last)} s'}.",
         who=run.suspects([node], asked),
         defect="A leader keeps its role but makes no progress, for example because a lost message is never resent.",
         nodes=frozenset({node}),

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.roles import Roles
 
@@ -49,7 +49,7 @@ def describe_fault(fault: Fault, roles: Roles) -> str:
         )
         also = "" if found else f" while {leader} was the leader"
     clause = msgspec.structs.replace(fault.phrase, subject=subject).clause
-    return f"{clause}{also} ({fault.family}, {words.span(fault.start or 0, fault.stop)})"
+    return f"{clause}{also} ({fault.family}, {prose.span(fault.start or 0, fault.stop)})"
 
 
 def targeted_leader(fault: Fault, roles: Roles) -> str | None:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.conflicting_leaders import from_leadership
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.lost_writes import UNCOMMITTED, UNREPLICATED, from_other_disks, from_power_loss
@@ -62,7 +62,7 @@ def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = Fa
         return msgspec.structs.replace(found, how=how, decisive=frozenset(incident.ops))
     nodes = frozenset(incident.answered)
     if incident.type in _MISREAD_DIAGNOSES and incident.written:
-        led, taker = run.roles.leader(incident.start), words.listing(incident.written)
+        led, taker = run.roles.leader(incident.start), prose.listing(incident.written)
         # Only a follower that forwards requests hands the blame to the leader. A deposed leader acts on its own.
         forwarded = run.case.is_led and not any(
             run.leading(node, incident.start) for node in incident.written
@@ -106,7 +106,7 @@ def _diagnose_loss(incident: Incident, run: Evidence, who: str, rival: str, *, i
     missing = (
         "at the end of the run, no node had that write"
         if set(incident.lacking) >= set(run.roles.lanes)
-        else f"at the end of the run, {words.listing(incident.lacking)} did not have that write"
+        else f"at the end of the run, {prose.listing(incident.lacking)} did not have that write"
     )
     next_leader = _next_leader_clause(incident, run)
     how = f"{known}{rival}{next_leader}; {missing}."
@@ -139,7 +139,7 @@ def _diagnose_outage(incident: Incident, run: Evidence) -> Suspicion:
     if quiet:
         count, since, node = max(quiet)
         others = "; the other nodes served no clients" if incident.type == "no-progress-after-heal" else ""
-        quiet_since = f"{node} sent nothing after {words.seconds(since)} s"
+        quiet_since = f"{node} sent nothing after {prose.seconds(since)} s"
         return Suspicion(
             how=f"{quiet_since}, although it received {count:,} messages{others}.",
             who=node,
@@ -151,15 +151,15 @@ def _diagnose_outage(incident: Incident, run: Evidence) -> Suspicion:
     if incident.type == "dead-key" and outcomes == {"fail"} and requests[0].stop is None:
         first, last = requests[0], requests[-1]
         return Suspicion(
-            how=f"The outcome of the {first.invoke.f} at {words.seconds(first.invoke.time)} s is unknown "
+            how=f"The outcome of the {first.invoke.f} at {prose.seconds(first.invoke.time)} s is unknown "
             f"({error_of(first) or 'no response'}); later requests were rejected "
             f"({error_of(last) or 'no reason given'}).",
             defect="A request took effect but its response was lost, so the key remained blocked.",
         )
     contacted = sorted({node for o in requests if (node := contacted_node(o))})
     errors = sorted({error for o in requests if (error := error_of(o))})
-    error_text = f" ({words.listing(errors, 3)})" if errors else ""
-    failed = f"Requests to {words.listing(contacted)} did not succeed{error_text}." if contacted else ""
+    error_text = f" ({prose.listing(errors, 3)})" if errors else ""
+    failed = f"Requests to {prose.listing(contacted)} did not succeed{error_text}." if contacted else ""
     found = from_roles(incident, run) or Suspicion()
     return msgspec.structs.replace(found, how=f"{found.how} {failed}".strip())
 
@@ -175,8 +175,8 @@ def _diagnose_crashes(incident: Incident, run: Evidence) -> Suspicion | None:
     )
     if not nodes:
         return None
-    who, first = words.listing(nodes), last[nodes[0]]
-    why = words.shorten(str(first.data.get("why", "no reason given")), 200)
+    who, first = prose.listing(nodes), last[nodes[0]]
+    why = prose.shorten(str(first.data.get("why", "no reason given")), 200)
     crashes = [next(e for e in run.events if (e.kind, e.node) == ("panic", node)) for node in nodes]
     at_start = all(run.was_down(e.node, e.time - STARTUP_NS, e.time - 1) for e in crashes)
     return Suspicion(
@@ -221,7 +221,7 @@ def _term_regression(incident: Incident, run: Evidence) -> str:
     if not forgot:
         return ""
     epochs = f"{run.case.roles.epoch}s up to {latest}"
-    return f" {words.listing(forgot)} had reached {epochs}, but lost that state after restarting."
+    return f" {prose.listing(forgot)} had reached {epochs}, but lost that state after restarting."
 
 
 def _newer_leader_clause(answered: Sequence[str], time: int, run: Evidence) -> str:
@@ -242,5 +242,5 @@ def _next_leader_clause(incident: Incident, run: Evidence) -> str:
             incident.damaged < time < min(incident.seen, incident.damaged + LATER_NS)
             and node not in incident.answered
         ):
-            return f", and {node} became {run.leader} at {words.seconds(time)} s"
+            return f", and {node} became {run.leader} at {prose.seconds(time)} s"
     return ""

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from checkers.record import TraceEvent
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import Operation
@@ -74,7 +74,7 @@ class Evidence(msgspec.Struct):
         """Format a list of nodes, marking any that was leader at ``time``: ``n0 (leader of term 4) and n1``."""
         moment = min(time, self.roles.end - 1)
         led = [node for node in nodes if self._span(node, moment, LOOKS.index("leader"))]
-        return words.listing([self.with_role(node, moment) if node in led else node for node in nodes])
+        return prose.listing([self.with_role(node, moment) if node in led else node for node in nodes])
 
     def leading(self, node: str, time: int) -> Span | None:
         """Return the period in which the node acted as leader at ``time``, or None if it did not."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from copy import copy
 
 from checkers.columns import History
-from harness.diagnosis.words import SECOND
+from harness.diagnosis.prose import SECOND
 
 
 def is_timed(history: History) -> bool:

@@ -9,7 +9,7 @@ import msgspec
 
 from checkers.byzantine.evidence import Guilty
 from checkers.result import NOT_CHECKED, Result
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.run_summary import warned
@@ -55,14 +55,14 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     names = [result.checker for result in case.results if result.reason != NOT_CHECKED]
     idle = any(r.checker == "takeover" and r.coverage.get("leaders_hit") == 0 for r in case.results)
     names = [name for name in names if not (idle and name == "takeover")]
-    checkers = words.listing([name for name in names if name not in _RUN_QUALITY_CHECKERS] or names)
-    operations_ = words.count(len(case.operations), "operation")
+    checkers = prose.listing([name for name in names if name not in _RUN_QUALITY_CHECKERS] or names)
+    operations_ = prose.count(len(case.operations), "operation")
     head = f"{operations_} ({ok:,} ok) checked by {checkers}; no anomalies found"
     proofs = next((r.coverage.get("guilty") for r in case.results if r.checker == "accountability"), None)
     if proofs:
         head += (
             ", despite Byzantine behaviour by "
-            f"{words.listing([one.member for one in msgspec.convert(proofs, list[Guilty])])}"
+            f"{prose.listing([one.member for one in msgspec.convert(proofs, list[Guilty])])}"
         )
     if not faults and not case.is_run:
         return f"{head}."
@@ -70,7 +70,7 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
         return f"{head}. No faults were planned, so this run did not test fault tolerance."
     bit = [fault for fault in faults if fault.bite == "bit"]
     kinds = Counter(fault.family for fault in bit)
-    named = f" ({words.listing([f'{kinds[family]} {family}' for family in sorted(kinds)])})" if bit else ""
+    named = f" ({prose.listing([f'{kinds[family]} {family}' for family in sorted(kinds)])})" if bit else ""
     hidden = sum(fault.bite == "hidden" for fault in faults)
     behind = f"; {hidden} {'was' if hidden == 1 else 'were'} hidden by other faults" if hidden else ""
-    return f"{head}. {len(bit)} of {words.count(len(faults), 'fault')} took effect{named}{behind}."
+    return f"{head}. {len(bit)} of {prose.count(len(faults), 'fault')} took effect{named}{behind}."

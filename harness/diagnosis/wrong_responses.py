@@ -14,7 +14,7 @@ import numpy as np
 from checkers.columns import INVOKE
 from checkers.record import TraceEvent
 from checkers.requests import deed
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import MISREADS, UNDATED, Incident
 from harness.diagnosis.lost_writes import from_failover, from_other_disks, from_power_loss, from_uncommitted
@@ -90,7 +90,7 @@ def from_clock(incident: Incident, faults: Sequence[Fault], run: Evidence) -> Su
             node = answered_by(write) or write.invoke.node or ""
             return Suspicion(
                 how=f"{node} accepted {deed(write.invoke)} while its clock was "
-                f"{words.duration(max(ahead, behind))} {side}. Although {deed(new.invoke)} came later, "
+                f"{prose.duration(max(ahead, behind))} {side}. Although {deed(new.invoke)} came later, "
                 f"{deed(old.invoke)} took precedence.",
                 who=node,
                 defect="Writes are ordered by the wall clock, so an older write can win over a newer one.",
@@ -122,8 +122,8 @@ def _diagnose_balances(incident: Incident, run: Evidence) -> Suspicion:
     ]
     unknown = "" if run.roles.leaders else "; the trace does not show which node was the leader"
     return Suspicion(
-        how=f"{how} {words.listing(restarted)} had been restarted earlier{unknown}.",
-        who=f"{words.listing(leaders)} (was {run.leader} before going down)" if leaders else "",
+        how=f"{how} {prose.listing(restarted)} had been restarted earlier{unknown}.",
+        who=f"{prose.listing(leaders)} (was {run.leader} before going down)" if leaders else "",
         defect="An acknowledged transfer does not survive a restart, or takes effect twice.",
         nodes=frozenset(leaders),
     )
@@ -138,7 +138,7 @@ def _diagnose_counter(incident: Incident, run: Evidence) -> Suspicion:
     if extra is None or extra.time > incident.seen:
         return Suspicion(how=how, defect="An update is lost, applied late, or counted more than once.")
     return Suspicion(
-        how=f"At {words.seconds(extra.time)} s, {extra.node} had counted more updates than clients had sent to "
+        how=f"At {prose.seconds(extra.time)} s, {extra.node} had counted more updates than clients had sent to "
         f"it. {how}",
         who=extra.node,
         defect="An update is counted more than once, for example when a request or message arrives twice.",
@@ -227,7 +227,7 @@ def _diagnose_stale_read(
     ):
         return msgspec.structs.replace(lost, decisive=decisive)
     elif writer != node:
-        late = words.duration(wrong.invoke.time - end_time(missed))
+        late = prose.duration(wrong.invoke.time - end_time(missed))
         how = f"{writer} had acknowledged {what}, but {late} later {node} {answer}."
         defect = f"{node} serves stale data without checking that it is up to date."
         if run.case.is_led and leader is not None and leader[0] != node:
@@ -270,7 +270,7 @@ def _replaces(operation: Operation, value: Any, wrong: Operation) -> bool:
         return False
     steps = operation.invoke.value
     if operation.invoke.f == "txn":
-        return isinstance(steps, list) and any(words.is_step(step) and step[0] != "r" for step in steps)
+        return isinstance(steps, list) and any(prose.is_step(step) and step[0] != "r" for step in steps)
     put = _value_written(operation)
     return put is not None and put != value
 
@@ -312,14 +312,14 @@ def _describe_retry(operation: Operation) -> str:
 def _describe_write(operation: Operation, incident: Incident) -> str:
     """Describe a write briefly. For a transaction, include only the accesses to keys involved in the anomaly."""
     steps = steps_on(operation, incident.keys)
-    return words.shorten(", ".join(steps) if steps else deed(operation.invoke), 90)
+    return prose.shorten(", ".join(steps) if steps else deed(operation.invoke), 90)
 
 
 def _describe_response(operation: Operation, incident: Incident) -> str:
     """Describe the incorrect response, as in ``returned 7 for a read``."""
     invoke, complete = operation.invoke, operation.complete
     if steps := steps_on(operation, incident.keys):
-        return f"returned {words.shorten(', '.join(steps), 90)}"
+        return f"returned {prose.shorten(', '.join(steps), 90)}"
     if invoke.f == "read" and complete is not None:
-        return f"returned {words.shorten(words.compact(complete.value), 60)} for a read"
-    return f"accepted {words.shorten(deed(invoke), 90)}"
+        return f"returned {prose.shorten(prose.compact(complete.value), 60)} for a read"
+    return f"accepted {prose.shorten(deed(invoke), 90)}"

@@ -22,7 +22,7 @@ from harness.diagnosis.run_summary import MORE
 from harness.diagnosis.severity import is_late
 from harness.hunting.space import SearchSpace, tried
 from harness.printable import printable
-from nemeses.words import count
+from nemeses.phrases import count
 
 NEWS_S = 30.0
 """seconds between two lines of progress where there is no terminal"""

@@ -25,7 +25,7 @@ from harness.campaigns.jobs import Batch, Failure, Job, Place
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import Failure as KnownFailure
 from harness.campaigns.known_failures import families, settings
-from harness.campaigns.runner import Conductor
+from harness.campaigns.runner import CampaignRunner
 from harness.campaigns.side_by_side import RECENT, SideBySide, most_clusters
 from harness.errors import HarnessError
 from harness.hunting import code_coverage, execute_short_runs
@@ -79,7 +79,7 @@ class Bounds(msgspec.Struct, frozen=True):
     clusters: int | None = 1
 
 
-class Hunter(Conductor):
+class Hunter(CampaignRunner):
     """A campaign runner that generates random runs with consecutive seeds, starting at ``seed``.
 
     ``stated`` names the settings that the user fixed, which are not randomized.

@@ -28,7 +28,7 @@ from harness.planning.system_registry import described
 from harness.running.run import Recording
 from nemeses import registry as nemeses
 from nodes.systems import SYSTEMS
-from splitbrain_loader import OwnFileError
+from splitbrain_loader import UserFileError
 from workloads import registry as workloads
 
 COMPARISON = "convergence"
@@ -143,7 +143,7 @@ def _tried(
             return False
         if not (base.recovery_s or (planned.adapter and planned.adapter.recovery_s)):
             on_step(MEASURING)
-            with suppress(UsageError, OwnFileError):  # it is then measured on a new cluster
+            with suppress(UsageError, UserFileError):  # it is then measured on a new cluster
                 measurement = FailoverTrial(trial_plan(planned))
                 await contained(measurement.run(cluster), cluster)
                 measurements.append(measurement)

@@ -35,7 +35,7 @@ from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch
 from harness.running.self_checks.ledger import Ledger
 from harness.storage.trace_file import Elections
-from splitbrain_loader import OwnFileError
+from splitbrain_loader import UserFileError
 
 TRIAL_S = 2.0
 SLOW_START_S = 4.0
@@ -148,7 +148,7 @@ async def _reason_against(planned: Plan, cluster: LiveCluster) -> str:
         results = judge(planned.checkers, Record(recorder.ops, options=options_of(planned)), [])
     except CutOffError:
         raise
-    except (UsageError, HarnessError, OwnFileError) as e:
+    except (UsageError, HarnessError, UserFileError) as e:
         return str(e)
     unreadable = [result for result in results if result.reason == UNREADABLE]
     if not unreadable and any(op.type == "ok" for op in recorder.ops):

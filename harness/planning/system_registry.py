@@ -23,7 +23,7 @@ from harness.systems.zookeeper import ADAPTER as ZOOKEEPER
 from nodes.description import Invariant
 from nodes.system_file import system_in
 from nodes.systems import GROUP, SYSTEMS, System
-from splitbrain_loader import OwnFileError, UserFile, load
+from splitbrain_loader import UserFile, UserFileError, load
 from splitbrain_loader.references import resolve
 
 
@@ -58,14 +58,14 @@ def protocol(name: str) -> System | None:
     """Return the protocol of this name or in this file; None for any other system. Raises UsageError."""
     try:
         return SYSTEMS.get(name) or system_in(name)
-    except OwnFileError as e:
+    except UserFileError as e:
         raise UsageError(f"system: {e}") from e
 
 
 def _invariant(reference: str) -> Invariant:
     try:
         found: Invariant = resolve(reference)
-    except OwnFileError as e:
+    except UserFileError as e:
         raise UsageError(f"invariants: {e}") from e
     if not callable(found):
         raise UsageError(f"invariants: {reference}: expected a function, got {type(found).__name__}")
@@ -75,7 +75,7 @@ def _invariant(reference: str) -> Invariant:
 def _from_file(name: str) -> Adapter:
     try:
         return _adapter_of(name, load(name))
-    except OwnFileError as e:
+    except UserFileError as e:
         raise UsageError(f"system: {e}") from e
 
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 import msgspec
 
 from checkers.result import Anomaly
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import Incident, count_of_type
@@ -49,7 +49,7 @@ def card(incident: Incident, faults: Sequence[Fault]) -> Card:
     data = _details(
         incident.anomaly, exclude=("traceback",) if frames else () if drawn is None else ("cycle",)
     )
-    lines = [words.sentence(line) for line in incident.anomaly.explanation.splitlines() if line]
+    lines = [prose.sentence(line) for line in incident.anomaly.explanation.splitlines() if line]
     return Card(incident, lines, shown, left_out, bands, ticks, is_compressed, data, drawn, frames)
 
 
@@ -77,7 +77,7 @@ def kinds(incidents: Sequence[Incident]) -> list[list[Incident]]:
     for incident in incidents:
         of_type = incident.checker, incident.type
         is_explained = not _impossible(incident.anomaly).isdisjoint(incident.ops)
-        is_plain = words.meaning(incident.kind) == words.meaning(incident.type)
+        is_plain = prose.meaning(incident.kind) == prose.meaning(incident.type)
         kind = first.get(of_type, incident.kind) if is_plain and not is_explained else incident.kind
         first.setdefault(of_type, kind)
         found.setdefault((*of_type, kind), []).append(incident)
@@ -116,7 +116,7 @@ def _first_distinct(faults: Sequence[Fault]) -> list[Fault]:
 def _details(anomaly: Anomaly, exclude: Collection[str]) -> list[tuple[str, str]]:
     """Format ``anomaly.data`` as (name, text) pairs, skipping the names in ``exclude``."""
     return [
-        (str(name), words.shorten(words.compact(value), VALUE_CHARS))
+        (str(name), prose.shorten(prose.compact(value), VALUE_CHARS))
         for name, value in anomaly.data.items()
         if name not in exclude
     ]

@@ -8,7 +8,7 @@ from itertools import pairwise
 
 import msgspec
 
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.faults import Fault
 from harness.report.evidence_rows import Row
 
@@ -68,7 +68,7 @@ def lay_out(
     for fault in faults:
         left = positions.get(fault.start, 0.0) if fault.start is not None else 0.0
         right = positions.get(fault.stop, 100.0) if fault.stop is not None else 100.0
-        span = words.span(fault.start or 0, fault.stop)
+        span = prose.span(fault.start or 0, fault.stop)
         bands.append(Band(round(left, 2), round(right - left, 2), fault.what, span))
     ticks = [_tick(positions, moments[0])]
     for moment in sorted(edges):
@@ -84,7 +84,7 @@ def lay_out(
 
 
 def _tick(positions: dict[int, float], moment: int) -> Tick:
-    return Tick(round(positions[moment], 2), f"{words.seconds(moment)} s")
+    return Tick(round(positions[moment], 2), f"{prose.seconds(moment)} s")
 
 
 def _last_key(positions: dict[int, float]) -> int:

@@ -30,7 +30,7 @@ import msgspec
 import numpy as np
 
 from checkers.columns import NIL, OK, Column, History, Int64
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.operations import Chosen, Operations
 
 VALUE_CHARS_OF_WITNESSES = 2000
@@ -95,7 +95,7 @@ def pack(
             "fs": history.fs,
             "keys": [_key(key) for key in keys],
             "nodes": ["" if code < 0 else history.strings[code] for code in node.tolist()],
-            "errors": [words.shorten(words.error(error), 200) for error in errors],
+            "errors": [prose.shorten(prose.error(error), 200) for error in errors],
             "texts": texts,
         }
     )
@@ -132,8 +132,8 @@ def _values(chosen: Chosen, limit: int, witnesses: frozenset[int]) -> tuple[Int6
     )
     number = []
     for f, kind, word, ok, is_whole in zip(*(part.tolist() for part in parts), strict=True):
-        text = words.seen(history.fs[f], history.decode(kind, word), ok=ok)
-        text = words.shorten(text, VALUE_CHARS_OF_WITNESSES if is_whole else limit)
+        text = prose.seen(history.fs[f], history.decode(kind, word), ok=ok)
+        text = prose.shorten(text, VALUE_CHARS_OF_WITNESSES if is_whole else limit)
         number.append(numbers.setdefault(text, len(numbers) - 1))
     text_of = np.array(number, np.int64)[np.argsort(order)][way_of]
     invoked = np.full(len(lines), -1)
@@ -148,7 +148,7 @@ def _values(chosen: Chosen, limit: int, witnesses: frozenset[int]) -> tuple[Int6
 def _key(key: Any) -> str:
     if key is None:
         return ""
-    return words.shorten(key if isinstance(key, str) else words.compact(key), 200)
+    return prose.shorten(key if isinstance(key, str) else prose.compact(key), 200)
 
 
 def fit(

@@ -69,7 +69,7 @@ class Ring(msgspec.Struct):
 def ring(cycle: Any) -> Ring | None:
     """Lay out a diagram of a transaction dependency cycle. Return None if ``cycle`` is malformed or too long.
 
-    checkers/txn/tell.py defines the format of ``cycle``.
+    checkers/txn/descriptions.py defines the format of ``cycle``.
     """
     if not isinstance(cycle, list) or not 2 <= len(cycle) <= BOXES_MAX:
         return None

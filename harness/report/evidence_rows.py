@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 
 from checkers.record import TraceEvent
-from harness.diagnosis import words
-from harness.diagnosis.event_words import trace_words
+from harness.diagnosis import prose
+from harness.diagnosis.event_descriptions import trace_words
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import (
     Operation,
@@ -51,17 +51,17 @@ def operation_row(operation: Operation, impossible: frozenset[int]) -> Row:
     error = error_of(operation)
     other = answered_by(operation)
     outcome = (
-        words.outcome(kind) + (f" ({error})" if error else "") + (f", response from {other}" if other else "")
+        prose.outcome(kind) + (f" ({error})" if error else "") + (f", response from {other}" if other else "")
     )
     return Row(
         index="\u2013".join(str(index) for index in history_indexes(operation)),
         start=invoke.time,
-        when=words.span(invoke.time, end_time(operation), 3),
+        when=prose.span(invoke.time, end_time(operation), 3),
         process=str(invoke.process),
         node=contacted_node(operation),
         what=invoke.f,
-        key="" if invoke.key is None else words.shorten(str(invoke.key), 80),
-        value=words.shorten(value, VALUE_CHARS),
+        key="" if invoke.key is None else prose.shorten(str(invoke.key), 80),
+        value=prose.shorten(value, VALUE_CHARS),
         label=_label(operation) or value,
         outcome=outcome,
         kind=kind or "info",
@@ -75,11 +75,11 @@ def operation_row(operation: Operation, impossible: frozenset[int]) -> Row:
 def _value(operation: Operation) -> str:
     """Format the operation's value. If the response is only metadata, show both the request and the response."""
     invoke, complete = operation.invoke, operation.complete
-    displayed = words.value_of(complete) if complete is not None else ""
+    displayed = prose.value_of(complete) if complete is not None else ""
     return (
-        f"{words.value_of(invoke)}, returned {displayed}"
+        f"{prose.value_of(invoke)}, returned {displayed}"
         if _is_receipt(operation)
-        else displayed or words.value_of(invoke)
+        else displayed or prose.value_of(invoke)
     )
 
 
@@ -94,7 +94,7 @@ def _is_receipt(operation: Operation) -> bool:
 def _label(operation: Operation) -> str:
     ends = (operation.invoke,) if _is_receipt(operation) else (operation.complete, operation.invoke)
     displayed = [op for op in ends if op is not None and op.value is not None]
-    return words.brief(displayed[0].f, displayed[0].value) if displayed else ""
+    return prose.brief(displayed[0].f, displayed[0].value) if displayed else ""
 
 
 def fault_row(fault: Fault, end: int) -> Row:
@@ -103,7 +103,7 @@ def fault_row(fault: Fault, end: int) -> Row:
     return Row(
         index="\u2013".join(str(index) for index in fault.indexes),
         start=start,
-        when=words.span(start, fault.stop, 3),
+        when=prose.span(start, fault.stop, 3),
         process="",
         node=", ".join(fault.targets),
         what=fault.family,
@@ -123,12 +123,12 @@ def event_row(event: TraceEvent) -> Row:
     return Row(
         index=f"trace {event.index}",
         start=event.time,
-        when=f"{words.seconds(event.time)} s",
+        when=f"{prose.seconds(event.time)} s",
         process="",
         node=event.node,
         what=event.kind.replace("_", " "),
         key="",
-        value=words.shorten(text, VALUE_CHARS),
+        value=prose.shorten(text, VALUE_CHARS),
         label=text,
         outcome="",
         kind="trace",

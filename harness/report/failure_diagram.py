@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from checkers.record import TraceEvent
-from harness.diagnosis import words
-from harness.diagnosis.event_words import trace_words
+from harness.diagnosis import prose
+from harness.diagnosis.event_descriptions import trace_words
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import UNDATED, Incident
@@ -225,7 +225,7 @@ def scene(
         lanes.append(Lane(node, y, pieces, placed, log, node in suspicion.nodes, bars, below - y))
         y = below + GAP
     arrows = _arrows(messages, around, x_of, {lane.node: lane.y for lane in lanes}, suspicion.nodes)
-    ticks = [(x_of(time), f"{words.seconds(time)} s") for time in (start, moment, stop)]
+    ticks = [(x_of(time), f"{prose.seconds(time)} s") for time in (start, moment, stop)]
     ticks = [tick for tick in ticks if tick[0] == x_of(moment) or abs(tick[0] - x_of(moment)) > TICK]
     kinds = sorted({message.what for message in messages}) if arrows else []
     return Scene(
@@ -281,7 +281,7 @@ def _messages_and_logs(
 
     A message is relevant if it replicates one of the operations in ``shown``, or is a vote in term ``votes``.
     """
-    written = {(o.invoke.node, words.compact(o.invoke.value)) for o in shown if o.invoke.value is not None}
+    written = {(o.invoke.node, prose.compact(o.invoke.value)) for o in shown if o.invoke.value is not None}
     updates: set[object] = set()
     """The replication ids of the updates made by the operations in ``shown``."""
     logs: dict[str, _Log] = {}
@@ -294,7 +294,7 @@ def _messages_and_logs(
                 if event.time <= moment:
                     _LOGS[event.kind](logs.setdefault(event.node, _Log()), event.data)
             elif event.kind == "update":
-                if (event.node, words.compact(event.data.get("value"))) in written:
+                if (event.node, prose.compact(event.data.get("value"))) in written:
                     updates.add(event.data["id"])
             elif event.kind == "learned" and event.data["id"] not in updates:
                 continue
@@ -350,7 +350,7 @@ def _fault_arrow(fault: Fault, x_of: Callable[[int], int], tops: Mapping[str, in
     link = _link(fault, tops)
     assert link is not None
     sender, receiver = link
-    when = words.span(fault.start or 0, fault.stop, 3)
+    when = prose.span(fault.start or 0, fault.stop, 3)
     middle = BAR // 2
     return Arrow(
         x_of(fault.start or 0), tops[sender] + middle, tops[receiver] + middle, f"{fault.what}, {when}", True
@@ -399,7 +399,7 @@ def _role(span: Span, x_of: Callable[[int], int], y: int, labels: Sequence[str],
     text = f"{label}, {epoch} {span.term}" if span.term else label
     fitting = next((t for t in (text, label) if len(t) * CHAR + 8 < end - x), "")
     return Piece(
-        x, y, max(1, end - x), LOOKS[span.role], fitting, f"{text}, {words.span(span.start, span.stop, 3)}"
+        x, y, max(1, end - x), LOOKS[span.role], fitting, f"{text}, {prose.span(span.start, span.stop, 3)}"
     )
 
 
@@ -407,7 +407,7 @@ def _fault_bar(fault: Fault, x_of: Callable[[int], int]) -> Piece:
     start, stop = fault.start or 0, fault.stop
     x, end = x_of(start), WIDTH - RIGHT if stop is None else x_of(stop)
     return Piece(
-        x, 0, max(3, end - x), "fault", _label(fault.what), f"{fault.what}, {words.span(start, stop, 3)}"
+        x, 0, max(3, end - x), "fault", _label(fault.what), f"{fault.what}, {prose.span(start, stop, 3)}"
     )
 
 
@@ -418,7 +418,7 @@ def _steps(node: str, suspicion: Suspicion, x_of: Callable[[int], int], start: i
     marks = []
     for event in (*suspicion.earlier, suspicion.step):
         if event is not None and event.node == node:
-            when = "" if start <= event.time <= stop else f"at {words.seconds(event.time)} s: "
+            when = "" if start <= event.time <= stop else f"at {prose.seconds(event.time)} s: "
             text, wrong = when + trace_words(event), event is suspicion.step
             marks.append(Piece(x_of(event.time), 0, 4, "step", _label(text), text, wrong, not wrong))
     return marks[-EVENTS_MAX:]

@@ -12,7 +12,7 @@ from checkers.columns import INFO, NEMESIS, History
 from checkers.faults import PHASE, faults
 from checkers.result import Result
 from harness import old_imports
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.case import of_history
 from harness.diagnosis.operations import Operations, last_time, of_nemesis
 from harness.report import assets, render
@@ -50,17 +50,17 @@ def _facts(name: str, operations: Operations, *, is_timed: bool) -> list[tuple[s
     functions = [history.fs[code] for code in np.unique(history.f[operations.begin]).tolist()]
     nodes, foreign = nodes_in(history), _foreign_nemesis_functions(history)
     span = (
-        words.span(int(history.time.min()), last_time(history))
+        prose.span(int(history.time.min()), last_time(history))
         if is_timed
         else "ordered by index (no timestamps)"
     )
     return [
         ("History", name),
-        ("Operations", words.outcomes(operations.outcomes())),
-        ("Functions", words.listing(functions, 12)),
+        ("Operations", prose.outcomes(operations.outcomes())),
+        ("Functions", prose.listing(functions, 12)),
         ("Processes", f"{len(clients):,}"),
-        *([("Nodes", words.listing(nodes, 8))] if nodes else []),
-        *([("Nemesis operations (not shown)", words.listing(foreign, 12))] if foreign else []),
+        *([("Nodes", prose.listing(nodes, 8))] if nodes else []),
+        *([("Nemesis operations (not shown)", prose.listing(foreign, 12))] if foreign else []),
         ("Recorded", f"{len(history):,} ops, {span}"),
     ]
 

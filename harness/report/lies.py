@@ -10,7 +10,7 @@ import msgspec
 from checkers.byzantine.evidence import Guilty
 from checkers.byzantine.statement import KINDS, Kind
 from checkers.result import Result
-from harness.diagnosis import words
+from harness.diagnosis import prose
 
 ROWS_MAX = 120
 """The maximum number of rows in the table of votes for one block height."""
@@ -153,7 +153,7 @@ def _sentence(talk: _Conversation, rows: Sequence[Row], letters: dict[str, str])
     conflict = next((row for row in rows if row.is_conflicting), None)
     phrases = []
     if conflict is not None:
-        who = words.listing(sorted({row.by for row in rows if row.is_conflicting}))
+        who = prose.listing(sorted({row.by for row in rows if row.is_conflicting}))
         phrases.append(
             f"{who} sent conflicting messages to different nodes, starting in round {conflict.round}"
         )
@@ -162,7 +162,7 @@ def _sentence(talk: _Conversation, rows: Sequence[Row], letters: dict[str, str])
     }
     if len(outcomes) > 1:
         phrases.append(
-            " and ".join(f"{words.listing(who)} decided {letter}" for letter, who in outcomes.items())
+            " and ".join(f"{prose.listing(who)} decided {letter}" for letter, who in outcomes.items())
         )
     elif outcomes:
         phrases.append(f"every honest node that reached a decision chose {next(iter(outcomes))}")

@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 
 from checkers.result import Result
+from harness.diagnosis import prose, verdict_summary
 from harness.diagnosis import roles as roles_
-from harness.diagnosis import verdict_summary, words
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings, findings, of_smallest
@@ -143,14 +143,14 @@ def _fault_row(fault: Fault) -> dict[str, Any]:
         "family": fault.family,
         "what": fault.what,
         "targets": ", ".join(fault.targets),
-        "when": "never started" if fault.start is None else words.span(fault.start, fault.stop),
+        "when": "never started" if fault.start is None else prose.span(fault.start, fault.stop),
         "start": fault.start,
         "stop": fault.stop,
         "bite": fault.bite,
         "outcome": fault.outcome,
         "seen": fault.seen,
         "after": fault.after,
-        "detail": words.shorten(words.compact(fault.detail), 400) if fault.detail else "",
+        "detail": prose.shorten(prose.compact(fault.detail), 400) if fault.detail else "",
     }
 
 
@@ -162,7 +162,7 @@ def _result_row(result: Result) -> dict[str, Any]:
         "promise": promise(result),
         "why": result.why,
         "anomalies": len(result.anomalies),
-        "coverage": [words.measure(str(name), v) for name, v in result.coverage.items()],
+        "coverage": [prose.measure(str(name), v) for name, v in result.coverage.items()],
         "proved": result.proved_prefix,
         "elapsed": "" if cost is None else f"{cost.elapsed_s:.2f} s",
         "peak": "" if cost is None or not cost.peak_mb else f"{cost.peak_mb:,.0f} MB",

@@ -13,7 +13,7 @@ import numpy as np
 
 from checkers.columns import NEMESIS
 from harness import old_imports
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.case import of_run, system_of
 from harness.diagnosis.faults import family_words
 from harness.diagnosis.operations import Operations, last_time
@@ -22,7 +22,7 @@ from harness.report import assets, render
 from harness.storage import run_reader
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER
-from nemeses.words import mapping
+from nemeses.phrases import mapping
 
 _STAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)\d\dZ")
 _DEFAULTS = {
@@ -94,7 +94,7 @@ def _settings(spec: Mapping[str, Any]) -> Iterator[str]:
     for text in arguments if isinstance(arguments, list) else ():
         yield f"--arg {shlex.quote(str(text))}"
     for name, value in options.items() if isinstance(options, dict) else ():
-        yield f"--option {shlex.quote(f'{name}={words.compact(value)}')}"
+        yield f"--option {shlex.quote(f'{name}={prose.compact(value)}')}"
 
 
 def commands(run: Run) -> list[tuple[str, str]]:
@@ -160,7 +160,7 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
     """Return the run's settings and statistics as (label, text) pairs for display."""
     spec = run.spec
     nemesis = spec.get("nemesis") or _scheduled_kinds(spec.get("faults"))
-    made_by = [f"{name} {words.value('', v)}" for name, v in run.made_by.items() if isinstance(v, str)]
+    made_by = [f"{name} {prose.value('', v)}" for name, v in run.made_by.items() if isinstance(v, str)]
     rows = [
         ("Run", str(spec.get("name", run.folder.name))),
         ("System", str(spec.get("bin") or spec.get("system", "unknown"))),
@@ -169,9 +169,9 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
         ("Nemesis", ", ".join(str(name) for name in nemesis) or "none"),
         (
             "Nodes",
-            f"{spec['nodes']} ({words.listing(run.nodes(), 8)})"
+            f"{spec['nodes']} ({prose.listing(run.nodes(), 8)})"
             if "nodes" in spec
-            else words.listing(run.nodes(), 8),
+            else prose.listing(run.nodes(), 8),
         ),
         ("Environment", str(spec.get("env", "unknown"))),
         ("Seed", str(spec.get("seed", "unknown"))),
@@ -179,8 +179,8 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
             "Clients",
             f"{run.lanes()} threads, target rate {_number(spec.get('rate', 'unknown'))} operations per second",
         ),
-        ("Operations", words.outcomes(operations.outcomes())),
-        ("Recorded", f"{words.seconds(last_time(operations.history), 1)} s, {len(operations.history):,} ops"),
+        ("Operations", prose.outcomes(operations.outcomes())),
+        ("Recorded", f"{prose.seconds(last_time(operations.history), 1)} s, {len(operations.history):,} ops"),
         ("Recorded with", ", ".join(made_by) or "not recorded"),
     ]
     if means:
@@ -190,9 +190,9 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
         rows.insert(-1, ("Links", "; ".join(done)))
     options = spec.get("options")
     if cut_vertices := _cut_vertices(run, mapping(mapping(options).get("config"))):
-        rows.insert(-1, ("Nodes whose failure would partition the network", words.listing(cut_vertices, 8)))
+        rows.insert(-1, ("Nodes whose failure would partition the network", prose.listing(cut_vertices, 8)))
     if isinstance(options, dict) and options:
-        rows.insert(-1, ("Options", words.shorten(words.compact(options), 300)))
+        rows.insert(-1, ("Options", prose.shorten(prose.compact(options), 300)))
     return rows
 
 

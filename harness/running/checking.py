@@ -11,12 +11,12 @@ from checkers import check
 from checkers import options as of_checkers
 from checkers import registry as checkers
 from checkers.history import Op
+from checkers.honest_trace import ByzantineFilter
 from checkers.liveness.elections import SETTLE_S
 from checkers.record import Checker, Record, TraceEvent
 from checkers.requests import resolved
 from checkers.result import UNREADABLE, Result
 from checkers.stepwise import Stepwise
-from checkers.testimony import Witnesses
 from harness.errors import HarnessError, one_line
 from harness.planning.plan import Plan
 from harness.planning.spec import RunSpec
@@ -152,18 +152,18 @@ class Monitors:
         found = [checkers.online(name, options) for name in watchers(planned.system)]
         self.all = [monitor for monitor in found if isinstance(monitor, Stepwise)]
         self._reading = [monitor for monitor in self.all if monitor.is_traced()]
-        self._witnesses = Witnesses()
+        self._filter = ByzantineFilter()
 
     def read(self, events: Sequence[TraceEvent]) -> None:
         """Pass the next trace events to all monitors, except those from nodes that were made Byzantine.
 
         One monitor reads them all before the next begins, which is much faster than taking turns at each event.
         """
-        believed = self._witnesses.believed(events)
+        accepted = self._filter.accepted(events)
         try:
             for monitor in self._reading:
                 observe = monitor.observe_trace
-                for event in believed:
+                for event in accepted:
                     observe(event)
         except Exception as e:
             what = f"checker {monitor.name}: cannot read the {event.kind!r} event of {event.node}"

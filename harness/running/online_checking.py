@@ -37,7 +37,7 @@ def online_checkers(
     """Create the online versions of the named checkers, skipping those that have none or that reject ``options``.
 
     ``clock`` returns seconds. Real-time runs pass it so that checkers can limit their work
-    (checkers/following.py).
+    (checkers/periodic.py).
     """
     online = registry.online if clock is None else partial(registry.online, clock=clock)
     found = []

@@ -14,9 +14,9 @@ from typing import Any
 
 import msgspec
 
+from checkers.formatting import canonical
 from checkers.history import Op
 from checkers.runs.stats import ANSWERS, refused
-from checkers.words import canonical
 from harness.errors import UsageError, one_line
 from harness.planning.environment import Cluster
 from harness.planning.spec import SECOND

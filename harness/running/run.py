@@ -17,17 +17,17 @@ from typing import Any
 import msgspec
 
 from checkers.byzantine import evidence
+from checkers.formatting import seconds
 from checkers.history import NEMESIS, Op
+from checkers.honest_trace import HonestTrace
 from checkers.liveness.storm import Storm
 from checkers.lost_disks import inputs
 from checkers.record import Record
 from checkers.result import Result, Verdict, merge
 from checkers.runs.well_formed import WellFormed
-from checkers.testimony import Testimony
-from checkers.words import seconds
 from harness.diagnosis import leader_changes
 from harness.diagnosis.run_summary import convergence
-from harness.errors import OwnCodeError
+from harness.errors import UserCodeError
 from harness.planning.environment import Observer
 from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
 from harness.planning.spec import MS, SECOND, RunSpec
@@ -39,13 +39,13 @@ from harness.running.online_checking import Watch, online_checkers
 from harness.running.self_checks.audit import Tally, trust, uncovered, unseen
 from harness.running.self_checks.ledger import Ledger
 from harness.running.storm_results import storm_results
-from harness.storage.history_cache import write_twin
+from harness.storage.history_cache import write_cache
 from harness.storage.provenance import made_by, named_files, options_entry
 from harness.storage.store import RESULTS_FILE, RUN_FILE, write_atomic
 from harness.storage.trace_file import Elections, TraceFile
 from nemeses.disk import LOST
 from nemeses.schedule import Schedule
-from splitbrain_loader import OwnFileError
+from splitbrain_loader import UserFileError
 
 LATE_S = 1.0
 """the summary reports faults that began more than this later than planned"""
@@ -94,7 +94,7 @@ def execute(
     recording.make(on_progress)
     ran = time.perf_counter()
     results = recording.results()
-    write_twin(folder)
+    write_cache(folder)
     summary = {
         **recording.summary(results),
         "run_s": round(ran - started, 3),
@@ -159,9 +159,9 @@ class Recording:
             self._world = planned.environment.drive(
                 planned, folder or Path(), trace, [self._tally.observe], triggers.observe, main
             )
-        except (OwnCodeError, OwnFileError) as e:
+        except (UserCodeError, UserFileError) as e:
             if not any(op.type == "ok" for op in recorder.ops):
-                raise OwnCodeError(str(e)) from e
+                raise UserCodeError(str(e)) from e
             ended = seconds(recorder.ops[-1].time)
             self._cut_short = f"the run ended early at {ended} and was checked up to that point: {e}"
         finally:
@@ -181,7 +181,7 @@ class Recording:
     def results(self) -> list[Result]:
         """Run the checkers. Raises HarnessError if one of them did not cover the whole history or trace."""
         planned, ops = self._planned, self._recorder.ops
-        testimony = Testimony(self._trace)
+        testimony = HonestTrace(self._trace)
         sees = planned.workload.sees
         input_of = inputs(Record(ops, testimony, planned.spec.member_names(), self._options), sees)
         record = input_of("")

@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from harness.campaigns.html_report import bars
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.report import assets
 from harness.serving.catalogue import Campaign, View
 from harness.serving.files import PAGE, is_ours
@@ -45,7 +45,7 @@ def listing(root: Path, view: View, query: Query, found: Found, first: int, *, p
     values = {
         "unread": view.unread,
         "campaigns": [_campaign(root, view, one, alone=len(campaigns) == 1) for one in listed],
-        "more_campaigns": words.count(hidden, "more campaign") if hidden else "",
+        "more_campaigns": prose.count(hidden, "more campaign") if hidden else "",
         "matches": _matches(view, found, first),
         "rows": [_row(root, row) for row in shown],
         "newer": f"/?{urlencode({**parameters, 'from': max(0, first - ROWS)})}" if first else "",
@@ -74,10 +74,10 @@ def _matches(view: View, result: Found, first: int) -> str:
     first_day, last_day = result.span
     days = f" from {first_day}" + (f" to {last_day}" if last_day != first_day else "") if first_day else ""
     if not found:
-        return f"No match among {words.count(total, 'run')}{days and f'; searched the runs{days}'}."
+        return f"No match among {prose.count(total, 'run')}{days and f'; searched the runs{days}'}."
     shown = f", starting at number {first + 1:,}" if first else ""
     closest = "" if result.all_words else "No run matches all of these words; showing the closest matches. "
-    return f"{closest}{found:,} of {words.count(total, 'run')}{days and f',{days}'}{shown}, newest first."
+    return f"{closest}{found:,} of {prose.count(total, 'run')}{days and f',{days}'}{shown}, newest first."
 
 
 def _choices(view: View, query: Query) -> list[tuple[str, str, list[tuple[str, str]], str]]:
@@ -123,8 +123,8 @@ def _campaign(root: Path, view: View, campaign: Campaign, *, alone: bool) -> dic
         "tag": STATES[campaign.state],
         "name": campaign.folder if alone else campaign.name,
         "link": quote(campaign.folder),
-        "systems": words.listing(sorted({row.system for row in campaign.runs}), 3),
-        "faults": words.listing(families, 5) or "none",
+        "systems": prose.listing(sorted({row.system for row in campaign.runs}), 3),
+        "faults": prose.listing(families, 5) or "none",
         "runs": f"{len(campaign.runs):,}",
         "invalid": f"{campaign.count('invalid'):,}",
         "unknown": f"{campaign.count('unknown'):,}",
@@ -133,7 +133,7 @@ def _campaign(root: Path, view: View, campaign: Campaign, *, alone: bool) -> dic
         "bars": bars(trend[-20:]),
         "report": (root / campaign.folder / PAGE).is_file(),
         "before": quote(older[0].folder) if older else "",
-        "under_way": words.listing(campaign.under_way),
+        "under_way": prose.listing(campaign.under_way),
         "lines": campaign.lines if alone else [],
     }
 
@@ -145,7 +145,7 @@ def _row(root: Path, row: Row) -> dict[str, Any]:
         "tag": row.verdict or "unknown",
         "link": _quoted(row.folder),
         "report": (root / row.folder / PAGE).is_file(),
-        "meaning": words.meaning(row.sign.partition(":")[2]) or row.sign,
+        "meaning": prose.meaning(row.sign.partition(":")[2]) or row.sign,
         "why": row.why,
         "system": row.system,
         "workload": row.workload,

@@ -238,12 +238,12 @@ class SimFiles:
 
     def copy(self) -> SimFiles:
         """Return a copy of the directory as a killed process would leave it."""
-        copy, twins = (
+        copy, copies = (
             SimFiles(),
             {f: f.copy() for f in (*self._names.values(), *self._durable_names.values())},
         )
-        copy._names = {name: twins[file] for name, file in self._names.items()}
-        copy._durable_names = {name: twins[file] for name, file in self._durable_names.items()}
+        copy._names = {name: copies[file] for name, file in self._names.items()}
+        copy._durable_names = {name: copies[file] for name, file in self._durable_names.items()}
         return copy
 
     def volatile(self, offset: int) -> Iterator[str]:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from checkers.columns import History
 
 HISTORY = "history.jsonl"
-TWIN = "history.npz"
+CACHE = "history.npz"
 PIECE_BYTES = 1 << 20
 
 
@@ -27,15 +27,15 @@ def origin_of(path: Path) -> dict[str, Any]:
     return {"file": HISTORY, "bytes": size, "crc32": crc}
 
 
-def write_twin(folder: Path) -> None:
+def write_cache(folder: Path) -> None:
     """Write ``history.npz`` from the ``history.jsonl`` in ``folder``. Raises MalformedHistoryError or OSError."""
     from checkers import npz  # noqa: PLC0415 (not every command needs arrays)
     from checkers.formats import jsonl  # noqa: PLC0415
 
     history = jsonl.read(folder / HISTORY)
-    scratch = folder / f".{TWIN}.tmp"
+    scratch = folder / f".{CACHE}.tmp"
     npz.save(history, scratch, origin_of(folder / HISTORY))
-    scratch.replace(folder / TWIN)
+    scratch.replace(folder / CACHE)
 
 
 def read_run(folder: Path) -> History:
@@ -47,14 +47,14 @@ def read_run(folder: Path) -> History:
     from checkers.formats import jsonl  # noqa: PLC0415
     from checkers.history import MalformedHistoryError  # noqa: PLC0415
 
-    lines, twin = folder / HISTORY, folder / TWIN
-    if twin.is_file() and lines.is_file():
+    lines, cache = folder / HISTORY, folder / CACHE
+    if cache.is_file() and lines.is_file():
         try:
-            if npz.load_origin(twin) == origin_of(lines):
-                return npz.load(twin)
+            if npz.load_origin(cache) == origin_of(lines):
+                return npz.load(cache)
         except MalformedHistoryError:
             pass  # corrupt cache: fall back to the JSONL file
     return jsonl.read(lines)
 
 
-__all__ = ["HISTORY", "TWIN", "origin_of", "read_run", "write_twin"]
+TWIN, write_twin = CACHE, write_cache  # released names

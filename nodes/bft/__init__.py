@@ -13,7 +13,7 @@
 | `pool`, `sessions` | the mempool; request deduplication |
 | `member` | wraps a core: verifies the messages that come in, signs those that go out |
 | `keys`, `ed25519` | the keys of members and clients; signatures |
-| `testimony` | remembers signed statements, and finds contradictions between them |
+| `vote_log` | remembers signed statements, and finds contradictions between them |
 | `lies`, `bugs` | Byzantine behaviours specific to Tendermint; its planted bugs |
 | `improviser` | a Byzantine node that says anything that its key allows |
 | `system` | protocol metadata for the harness |

@@ -11,7 +11,7 @@ from nodes.bft.core import Tendermint
 from nodes.bft.member import Member
 from nodes.bft.messages import NO_ROUND, Statement
 from nodes.bft.state_sync import StateSync
-from nodes.bft.testimony import Testimony
+from nodes.bft.vote_log import VoteLog
 from nodes.description import Bug
 
 
@@ -54,7 +54,7 @@ class TakesAnyState(Tendermint):
     state_sync = BelievesChunks
 
 
-class AccusesAcrossRounds(Testimony):
+class AccusesAcrossRounds(VoteLog):
     def _equivocate(self, one: Statement, other: Statement) -> bool:
         return one.kind == other.kind and one.value != other.value
 
@@ -69,7 +69,7 @@ class ChecksNoSignatures(Member):
 
 
 class Accuser(Member):
-    testimony: Any = AccusesAcrossRounds
+    vote_log: Any = AccusesAcrossRounds
 
 
 FORK = ("bft-agreement", "fork")

@@ -40,7 +40,7 @@ from nodes.bft.messages import (
 from nodes.bft.pool import Pool, is_admissible
 from nodes.bft.rules import MS, PROPOSE, RULES, Rules
 from nodes.bft.state_sync import StateSync
-from nodes.bft.testimony import decision
+from nodes.bft.vote_log import decision
 from nodes.kernel import Effect, Now, Reply, Send, SetTimer
 
 RESTING = 10

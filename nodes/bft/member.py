@@ -31,7 +31,7 @@ from nodes.bft.messages import (
     value_of,
 )
 from nodes.bft.pool import POOL_MAX
-from nodes.bft.testimony import Testimony
+from nodes.bft.vote_log import VoteLog
 from nodes.kernel import Core, Effect, Event, Now, Receive, Reply, Request, Send, Stored, Timer, Trace
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ class Member:
     """
 
     protocol = Tendermint
-    testimony = Testimony
+    vote_log = VoteLog
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: BftConfig) -> None:
         # Imported lazily, so that the other protocols run without the ``cryptography`` package.
@@ -61,7 +61,7 @@ class Member:
         self._batch_max = config.batch_max
         self._public: Public = keys.derived(config.chain, node_ids)
         self._private = keys.derived_key(config.chain, node_id)
-        self._heard = self.testimony()
+        self._heard = self.vote_log()
         self._own: deque[tuple[int, Any]] = deque()
         """this member's messages to itself: (token of the write that must be stored before, message)"""
         self._stored = 0

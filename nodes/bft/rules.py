@@ -43,7 +43,7 @@ from nodes.bft.messages import (
 from nodes.bft.pace import Pace
 from nodes.bft.pool import POOL_MAX, Pool, fits
 from nodes.bft.tally import Tally
-from nodes.bft.testimony import lock
+from nodes.bft.vote_log import lock
 from nodes.kernel import Compaction, Effect, Persist, Send, SetTimer, Trace
 
 MS = 1_000_000

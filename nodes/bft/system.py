@@ -14,7 +14,7 @@ from nodes.bft.lies import LIES
 from nodes.bft.member import Member
 from nodes.bft.messages import BftMessage, BftRecord, command_bytes
 from nodes.bft.sessions import REFUSED
-from nodes.bft.testimony import HEIGHTS
+from nodes.bft.vote_log import HEIGHTS
 from nodes.description import Roles, System, builder
 from nodes.kv import FIELDS
 
@@ -73,7 +73,7 @@ SYSTEM = System(
     tuned=config.tuned,
     small=config.small,
     timeouts_grow=True,
-    cache_bytes=lambda n: 4000 * HEIGHTS * n,  # the testimony, at several rounds for each height
+    cache_bytes=lambda n: 4000 * HEIGHTS * n,  # the vote_log, at several rounds for each height
     snapshot_entries=lambda given: int(given.get("snapshot_heights", BftConfig().snapshot_heights)),
     serves=config.serves,
     recovery_s=config.recovery_s,

@@ -15,7 +15,7 @@ names and defaults are those of HashiCorp's memberlist. Data are delta-state CRD
 | `dissemination` | the queue of claims and updates to pass on |
 | `crdt` | the data types |
 | `log` | the update log, version vector and tombstones |
-| `youth` | the initial sync of a member that starts empty |
+| `initial_sync` | the initial sync of a member that starts empty |
 | `replica` | one member's copy of the data, and anti-entropy |
 | `clocks` | write timestamps |
 | `requests` | the requests of clients |

@@ -22,6 +22,7 @@ from nodes.gossip.clocks import Clocks
 from nodes.gossip.config import ADDRESS, GossipConfig
 from nodes.gossip.detector import INDIRECT, PROBE, RELAY, Detector
 from nodes.gossip.dissemination import digits, parts
+from nodes.gossip.initial_sync import ASKED_MAX
 from nodes.gossip.members import GONE, Members
 from nodes.gossip.membership import SUSPICION, Membership
 from nodes.gossip.messages import (
@@ -42,7 +43,6 @@ from nodes.gossip.replica import Replica
 from nodes.gossip.requests import Requests, refuse
 from nodes.gossip.suspicion import trace_data
 from nodes.gossip.validation import is_well_formed
-from nodes.gossip.youth import ASKED_MAX
 from nodes.kernel import Effect, Message, Now
 
 GOSSIP, PUSH_PULL, RECONNECT = "gossip", "push_pull", "reconnect"
@@ -116,7 +116,7 @@ class Gossip:
 
     def handle(self, event: kernel.Event, now: Now) -> list[Effect]:
         self._now = now
-        if self.replica.young:
+        if self.replica.syncing:
             self.replica.waited(now.monotonic_ns)
         match event:
             case kernel.Receive():
@@ -167,7 +167,7 @@ class Gossip:
             "started", {"origin": self.replica.origin, "updates": sum(self.replica.log.have.values())}
         )
         self.membership.recover(r for r in event.recovered if isinstance(r, Claim) and r.member != self.id)
-        had_joined = self.restarted and not self.replica.young and not self.members.is_founder(self.id)
+        had_joined = self.restarted and not self.replica.syncing and not self.members.is_founder(self.id)
         if config.discover and (address := event.addresses.get(self.id)):
             self.membership.tags[ADDRESS] = self.membership.addresses[self.id] = address
         introduces = config.discover and bool(self.membership.tags or not self.members.is_founder(self.id))
@@ -191,9 +191,9 @@ class Gossip:
 
     def _start_empty(self) -> None:
         """Initialize an empty replica with a fresh writer id, so that update ids are not reused after a disk loss."""
-        born = Born(f"{self.id}/{self.choices.below(1 << 32):08x}", young=len(self.members.names) > 1)
+        born = Born(f"{self.id}/{self.choices.below(1 << 32):08x}", syncing=len(self.members.names) > 1)
         self.out.persist((born,))
-        self.replica.begin(born.origin, young=born.young)
+        self.replica.begin(born.origin, syncing=born.syncing)
 
     def _tick(self, timer: str, interval_ns: int, *, first: bool = False) -> None:
         """Set ``timer`` to fire after ``interval_ns`` or, if ``first``, at a random time within that interval.
@@ -329,16 +329,16 @@ class Gossip:
         """
         if self.membership.left and self.joined:
             return
-        young = self.replica.young
-        for member in self.members.some(self.config.gossip_nodes if young else 1, self.choices):
+        syncing = self.replica.syncing
+        for member in self.members.some(self.config.gossip_nodes if syncing else 1, self.choices):
             self._exchange(member, answer=True)
         is_unknown = self.members.has_left(self.id) or (self.restarted and not self.joined)
         if not self.membership.left and is_unknown and not self.members.is_founder(self.id):
             self._contact_gone()  # this node is joining, and all initial members may have been replaced
-        elif young:
+        elif syncing:
             for member in self.members.outsiders(ASKED_MAX, self.choices):
                 self._exchange(member, answer=True)  # it may have joined before this node lost its disk
-        if young:
+        if syncing:
             for member in self.replica.awaited():
                 if member not in self.members.near:  # it no longer says by itself if it has lost its data
                     self._exchange(member, answer=True)
@@ -421,14 +421,14 @@ class Gossip:
         """Handle a peer's version vector after this member has left.
 
         The member keeps its data frozen, so it ignores the peer's list of overwritten updates. It also withholds its
-        own vector, or the peer would send all newer updates at each attempt to reconnect. Only a young peer gets the
-        vector, which it may need to finish its initial sync.
+        own vector, or the peer would send all newer updates at each attempt to reconnect. Only a syncing peer gets
+        the vector, which it may need to finish its initial sync.
 
         It may have dropped tombstones that the peer never saw, and it answers no probes that would reveal this. So
         it sends its whole list of overwritten updates during the handoff, and afterwards one part in each reply.
         """
         lags = any(self.replica.log.missing(message.have))
-        answer = message.answer and message.young
+        answer = message.answer and message.syncing
         self.replica.compared(peer, replace(message, replaced=(), ask_replaced=False, answer=answer))
         self.replica.hand_off_replaced(peer, whole=message.ask_replaced or lags or not self.joined)
         if not lags:
@@ -448,7 +448,7 @@ class Gossip:
             reply = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.id} has left the cluster")
         if reply is None:
             own = OWN_REQUESTS.get(body["type"])
-            if self.replica.young and body["type"] in NEED_DATA:
+            if self.replica.syncing and body["type"] in NEED_DATA:
                 own = "_wait"
             reply = getattr(self, own)(body) if own else self.requests.answer(body, self._time())
         return reply
@@ -487,6 +487,6 @@ class Gossip:
         member = body["member"]
         if member == self.id or member not in self.members.names:
             return kernel.error(kernel.NODE_NOT_FOUND, f"{member!r} is not another member of this cluster")
-        unsure = not self.joined and (self.restarted or self.replica.young)
+        unsure = not self.joined and (self.restarted or self.replica.syncing)
         self.membership.remove(self.members.claim(member), self._now.monotonic_ns, unsure=unsure)
         return {"type": "force_leave_ok"}

@@ -27,6 +27,7 @@ from typing import Any
 from nodes.gossip import clocks
 from nodes.gossip.core import NEED_DATA, PUSH_PULL, RECONNECT, Gossip
 from nodes.gossip.detector import PROBE
+from nodes.gossip.initial_sync import ASKED_MAX
 from nodes.gossip.log import covers, merge
 from nodes.gossip.members import GONE, RANK
 from nodes.gossip.messages import (
@@ -49,7 +50,6 @@ from nodes.gossip.overlay import neighbours
 from nodes.gossip.replica import WAITING_MAX
 from nodes.gossip.specification import Logged, Made, Place, canonical, place
 from nodes.gossip.validation import is_well_formed
-from nodes.gossip.youth import ASKED_MAX
 from nodes.kernel import (
     KEY_DOES_NOT_EXIST,
     Effect,
@@ -135,7 +135,7 @@ class _Node:
     def step(self, event: Any, effects: Sequence[Effect], now: Now) -> None:
         kind, wrote = type(event), False
         self._time.now = now
-        if self._logged.young or kind is Start:
+        if self._logged.syncing or kind is Start:
             self._sync.step(event, effects, now)
         if kind is Receive:
             if type(event.message) is Ack:
@@ -175,7 +175,7 @@ class _Node:
             self._view.check_period(event.name, effects)
             if event.name == PROBE and self._overwritten:
                 self._check_collected()
-            elif event.name == PUSH_PULL and self._logged.young:
+            elif event.name == PUSH_PULL and self._logged.syncing:
                 self._sync.check_pending()
 
     # --- the log ------------------------------------------------------------------------------------------
@@ -185,7 +185,7 @@ class _Node:
         if write.compacts:
             self._check_compaction(write.records)
             return
-        was_young, new = logged.young, {}
+        was_syncing, new = logged.syncing, {}
         for record in write.records:
             if type(record) is Update and record.seq > logged.have.get(record.origin, 0):
                 new[record.origin] = record.seq
@@ -195,13 +195,13 @@ class _Node:
             elif type(record) is Born:
                 _require((record.origin, 1) not in made.updates, "the node reused a writer ID")
                 _require(
-                    record.young or len(self._core.members.names) == 1,
+                    record.syncing or len(self._core.members.names) == 1,
                     "the node started empty but did not wait for its initial sync",
                 )
             self._add(record)
         if new:
             self._unstored.append((write.token, new))
-        if was_young and not logged.young:
+        if was_syncing and not logged.syncing:
             self._sync.check_ended(logged.have)
 
     def _add(self, record: Any) -> None:
@@ -269,7 +269,7 @@ class _Node:
         _require(log.have == logged.have, "the node's version vector did not match its log")
         _require(replica.origin == logged.origin, "the node's writer ID did not match its log")
         _require(
-            replica.young == logged.young,
+            replica.syncing == logged.syncing,
             "the node's in-memory state and its log disagreed on whether the initial sync was pending",
         )
         if not self._touched and self._standing not in (-1, log.standing):
@@ -295,7 +295,7 @@ class _Node:
         old, new = self._logged, Logged(self._core.id)
         for record in _applied(records):
             new.add(record)
-        for part in ("origin", "young", "have", "live"):
+        for part in ("origin", "syncing", "have", "live"):
             _require(
                 getattr(old, part) == getattr(new, part), f"compaction changed `{part}` in the node's log"
             )
@@ -346,7 +346,7 @@ class _Node:
             _require(not updated, "the node rejected a request that it had executed")
             return
         _require(
-            not (logged.young and kind in NEED_DATA), f"the node served `{kind}` before its initial sync"
+            not (logged.syncing and kind in NEED_DATA), f"the node served `{kind}` before its initial sync"
         )
         is_durable = not self._unstored or self._unstored[-1][0] <= (reply.after or 0)
         _require(is_durable, f"the node responded to `{kind}` before its updates were durable")
@@ -484,13 +484,13 @@ class _InitialSync:
             self._rounds += 1
             self._asked.update(effect.to for effect in effects if type(effect) is Send)
         elif type(event) is Receive and type(message := event.message) is Compare:
-            if not message.young:
+            if not message.syncing:
                 self._offers[event.src] = message.have
                 return
             self._offers.pop(event.src, None)
             if self._core.members.is_listed(event.src):
                 self._said_ms[event.src] = self._reported_ms[event.src] = now_ms
-            for name, age_ms in zip(message.also_young, message.ages_ms, strict=True):
+            for name, age_ms in zip(message.also_syncing, message.ages_ms, strict=True):
                 self._reported_ms[name] = max(now_ms - age_ms, self._reported_ms.get(name, now_ms - age_ms))
 
     def _has_waited(self) -> bool:

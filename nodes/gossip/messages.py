@@ -73,12 +73,12 @@ class Update(Record, frozen=True, tag="update", omit_defaults=True, gc=False):
 class Born(Record, frozen=True, tag="born", gc=False):
     """A log record that starts a replica under a new writer id, ``origin``, and invalidates all earlier records.
 
-    ``young``: whether the member still awaits its initial sync. When the sync completes, the member logs an ``alive``
-    record for itself.
+    ``syncing``: whether the member still awaits its initial sync. When the sync completes, the member logs an
+    ``alive`` record for itself.
     """
 
     origin: str
-    young: bool = False
+    syncing: bool = msgspec.field(default=False, name="young")
 
 
 def text(dot: Dot) -> str:
@@ -160,8 +160,8 @@ class Compare(Message, frozen=True, tag="compare", omit_defaults=True, gc=False)
     - ``answer``: if true, a receiver that lacks some of the sender's updates replies with its own version vector.
     - ``replaced``: a partial list of overwritten or removed updates, as id ranges.
     - ``ask_replaced``: whether the receiver should reply with its full list of such updates.
-    - ``young``: whether the sender started empty and still awaits its initial sync.
-    - ``also_young``: some other nodes that a young sender knows to be young.
+    - ``syncing``: whether the sender started empty and still awaits its initial sync.
+    - ``also_syncing``: some other nodes that a syncing sender knows to be syncing.
     - ``ages_ms``: for each of those, how long ago it said so.
     """
 
@@ -170,8 +170,8 @@ class Compare(Message, frozen=True, tag="compare", omit_defaults=True, gc=False)
     others: tuple[tuple[str, Have], ...] = ()
     replaced: tuple[Span, ...] = ()
     ask_replaced: bool = False
-    young: bool = False
-    also_young: tuple[str, ...] = ()
+    syncing: bool = msgspec.field(default=False, name="young")
+    also_syncing: tuple[str, ...] = msgspec.field(default=(), name="also_young")
     ages_ms: tuple[int, ...] = ()
 
 
@@ -183,7 +183,7 @@ class Missing(Message, frozen=True, tag="missing", omit_defaults=True, gc=False)
       that it has the new values first.
     - ``bulk``: whether this is part of a multi-message transfer. The receiver does not gossip bulk updates, since
       other members fetch them through their own anti-entropy.
-    - ``more``: set on the last message of a response to a young member if ``repair_messages_max`` cut it short.
+    - ``more``: set on the last message of a response to a syncing member if ``repair_messages_max`` cut it short.
     """
 
     updates: tuple[Update, ...]

@@ -18,13 +18,13 @@ from typing import Any
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.crdt import Data, Key, order
 from nodes.gossip.dissemination import Queue, parts
+from nodes.gossip.initial_sync import InitialSync
 from nodes.gossip.log import Checksum, Log, covers, joined, merge
 from nodes.gossip.lost_successors import LostSuccessors
 from nodes.gossip.members import Members
 from nodes.gossip.messages import Born, Claim, Compare, Dot, GossipRecord, Have, Missing, Span, Update, text
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.validation import is_valid
-from nodes.gossip.youth import Youth
 
 AGREED = 3
 """after this many probes in a row from members with the same updates, a member stops sending news of updates: if some
@@ -48,6 +48,7 @@ class Replica:
         "_gone",
         "_heard_of",
         "_held",
+        "_initial_sync",
         "_lost",
         "_me",
         "_members",
@@ -58,7 +59,6 @@ class Replica:
         "_unsent",
         "_unstored",
         "_waiting",
-        "_youth",
         "data",
         "log",
         "news",
@@ -74,9 +74,9 @@ class Replica:
         self.news: Queue[Update] = Queue()
         self.begin(me)
 
-    def begin(self, origin: str, *, young: bool = False) -> None:
-        """Reset to an empty replica with the writer id ``origin``. ``young``: whether to wait for an initial sync."""
-        self._youth = Youth(self._members, self._config, lasts=young)
+    def begin(self, origin: str, *, syncing: bool = False) -> None:
+        """Reset to an empty replica with the writer id ``origin``. ``syncing``: whether to await an initial sync."""
+        self._initial_sync = InitialSync(self._members, self._config, lasts=syncing)
         self._lost = LostSuccessors(self._members, self._config)
         self.origin = origin
         self.log = self._new_log()
@@ -107,16 +107,16 @@ class Replica:
         """origin -> number of its newest update that any member is known to have"""
 
     @property
-    def young(self) -> bool:
+    def syncing(self) -> bool:
         """Whether this member started empty and still awaits its initial sync from a peer."""
-        return self._youth.lasts
+        return self._initial_sync.lasts
 
     def recover(self, records: Iterable[GossipRecord]) -> None:
         for record in records:
             if isinstance(record, Born):
-                self.begin(record.origin, young=record.young)
+                self.begin(record.origin, syncing=record.syncing)
             elif isinstance(record, Claim) and record.member == self._me:
-                self._youth.end()
+                self._initial_sync.end()
             elif isinstance(record, Update) and record.gone and self.log.has(record.dot):
                 for update in self.log.live_updates((record.origin, record.seq, record.seq)):
                     self._replace(update, record.needs)
@@ -129,7 +129,7 @@ class Replica:
 
     def records(self) -> Iterator[GossipRecord]:
         """Yield the records needed to rebuild this replica after a restart."""
-        yield Born(self.origin, self.young)
+        yield Born(self.origin, self.syncing)
         yield from self.log.records()
 
     # --- protocol rules, which bugs.py overrides to plant bugs --------------------------------------------
@@ -199,16 +199,16 @@ class Replica:
             self._finish_initial_sync()
 
     def waited(self, now_ns: int) -> None:
-        """Tell a young member the time by the monotonic clock, so that what it knows of other young ones ages."""
-        self._youth.advance(now_ns)
+        """Tell a syncing member the time by the monotonic clock, so that what it knows of other syncing ones ages."""
+        self._initial_sync.advance(now_ns)
 
     def awaited(self) -> list[str]:
-        """Return the live peers that this young member has yet to catch up with."""
-        return self._youth.awaited(self.log)
+        """Return the live peers that this syncing member has yet to catch up with."""
+        return self._initial_sync.awaited(self.log)
 
     def asked_for_data(self) -> None:
-        """Count a round in which this young member asked its peers for data."""
-        self._youth.asked()
+        """Count a round in which this syncing member asked its peers for data."""
+        self._initial_sync.asked()
         self._finish_initial_sync()
 
     def _finish_initial_sync(self) -> None:
@@ -216,8 +216,8 @@ class Replica:
 
         Before that, the member could not know what a client's request would remove or overwrite.
         """
-        if self.young and self._youth.is_over(self.log):
-            self._youth.end()
+        if self.syncing and self._initial_sync.is_over(self.log):
+            self._initial_sync.end()
             self._out.persist([Claim(self._me, "alive", 0, self._me)])
 
     def _apply(self, update: Update) -> None:
@@ -370,9 +370,16 @@ class Replica:
             self._others[member] = self._others.pop(member)
         replaced = tuple(self.log.replaced_next())
         have = dict(self.log.have)
-        young = self._youth.others()
+        syncing = self._initial_sync.others()
         message = Compare(
-            have, answer, others, replaced, ask_replaced, self.young, tuple(young), tuple(young.values())
+            have,
+            answer,
+            others,
+            replaced,
+            ask_replaced,
+            self.syncing,
+            tuple(syncing),
+            tuple(syncing.values()),
         )
         self._out.send_stored(to, message)
 
@@ -380,7 +387,7 @@ class Replica:
         """Handle a peer's version vector: send the updates that the peer lacks, and request those missing here."""
         merge(self._heard_of, message.have.items())
         self._lost.shown(src, message.have, self.log)
-        self._youth.hear(src, message)
+        self._initial_sync.hear(src, message)
         self._finish_initial_sync()
         if self.log.has_tombstones:
             self._others[src] = dict(message.have)  # overwrite: a vector can shrink after a disk loss
@@ -398,7 +405,7 @@ class Replica:
         missing = parts(joined(self.log.missing(request.have)), self._room)
         answers = [*islice(missing, self._config.repair_messages_max)]
         # A member that has left adds its whole list of overwritten updates to each response, so it invites no more.
-        more = request.young and not self._members.has_left(self._me) and next(missing, None) is not None
+        more = request.syncing and not self._members.has_left(self._me) and next(missing, None) is not None
         for part in answers:
             updates = tuple(chain.from_iterable(part))
             self._out.send_stored(
@@ -414,7 +421,7 @@ class Replica:
         self.learn(message.updates, src, bulk=message.bulk)
         self.replaced(message.have, message.replaced)
         end = [update.dot for update in message.updates[-1:]]
-        if message.more and self.young and not covers(self._continued, end):
+        if message.more and self.syncing and not covers(self._continued, end):
             merge(self._continued, end)
             self.compare(src, answer=False)
 

@@ -91,7 +91,7 @@ class Logged:
     def __init__(self, me: str) -> None:
         self.me = me
         self.origin = ""
-        self.young = False
+        self.syncing = False
         self.have: Have = {}
         self.live: dict[Dot, Place] = {}
         self.left: dict[str, bool] = {}
@@ -103,11 +103,11 @@ class Logged:
     def add(self, record: GossipRecord) -> list[Dot]:
         """Apply a record. Return the updates whose values it deletes."""
         if isinstance(record, Born):
-            self.origin, self.young = record.origin, record.young
+            self.origin, self.syncing = record.origin, record.syncing
         elif isinstance(record, Update):
             return self._add_update(record)
         elif record.member == self.me:
-            self.young = False
+            self.syncing = False
         else:
             self.left[record.member] = record.state == "left"
         return []

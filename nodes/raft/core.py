@@ -27,7 +27,7 @@ from nodes.raft.config import LONG_AGO, MS, RaftConfig
 from nodes.raft.configurations import Change, Configuration, Configurations
 from nodes.raft.log import Log, recover
 from nodes.raft.messages import (
-    EDITION,
+    VERSION,
     Append,
     Appended,
     Beginning,
@@ -77,9 +77,9 @@ class Raft:
     """
 
     machine_type: ClassVar[type[Machine]] = KeyValue
-    first_edition: ClassVar[int] = 0
+    first_version: ClassVar[int] = 0
     """the protocol version that every release of this system supports"""
-    last_edition: ClassVar[int] = EDITION
+    last_version: ClassVar[int] = VERSION
     """the version that this release supports. A state machine raises it when it gets new request types"""
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: RaftConfig) -> None:
@@ -88,9 +88,9 @@ class Raft:
         # Persistent state (3.8).
         self.term = 0
         self.vote: str | None = None
-        self.edition = 0
+        self.version = 0
         self.fresh = False
-        """``edition`` and ``fresh``: see ``HardState``"""
+        """``version`` and ``fresh``: see ``HardState``"""
         self.log = Log()
         self.snapshots = Snapshots()
         self.token = self.stored = self.term_token = 0
@@ -299,7 +299,7 @@ class Raft:
 
     def _uses_pre_vote(self) -> bool:
         # Members change only once all of them know pre-votes, so such an entry proves it as well as a heartbeat.
-        return self.edition >= 1 or self.configurations.latest[0] > 0
+        return self.version >= 1 or self.configurations.latest[0] > 0
 
     def _ask_for_pre_votes(self) -> None:
         self._forget_leader()
@@ -408,8 +408,8 @@ class Raft:
         if self._lost_majority() or (self.lacks_state and self._gives_up_sharing()):
             self._follow(self.term, None)
             return
-        if not self.peers or (self.edition < self.last_edition and self._is_new_cluster()):
-            self._upgrade_protocol(self.last_edition)
+        if not self.peers or (self.version < self.last_version and self._is_new_cluster()):
+            self._upgrade_protocol(self.last_version)
         self.hand_over.expire(self.now_ns)
         followers = self.followers
         for peer in self.peers:
@@ -430,7 +430,7 @@ class Raft:
             match = self.followers[peer].match
             addresses = {} if match >= configured and self.own_vote else self._addresses()
             beat = Heartbeat(
-                self.term, self.rounds.number, min(match, self.commit), self.edition, addresses, time
+                self.term, self.rounds.number, min(match, self.commit), self.version, addresses, time
             )
             self._out.append(Send(peer, beat))
 
@@ -445,14 +445,14 @@ class Raft:
             self.configurations.introduce(m.addresses)
         if m.commit > self.commit:
             self._commit_to(m.commit)
-        if m.edition > self.edition:
-            self._upgrade_protocol(m.edition)
+        if m.version > self.version:
+            self._upgrade_protocol(m.version)
         if self.forwarded:
             self._ask_again()
         if self.lacks_state:
             self._out.append(Send(src, SnapshotArrived(self.term, 0, 0)))
-        agreed = self.edition if self.edition > m.edition else 0
-        answer = HeartbeatReply(m.term, m.round, self.last_edition, self.fresh, agreed)
+        agreed = self.version if self.version > m.version else 0
+        answer = HeartbeatReply(m.term, m.round, self.last_version, self.fresh, agreed)
         self._out.append(Send(src, answer, self._durable(self.term_token)))
 
     def _on_heartbeat_reply(self, src: str, m: HeartbeatReply) -> None:
@@ -463,8 +463,8 @@ class Raft:
             if src in self.members.voters:
                 self.rounds.answer(src, m.round)
                 self._finish_reads()
-            if m.edition > self.edition:
-                self._note_edition(src, m)
+            if m.version > self.version:
+                self._note_version(src, m)
             if self.lacks_state:
                 self._pass_on_to(src)
 
@@ -680,7 +680,7 @@ class Raft:
         return self.token
 
     def _hard_state(self) -> HardState:
-        return HardState(self.term, self.vote, self.edition, self.fresh)
+        return HardState(self.term, self.vote, self.version, self.fresh)
 
     def _save_hard_state(self) -> None:
         self.term_token = self._persist((self._hard_state(),))
@@ -702,8 +702,8 @@ class Raft:
     def _on_start(self, event: kernel.Start) -> None:
         found = recover(event.recovered, self.machine_type, self.config.session_ms)
         self.term, self.vote, self.log = found.term, found.vote, found.log
-        self.edition = max(found.edition, self.first_edition)
-        self.fresh = found.fresh and self.edition < self.last_edition
+        self.version = max(found.version, self.first_version)
+        self.fresh = found.fresh and self.version < self.last_version
         self.lacks_state = self.log.start > (found.state.index if found.state is not None else 0)
         last = {"last_index": self.log.last_index, "last_term": self.log.last_term}
         needs = [self.log.start, self.log.term_at(self.log.start)]
@@ -745,7 +745,7 @@ class Raft:
             for name, progress in voters.items()
             if self._can_take_over(name) and self._answers(name)  # only its response shows a damaged state
         }
-        if self.edition < 1 or not able:
+        if self.version < 1 or not able:
             return False
         self.hand_over.begin(max(able, key=able.__getitem__), self.now_ns + self._timeout_ns)
         return True
@@ -835,7 +835,7 @@ class Raft:
 
     def _not_now(self, at: int, members: Configuration) -> str:
         """Return why a membership change cannot start right now, or "" if it can."""
-        if self.edition < 1:
+        if self.version < 1:
             return "some members may still run an earlier release"
         if self.successor:
             return f"{self.id} is transferring leadership to {self.successor}"
@@ -963,7 +963,7 @@ class Raft:
     def _hears_a_leader(self) -> bool:
         """Return whether to ignore candidates: this node leads, or heard a leader within a time-out (4.2.3)."""
         recently = self.now_ns - self.heard_ns < self.config.election_ms_min * MS
-        return self.edition >= 1 and (recently or self.role is LEADER)
+        return self.version >= 1 and (recently or self.role is LEADER)
 
     def _removal_of(self, name: str) -> int:
         """Return the commit index if a change has left ``name`` outside the configuration there, else 0.
@@ -982,7 +982,7 @@ class Raft:
 
     def _compact(self) -> None:
         """Start a snapshot if one is due, and drop old in-memory log entries that no follower needs."""
-        if self.edition < 1:
+        if self.version < 1:
             return  # some members may run an earlier release, which cannot take snapshots
         log, config = self.log, self.config
         if self.snapshots.is_due(self.commit, log.bytes_at(self.commit), config):
@@ -1364,7 +1364,7 @@ class Raft:
         It continues from the last entry's timestamp at the rate of the leader's clock, so clocks need not agree.
         Before the protocol upgrade entries have no timestamps, so the time stands still.
         """
-        if self.edition < 1:
+        if self.version < 1:
             return max(self.log.last_time, self.sessions.now)  # 0, unless this node has missed the upgrade
         return max(self.log.last_time, (self.now_ns + self.ahead_ns) // MS)
 
@@ -1427,7 +1427,7 @@ class Raft:
         """Return whether no other leader can have been elected since the last confirmed round (6.4.1)."""
         return (
             self.config.reads == "lease"
-            and self.edition >= 1
+            and self.version >= 1
             and not self.hand_over.asked
             and self.rounds.grants_lease(self.now_ns, self._lease_ns())
         )
@@ -1438,12 +1438,12 @@ class Raft:
 
     # --- protocol versions (docs/raft.md, on upgrading) -----------------------------------------------------
 
-    def _note_edition(self, peer: str, m: HeartbeatReply) -> None:
+    def _note_version(self, peer: str, m: HeartbeatReply) -> None:
         """Note that a follower supports a later protocol version, and use it if all do or did before."""
         progress = self.followers[peer]
-        progress.edition = m.edition
+        progress.version = m.version
         progress.fresh |= m.fresh
-        self._upgrade_protocol(max(m.agreed, min(self.followers[name].edition for name in self.peers)))
+        self._upgrade_protocol(max(m.agreed, min(self.followers[name].version for name in self.peers)))
 
     def _is_new_cluster(self) -> bool:
         """Return whether the upgrade from version 0 need not wait for founders that do not respond.
@@ -1456,14 +1456,14 @@ class Raft:
         return (
             self.now_ns - followers.since_ns > self._timeout_ns
             and self._is_majority([*fresh, self.id] if self.fresh else fresh)
-            and all(progress.edition for progress in followers.values() if progress.answered_ns != LONG_AGO)
+            and all(progress.version for progress in followers.values() if progress.answered_ns != LONG_AGO)
         )
 
-    def _upgrade_protocol(self, edition: int) -> None:
-        """Upgrade to protocol version ``edition``. Call this only once every member supports that version."""
-        if edition > self.edition:
-            if not self.edition:
+    def _upgrade_protocol(self, version: int) -> None:
+        """Upgrade to protocol version ``version``. Call this only once every member supports that version."""
+        if version > self.version:
+            if not self.version:
                 self._resume_time()
-            self.edition, self.fresh = min(edition, self.last_edition), False
+            self.version, self.fresh = min(version, self.last_version), False
             self.rounds.revoke_lease()
             self._save_hard_state()

@@ -118,7 +118,7 @@ class Recovered(msgspec.Struct):
 
     term: int = 0
     vote: str | None = None
-    edition: int = 0
+    version: int = 0
     fresh: bool = True
     state: Incoming | None = None
     log: Log = msgspec.field(default_factory=Log)
@@ -132,7 +132,7 @@ def recover(records: Iterable[RaftRecord], machine: Callable[[], Machine], sessi
     for record in records:
         match record:
             case HardState():
-                found.term, found.vote, found.edition = record.term, record.vote, record.edition
+                found.term, found.vote, found.version = record.term, record.vote, record.version
                 found.fresh = record.fresh
             case Snapshot():
                 if found.state is None or record.number <= 1:

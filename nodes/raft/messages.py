@@ -9,7 +9,7 @@ import msgspec
 from nodes.kernel import Message, Record
 from nodes.raft.configurations import Configuration
 
-EDITION = 1
+VERSION = 1
 """the version of the protocol: 1 brought pre-votes, snapshots, changes of members and the time in the log. Members
 use new features once all of them have reported that they know them
 """
@@ -146,7 +146,7 @@ class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=T
     term: int
     round: int
     commit: int
-    edition: int = 0
+    version: int = msgspec.field(default=0, name="edition")
     """the version of the Raft messages that every member supports, as far as the leader knows"""
     addresses: dict[str, str] = msgspec.field(default_factory=dict)
     """the members' addresses, for a follower whose log may not have them yet"""
@@ -157,8 +157,8 @@ class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=T
 class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_defaults=True):
     term: int
     round: int
-    edition: int = 0
-    """the version of the Raft messages that the sender supports (``EDITION``)"""
+    version: int = msgspec.field(default=0, name="edition")
+    """the version of the Raft messages that the sender supports (``VERSION``)"""
     fresh: bool = False
     """as in the sender's ``HardState``"""
     agreed: int = 0
@@ -213,10 +213,10 @@ class HardState(Record, frozen=True, tag="hard", gc=False):
 
     term: int
     vote: str | None
-    edition: int = 0
-    """the protocol version in use: the members have reported that they support it (``EDITION``)"""
+    version: int = msgspec.field(default=0, name="edition")
+    """the protocol version in use: the members have reported that they support it (``VERSION``)"""
     fresh: bool = False
-    """whether ``edition`` is still 0 although this node has supported version 1 ever since its disk was empty"""
+    """whether ``version`` is still 0 although this node has supported version 1 ever since its disk was empty"""
 
 
 class Entries(Record, frozen=True, tag="entries", gc=False):

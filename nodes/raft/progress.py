@@ -15,13 +15,13 @@ class Progress:
     __slots__ = (
         "_match_at_tick",
         "answered_ns",
-        "edition",
         "fresh",
         "lacked_ns",
         "match",
         "next",
         "probed",
         "transfer",
+        "version",
     )
 
     def __init__(self, next_index: int) -> None:
@@ -38,9 +38,9 @@ class Progress:
         """when the follower last responded to a heartbeat"""
         self.lacked_ns = LONG_AGO
         """when the follower last asked for a snapshot in place of its damaged ones, as it does at each heartbeat"""
-        self.edition = 0
+        self.version = 0
         self.fresh = False
-        """``edition`` and ``fresh``: what its ``HeartbeatReply`` reported"""
+        """``version`` and ``fresh``: what its ``HeartbeatReply`` reported"""
 
     def rejoin(self, next_index: int) -> None:
         """Start over with a node that was added to the cluster during this term."""

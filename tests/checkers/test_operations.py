@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from checkers.faults import faults, phase_position
+from checkers.formatting import identity, listing, plural, seconds
 from checkers.history import MalformedHistoryError
 from checkers.operations import operations
-from checkers.words import identity, listing, plural, seconds
 from tests.checkers.histories import History
 
 

@@ -16,7 +16,7 @@ from harness.running.checking import own_histories
 from harness.running.run import execute
 from harness.sim.cluster import SimCluster
 from nemeses import registry as nemeses
-from splitbrain_loader import OwnFileError
+from splitbrain_loader import UserFileError
 from tests.checkers.histories import History
 from workloads import registry as workloads
 
@@ -52,7 +52,7 @@ def test_a_file_that_is_no_checker(tmp_path: Path, text: str, words: str) -> Non
 )
 def test_a_checker_that_errs_cannot_judge(tmp_path: Path, body: str, words: str) -> None:
     checker = create(file(tmp_path, f"def check(operations):\n    {body}\n"))
-    with pytest.raises(OwnFileError) as raised:
+    with pytest.raises(UserFileError) as raised:
         checker.check(Record([]))
     assert words in str(raised.value)
 

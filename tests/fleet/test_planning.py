@@ -244,7 +244,7 @@ def test_a_large_cancellation_goes_in_pages_and_frees_no_dependent(ask):
     assert set(ask.states().values()) == {"cancelled"}
 
 
-def random_request(draws, tokens, *, first_edition=False):
+def random_request(draws, tokens, *, first_version=False):
     """Return a request that changes a board of a few tasks. ``tokens``: the last one of each name."""
     name, some = draws.choice(NAMES), draws.sample(NAMES, draws.randrange(3))
     held, lease = {"name": name, "token": tokens.get(name, 0)}, {"lease_ms": draws.choice((20, 200))}
@@ -278,14 +278,14 @@ def random_request(draws, tokens, *, first_edition=False):
         {"type": "cancel", "name": name, "dependents": not some},
         {"type": "purge", "names": some, "limit": 2},
     ]
-    return draws.choice(first if first_edition else first * 2 + second)
+    return draws.choice(first if first_version else first * 2 + second)
 
 
 @pytest.mark.parametrize("seed", range(sized(4, 200)))
 def test_random_requests_keep_the_invariants_and_a_restored_copy_agrees(seed):
     draws, tokens, ask, other = Random(seed), {}, Desk(), Desk()
     for step in range(600):
-        body = random_request(draws, tokens, first_edition=step < 30)
+        body = random_request(draws, tokens, first_version=step < 30)
         before = dict(ask.at(5 * step).board.graph.tasks)
         kind = body.pop("type")
         reply = ask(kind, **body)

@@ -15,10 +15,10 @@ from typing import Any
 
 from checkers.faults import CLOCK, LIFE, Fault, away, faults
 from checkers.history import Op
+from checkers.honest_trace import ByzantineFilter
 from checkers.models import MODELS, freeze
 from checkers.operations import Operation, operations
 from checkers.result import Result
-from checkers.testimony import Witnesses
 from harness.errors import HarnessError
 from harness.running.caller import Wire, client_name
 from harness.running.self_checks.ledger import Sink
@@ -126,12 +126,12 @@ class Tally:
     def __init__(self) -> None:
         self.events = 0
         self.kinds: dict[str, int] = {}
-        self._witnesses = Witnesses()
+        self._filter = ByzantineFilter()
 
     def observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         del index, time, data
         self.events += 1
-        if self._witnesses.believes(node, kind):
+        if self._filter.accepts(node, kind):
             self.kinds[kind] = self.kinds.get(kind, 0) + 1
 
 

@@ -106,7 +106,7 @@ def sent_request_vote(node: Node, send: Send, events: Sequence[Any]) -> None:
             raise ViolationError("LeaseRespected", why)
         return
     leases.unbound(node, "stood for election")
-    if len(events) == 1 and core.edition >= 1:
+    if len(events) == 1 and core.version >= 1:
         _has_majority(node.cluster, core, PreVote, m.term)
 
 

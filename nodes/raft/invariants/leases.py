@@ -43,7 +43,7 @@ def sent_heartbeat_reply(node: Node, send: Send, events: Sequence[Any]) -> None:
             "that heartbeat"
         )
         raise ViolationError("ReadConfirmed", why)
-    if send.after is None and core.edition >= 1 and len(events) == 1:
+    if send.after is None and core.version >= 1 and len(events) == 1:
         node.bound_ns = core.now_ns + core.config.election_ms_min * MS
         if core.config.reads == "lease":
             bound(node)

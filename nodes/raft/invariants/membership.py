@@ -70,10 +70,10 @@ def may_change_members(core: Raft, effects: Sequence[Any]) -> bool:
 
 def responded(core: Raft, reign: Reign, peer: str, m: HeartbeatReply, alone: bool) -> None:
     reign.answered[peer], reign.active_ns[peer] = max(m.round, reign.answered.get(peer, 0)), core.now_ns
-    if not core.edition and peer in core.peers:
+    if not core.version and peer in core.peers:
         reign.versions.setdefault(peer, m)
-    if alone and core.edition < min(m.agreed, core.last_edition) and peer in core.peers:
-        why = f"{core.id} stayed at protocol version {core.edition}, although {peer} used version {m.agreed}"
+    if alone and core.version < min(m.agreed, core.last_version) and peer in core.peers:
+        why = f"{core.id} stayed at protocol version {core.version}, although {peer} used version {m.agreed}"
         raise ViolationError("VersionAgreed", why)
 
 
@@ -82,7 +82,7 @@ def stays_at_first_version(core: Raft, reign: Reign) -> None:
     voters, versions = core.members.voters, reign.versions
     fresh = sum(core.fresh if n == core.id else n in versions and versions[n].fresh for n in voters)
     waited = core.now_ns - reign.since_ns > core.config.election_ms_max * MS
-    if waited and core.last_edition and 2 * fresh > len(voters) and all(m.edition for m in versions.values()):
+    if waited and core.last_version and 2 * fresh > len(voters) and all(m.version for m in versions.values()):
         raise ViolationError(
             "VersionAgreed", f"{core.id} did not upgrade a new cluster from protocol version 0"
         )

@@ -90,7 +90,7 @@ class Node:
         self.bound_ns = LONG_AGO
         """until when it has promised a leader to support no other"""
         self.reign: Reign | None = None
-        self.edition = core.edition
+        self.version = core.version
         self.beat = (0, 0)
         """the term and the cluster's time in the last heartbeat"""
         self.arrivals: dict[tuple[str, int], set[tuple[int, int]]] = {}

@@ -93,7 +93,7 @@ def committed(node: Node, events: Sequence[Any]) -> None:
                 "client's session"
             )
             raise ViolationError("SessionKept", why)
-        if node.edition and node.role is not LEADER and node.reign is None:
+        if node.version and node.role is not LEADER and node.reign is None:
             snapshots.bounded(core)
     summary = core.machine.figures, core.sessions.now
     if remember(node.cluster.summaries, commit, summary) != summary:

@@ -60,7 +60,7 @@ class RaftState:
                 persistence.stored(node, event.token)
             elif kind is Timer:
                 node.timers.discard(event.name)
-                if reign is not None and not core.edition and event.name == "heartbeat":
+                if reign is not None and not core.version and event.name == "heartbeat":
                     membership.stays_at_first_version(core, reign)
             elif kind is Request:
                 remember(node.arrivals, (event.client, event.msg_id), set()).add(node.beat)
@@ -117,7 +117,7 @@ class RaftState:
                     "damaged snapshots"
                 )
                 raise ViolationError("QuorumKept", why)
-        node.role, node.last_index, node.edition = core.role, core.log.last_index, core.edition
+        node.role, node.last_index, node.version = core.role, core.log.last_index, core.version
 
 
 def _received(node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool) -> None:

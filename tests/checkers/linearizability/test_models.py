@@ -10,7 +10,7 @@ import pytest
 from checkers import Model, check, models
 from checkers.history import Op, write
 from checkers.linearizability.checker import Linearizability, model_named
-from checkers.models import INCONSISTENT, MODELS, ModelError, multi_register, own, semaphore
+from checkers.models import INCONSISTENT, MODELS, ModelError, multi_register, semaphore, user_file
 from checkers.record import Record
 from harness.cli import main
 
@@ -75,7 +75,7 @@ def mymodel(tmp_path):
 def test_a_model_of_ones_own_in_ten_lines_judges(mymodel, tmp_path, capsys):
     assert len([line for line in OWN.splitlines() if line]) <= 10
     assert check(SWAPS, model=f"{mymodel}:MODEL").verdict == "valid"
-    assert check(SWAPS, model=own.from_file(str(mymodel))).verdict == "valid"
+    assert check(SWAPS, model=user_file.from_file(str(mymodel))).verdict == "valid"
     history = tmp_path / "h.jsonl"
     for made, code in ((SWAPS, 0), (WRONG, 1)):
         write(history, made)

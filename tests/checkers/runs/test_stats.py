@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from checkers.formatting import quantiles_ms
 from checkers.runs.stats import Stats, error_code
-from checkers.words import quantiles_ms
 from tests.checkers.histories import History
 
 

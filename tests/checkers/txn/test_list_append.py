@@ -19,9 +19,9 @@ from checkers.formats import edn
 from checkers.history import MalformedHistoryError, Op
 from checkers.record import Record
 from checkers.result import Result
+from checkers.txn.descriptions import shown
 from checkers.txn.isolation import FORBIDDEN
 from checkers.txn.list_append import ListAppend
-from checkers.txn.tell import shown
 from tests.checkers.histories import History, types
 from tests.sample_size import sized
 

@@ -1,4 +1,4 @@
-"""Histories at the command line: any format in, some out; the columnar twin of a run; defects of checkers."""
+"""Histories at the command line: any format in, some out; the columnar cache of a run; defects of checkers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 
 from checkers import npz
 from checkers.linearizability.checker import Linearizability
-from harness.storage.history_cache import TWIN, read_run
+from harness.storage.history_cache import CACHE, read_run
 from tests.checkers.formats.samples import BARE, register, samples, texts, transactions, written
 from tests.command_line import Call, refused
 
@@ -105,20 +105,20 @@ def run(call: Call) -> Path:
     return Path("store/latest").resolve()
 
 
-def test_a_run_has_a_columnar_twin_that_says_the_same(call: Call) -> None:
+def test_a_run_has_a_columnar_cache_that_says_the_same(call: Call) -> None:
     folder = run(call)
     lines = list(read_run(folder))
-    assert list(npz.load(folder / TWIN)) == lines
-    (folder / TWIN).unlink()
+    assert list(npz.load(folder / CACHE)) == lines
+    (folder / CACHE).unlink()
     assert list(read_run(folder)) == lines
-    assert TWIN not in call("replay", str(folder)).out
+    assert CACHE not in call("replay", str(folder)).out
 
 
-def test_the_twin_of_one_seed_is_the_same_file(call: Call) -> None:
-    assert (run(call) / TWIN).read_bytes() == (run(call) / TWIN).read_bytes()
+def test_the_cache_of_one_seed_is_the_same_file(call: Call) -> None:
+    assert (run(call) / CACHE).read_bytes() == (run(call) / CACHE).read_bytes()
 
 
-def test_a_twin_is_read_instead_of_the_lines(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_cache_is_read_instead_of_the_lines(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = run(call)
 
     def none(path: Path) -> None:
@@ -128,7 +128,7 @@ def test_a_twin_is_read_instead_of_the_lines(call: Call, monkeypatch: pytest.Mon
     assert call("check", str(folder)).code == 0
 
 
-def test_a_stale_twin_is_never_believed(call: Call) -> None:
+def test_a_stale_cache_is_never_believed(call: Call) -> None:
     folder = run(call)
     path = folder / "history.jsonl"
     before = path.read_bytes()
@@ -151,10 +151,10 @@ def test_a_stale_twin_is_never_believed(call: Call) -> None:
 
 
 @pytest.mark.parametrize("damage", [b"", b"PK", b"nonsense"])
-def test_a_damaged_twin_says_nothing(call: Call, damage: bytes) -> None:
+def test_a_damaged_cache_says_nothing(call: Call, damage: bytes) -> None:
     folder = run(call)
     lines = list(read_run(folder))
-    (folder / TWIN).write_bytes(damage)
+    (folder / CACHE).write_bytes(damage)
     assert list(read_run(folder)) == lines
 
 

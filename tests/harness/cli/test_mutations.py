@@ -12,7 +12,7 @@ import yaml
 
 from harness.campaigns.campaign import ready
 from harness.campaigns.gate import Judgement
-from harness.campaigns.runner import Conductor
+from harness.campaigns.runner import CampaignRunner
 from harness.cli import run as run_command
 from harness.planning.random_streams import Stream, Streams
 from tests.command_line import Call, refused
@@ -112,11 +112,11 @@ def mutation(stream: Stream) -> tuple[str, list[str]]:
 
 
 def test_mutations(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    def run(self: Conductor, jobs: int) -> Judgement:
+    def run(self: CampaignRunner, jobs: int) -> Judgement:
         del jobs
         return self._write("finished")
 
-    monkeypatch.setattr(Conductor, "run", run)
+    monkeypatch.setattr(CampaignRunner, "run", run)
     monkeypatch.setattr(run_command, "_report", lambda folder: folder)
     streams = Streams(2024)
     codes: dict[int, int] = {}
@@ -152,7 +152,7 @@ def test_a_campaign_names_the_program_that_it_lacks(call: Call) -> None:
 )
 def test_campaigns_as_they_are(call: Call, monkeypatch: pytest.MonkeyPatch, path: Path) -> None:
     monkeypatch.setenv("SPLITBRAIN_PYSYNCOBJ", sys.executable)  # a campaign that asks for it is not run here
-    monkeypatch.setattr(Conductor, "run", lambda self, jobs: self._write("finished"))  # noqa: ARG005
+    monkeypatch.setattr(CampaignRunner, "run", lambda self, jobs: self._write("finished"))  # noqa: ARG005
     monkeypatch.setattr(run_command, "_report", lambda folder: folder)
     called = call("run", str(path))
     assert called.code == 255, called.err

@@ -11,7 +11,7 @@ import pytest
 from harness.campaigns.campaign import Overrides, load, plan
 from harness.campaigns.display import PlainProgress
 from harness.campaigns.limits import Limits, SpentError, within
-from harness.campaigns.runner import Conductor
+from harness.campaigns.runner import CampaignRunner
 from harness.storage.store import Store
 from nodes.systems import RAFT, SYSTEMS
 
@@ -39,12 +39,12 @@ def test_a_core_that_never_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     path = tmp_path / "campaign.yaml"
     path.write_text(CAMPAIGN)
     content = load(path)
-    conductor = Conductor(
+    runner = CampaignRunner(
         content, plan(content, Overrides(), "c"), "c", Store(tmp_path / "store"), PlainProgress()
     )
-    conductor.open(resume=False)
-    conductor.run(jobs=1)
-    first, second = conductor.state.runs
+    runner.open(resume=False)
+    runner.run(jobs=1)
+    first, second = runner.state.runs
     assert (first.verdict, first.failed) == ("unknown", False)
     assert first.why == "the run was aborted after exceeding its time limit of 5 s"
     assert second.verdict == "valid"

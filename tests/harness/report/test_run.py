@@ -16,7 +16,7 @@ from checkers import history, registry
 from checkers.columns import History
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
-from harness.diagnosis import words
+from harness.diagnosis import prose
 from harness.diagnosis.operations import Operations
 from harness.errors import UsageError
 from harness.report import compact_history as columns
@@ -428,17 +428,17 @@ def test_a_run_too_large_is_thinned_and_keeps_each_witness_whole():
     [(0, "0.000"), (999_999, "0.000"), (4_103_900_000, "4.103"), (-1_500_000_000, "\u22121.500")],
 )
 def test_seconds_are_cut_so_that_order_is_kept(ns, text):
-    assert words.seconds(ns) == text
+    assert prose.seconds(ns) == text
 
 
 def test_values_read_as_people_write_them():
-    assert words.value("cas", [1, 2]) == "1 → 2"
+    assert prose.value("cas", [1, 2]) == "1 → 2"
     assert (
-        words.value("txn", [["append", 1, 5], ["r", 1, [5]], ["r", 2, None]]) == "append 1 5, r 1 = [5], r 2"
+        prose.value("txn", [["append", 1, 5], ["r", 1, [5]], ["r", 2, None]]) == "append 1 5, r 1 = [5], r 2"
     )
-    assert words.value("read", [1, 2]) == "[1,2]"
-    assert words.listing(["a", "b", "c"]) == "a, b and c"
-    assert words.listing([str(n) for n in range(9)], 3) == "0, 1 and 7 more"
+    assert prose.value("read", [1, 2]) == "[1,2]"
+    assert prose.listing(["a", "b", "c"]) == "a, b and c"
+    assert prose.listing([str(n) for n in range(9)], 3) == "0, 1 and 7 more"
 
 
 @pytest.mark.parametrize(
@@ -453,13 +453,13 @@ def test_values_read_as_people_write_them():
     ],
 )
 def test_what_checkers_looked_at_is_said_with_units(name, found, said):
-    assert words.measure(name, found) == said
+    assert prose.measure(name, found) == said
 
 
 @pytest.mark.parametrize("checker", ["list-append", "rw-register", "causal"])
 def test_every_anomaly_of_transactions_has_a_meaning(checker):
-    assert [kind for kind in registry.create(checker).anomalies if not words.meaning(kind)] == []
+    assert [kind for kind in registry.create(checker).anomalies if not prose.meaning(kind)] == []
 
 
 def test_every_meaning_can_be_looked_up():
-    assert {kind: words.meaning(kind) for kind in words._MEANINGS} == words._MEANINGS
+    assert {kind: prose.meaning(kind) for kind in prose._MEANINGS} == prose._MEANINGS

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from checkers import testimony
+from checkers import honest_trace
 from checkers.history import read
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
@@ -40,10 +40,10 @@ def test_what_looks_like_a_bad_network_raft_bears(tmp_path: Path, shape: str) ->
 
 def test_a_liar_is_no_witness(tmp_path: Path) -> None:
     run(tmp_path, "byzantine:delay", liars=2)
-    names = testimony.liars(read(tmp_path / "history.jsonl"))
+    names = honest_trace.liars(read(tmp_path / "history.jsonl"))
     assert len(names) == 2
     trace = TraceFile(tmp_path / "trace.jsonl")
-    last = {event.node: event.kind for event in testimony.Testimony(trace)}
+    last = {event.node: event.kind for event in honest_trace.HonestTrace(trace)}
     assert {last[name] for name in names} == {"lying"}
     assert {event.kind for event in trace if event.node in names} >= {"lying", "honest", "apply"}
 

@@ -34,7 +34,7 @@ from nodes.bft.messages import (
     Statement,
     value_of,
 )
-from nodes.bft.testimony import Testimony
+from nodes.bft.vote_log import VoteLog
 from nodes.kernel import Now, Receive, Request, Send, Start, Timer
 
 NOW = Now(0, 0)
@@ -79,7 +79,7 @@ class Explorer:
         }
         for word in new - said:
             for other in said:
-                if Testimony()._contradict(word, other):
+                if VoteLog()._contradict(word, other):
                     self.framed = f"{core.id} said {other} and {word}"
         # of earlier rounds only votes for a value can still matter
         return frozenset(

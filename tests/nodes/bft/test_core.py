@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.planning.random_streams import Streams
-from nodes.bft import testimony
+from nodes.bft import vote_log
 from nodes.bft.bugs import BUGS
 from nodes.bft.member import Member
 from nodes.bft.messages import (
@@ -111,7 +111,7 @@ def test_whoever_dies_says_nothing_else_after_it(seed):
         chain.pass_time(timer)
     assert len(set(chain.heights().values())) == 1
     assert chain.heights()["n0"] > 2
-    words = testimony.Testimony()
+    words = vote_log.VoteLog()
     for _, _, message in chain.said:
         said = getattr(message, "statement", message)
         if isinstance(said, Statement):

@@ -11,7 +11,7 @@ from itertools import product
 import pytest
 
 from checkers.byzantine import statement
-from nodes.bft import testimony
+from nodes.bft import vote_log
 from nodes.bft.messages import Statement
 from tests.nodes.bft.explorer import MEMBERS, Explorer
 
@@ -54,5 +54,5 @@ def test_a_member_and_the_judge_convict_by_the_same_words():
         first, second = statement.Statement(*one), statement.Statement(*other)
         guilty = statement.offence(first, second) or statement.offence(second, first)
         assert bool(guilty) == (
-            one != other and testimony.Testimony()._contradict(Statement(*one), Statement(*other))
+            one != other and vote_log.VoteLog()._contradict(Statement(*one), Statement(*other))
         ), (one, other)

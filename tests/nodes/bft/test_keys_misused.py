@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from nodes import request_limits
-from nodes.bft import ed25519, keys, pool, testimony
+from nodes.bft import ed25519, keys, pool, vote_log
 from nodes.bft.messages import (
     PRECOMMIT,
     PREVOTE,
@@ -147,7 +147,7 @@ def test_client_names_and_signatures_count_towards_the_size_of_a_proposal(monkey
 
 
 def test_who_says_much_is_convicted_all_the_same():
-    words = testimony.Testimony()
+    words = vote_log.VoteLog()
     one = Statement("n3", PREVOTE, 1, 0, "a" * 64)
     for round_ in range(1000, 0, -1):
         assert [event.kind for event in words.hear(replace(one, round=round_))] == ["heard"]

@@ -81,7 +81,7 @@ def test_data_that_a_live_peer_is_known_to_have_count_for_more_than_an_empty_maj
     one.receive("n2", Compare({"n2/1": 1}, answer=False))
     for _ in range(6):
         one.timer("push_pull", 200)
-    one.receive("n1", Compare({}, answer=False, young=True))
+    one.receive("n1", Compare({}, answer=False, syncing=True))
     assert one.ask(type="read")["code"] == 11
     one.receive("n1", news("n2", "dead", 0, "n1"))
     one.timer("push_pull", 200)
@@ -101,7 +101,7 @@ def test_a_node_stops_waiting_for_founders_that_were_removed():
 
 def test_an_empty_majority_gives_the_other_nodes_time_to_respond():
     one = One("n0", n=3)
-    one.receive("n1", Compare({}, answer=False, young=True))
+    one.receive("n1", Compare({}, answer=False, syncing=True))
     assert one.ask(type="read")["code"] == 11
     for _ in range(5):
         one.timer("push_pull", 200)
@@ -111,7 +111,7 @@ def test_an_empty_majority_gives_the_other_nodes_time_to_respond():
 @pytest.mark.parametrize(("age_ms", "code"), [(0, None), (60_000, 11)])
 def test_an_outdated_report_that_a_node_is_empty_does_not_count(age_ms, code):
     one = One("n0", n=5)
-    one.receive("n1", Compare({}, answer=False, young=True, also_young=("n2",), ages_ms=(age_ms,)))
+    one.receive("n1", Compare({}, answer=False, syncing=True, also_syncing=("n2",), ages_ms=(age_ms,)))
     for _ in range(5):
         one.timer("push_pull", 200)
     assert one.ask(type="read").get("code") == code
@@ -120,7 +120,7 @@ def test_an_outdated_report_that_a_node_is_empty_does_not_count(age_ms, code):
 def test_empty_nodes_do_not_keep_a_name_fresh_between_them():
     few = Few(0)
     start(few, "n0", "n1", n=7)
-    few.members["n0"].receive("n2", Compare({}, answer=False, young=True))
+    few.members["n0"].receive("n2", Compare({}, answer=False, syncing=True))
     rounds(few, 50)
     start(few, "n3", n=7)
     rounds(few, 10)
@@ -146,15 +146,15 @@ def test_a_truncated_initial_sync_continues_without_waiting_for_a_timer():
 
 
 @pytest.mark.parametrize(
-    ("elements", "young", "more"), [(3, True, True), (2, True, False), (3, False, False)]
+    ("elements", "syncing", "more"), [(3, True, True), (2, True, False), (3, False, False)]
 )
-def test_only_a_truncated_response_to_an_empty_node_announces_more(elements, young, more):
-    effects = throttled(elements).members["n0"].receive("n1", Compare({}, answer=False, young=young))
+def test_only_a_truncated_response_to_an_empty_node_announces_more(elements, syncing, more):
+    effects = throttled(elements).members["n0"].receive("n1", Compare({}, answer=False, syncing=syncing))
     assert [message.more for message in messages(effects, Missing)] == [False, more]
 
 
 def test_a_duplicated_response_requests_the_rest_only_once():
-    effects = throttled(5).members["n0"].receive("n1", Compare({}, answer=False, young=True))
+    effects = throttled(5).members["n0"].receive("n1", Compare({}, answer=False, syncing=True))
     empty = One("n1", 2, seed=2)
     requests = [messages(empty.receive("n0", part), Compare) for part in messages(effects, Missing) * 2]
     assert list(map(len, requests)) == [0, 1, 0, 0]
@@ -165,12 +165,12 @@ def test_a_duplicated_response_requests_the_rest_only_once():
 def test_a_departed_node_does_not_announce_more():
     departed = throttled(5).members["n0"]
     departed.ask(type="leave")
-    effects = departed.receive("n1", Compare({}, answer=False, young=True))
+    effects = departed.receive("n1", Compare({}, answer=False, syncing=True))
     assert [message.more for message in messages(effects, Missing)] == [False, False]
 
 
 def test_the_initial_sync_continues_if_gossip_overtook_the_end_of_a_response():
-    effects = throttled(5).members["n0"].receive("n1", Compare({}, answer=False, young=True))
+    effects = throttled(5).members["n0"].receive("n1", Compare({}, answer=False, syncing=True))
     first, last = messages(effects, Missing)
     empty = One("n1", 2, seed=2)
     empty.receive("n0", News((), last.updates))

@@ -9,13 +9,13 @@ from nodes.gossip import log
 from nodes.gossip.clocks import Clocks
 from nodes.gossip.core import Gossip
 from nodes.gossip.crdt import Data
+from nodes.gossip.initial_sync import InitialSync
 from nodes.gossip.invariants import Steps
 from nodes.gossip.members import Members
 from nodes.gossip.membership import Membership
 from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, News, Ping, PushPull
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.replica import Replica
-from nodes.gossip.youth import Youth
 from tests.nodes.gossip.one import MS, Few, One, messages, news, removed_while_cut_off, sent
 
 
@@ -105,10 +105,10 @@ def a_sole_founder_starts():
 
 def an_empty_peer_falls_silent():
     one = One(core=checked(), n=5)
-    one.receive("n1", Compare({}, answer=False, young=True))
+    one.receive("n1", Compare({}, answer=False, syncing=True))
     ask_for_data(one)
     one.ms += 60_000
-    one.receive("n2", Compare({}, answer=False, young=True))
+    one.receive("n2", Compare({}, answer=False, syncing=True))
 
 
 def a_node_writes_before_and_after_it_is_alone():
@@ -180,11 +180,11 @@ def a_removed_member_is_accused():
 @pytest.mark.parametrize(
     ("steps", "owner", "name", "broken", "why"),
     [
-        (a_peer_has_more, Youth, "awaited", lambda *_: [], "without the data that n1 had offered"),
-        (a_peer_is_silent, Youth, "_all_responded", lambda _: True, "before n2 had time to respond"),
+        (a_peer_has_more, InitialSync, "awaited", lambda *_: [], "without the data that n1 had offered"),
+        (a_peer_is_silent, InitialSync, "_all_responded", lambda _: True, "before n2 had time to respond"),
         (a_sole_founder_starts, Members, "outsiders", lambda *_: [], "without asking whether n1"),
-        (a_sole_founder_starts, Youth, "_is_new", lambda _: False, "kept waiting"),
-        (an_empty_peer_falls_silent, Youth, "advance", lambda *_: None, "confirming that a majority"),
+        (a_sole_founder_starts, InitialSync, "_is_new", lambda _: False, "kept waiting"),
+        (an_empty_peer_falls_silent, InitialSync, "advance", lambda *_: None, "confirming that a majority"),
         (a_node_writes_before_and_after_it_is_alone, Gossip, "_time", lambda _: 0, "its peers' clocks"),
         (
             a_node_writes_before_and_after_it_is_alone,

@@ -243,7 +243,7 @@ def test_a_member_that_has_left_does_not_request_the_updates_that_it_would_disca
     effects = left.receive("n0", Compare({"n0/1": 2}, answer=True))
     assert not messages(effects, Compare)
     assert [u.value for m in messages(effects, Missing) for u in m.updates] == ["old"]
-    assert messages(left.receive("n0", Compare({"n0/1": 2}, answer=True, young=True)), Compare)
+    assert messages(left.receive("n0", Compare({"n0/1": 2}, answer=True, syncing=True)), Compare)
 
 
 @pytest.mark.parametrize("lost_reports", [0, 3])

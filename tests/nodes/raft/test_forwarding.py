@@ -173,13 +173,13 @@ def test_a_request_before_the_first_heartbeat_fails_definitely_and_succeeds_afte
 
 def test_sessions_outlive_a_protocol_upgrade_that_comes_late():
     c = Timed(session_ms=3000)
-    c.core("n2").last_edition, c.core("n2").fresh = 0, False
+    c.core("n2").last_version, c.core("n2").fresh = 0, False
     c.elect("n0")
     c.run(3500)
     c.script("request n0 a:1 write key=k value=old", "settle")
-    assert c.core("n0").edition == 0
-    c.core("n2").last_edition = 1
+    assert c.core("n0").version == 0
+    c.core("n2").last_version = 1
     c.run(150)
     c.script("request n0 b:1 write key=k value=new", "settle")
-    assert c.core("n0").edition == 1
+    assert c.core("n0").version == 1
     assert c.core("n0").sessions.has_seen("a", 1)

@@ -150,7 +150,7 @@ class TrustsEveryPeer(Raft):
 
 
 class NeverUpgrades(Raft):
-    def _upgrade_protocol(self, edition):
+    def _upgrade_protocol(self, version):
         pass
 
 

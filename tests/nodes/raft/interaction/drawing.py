@@ -39,12 +39,12 @@ def _entries(entries: tuple[raft.Entry, ...]) -> str:
     return "[" + " ".join(entry(e) for e in entries) + "]"
 
 
-def edition(m: Any) -> str:
-    return f", edition {m.edition}" if m.edition else ""
+def version(m: Any) -> str:
+    return f", version {m.version}" if m.version else ""
 
 
 RECORDS = {
-    raft.HardState: lambda r: f"hard(term {r.term}, vote {r.vote or 'none'}{edition(r)})",
+    raft.HardState: lambda r: f"hard(term {r.term}, vote {r.vote or 'none'}{version(r)})",
     raft.Snapshot: lambda r: f"snapshot(after {r.index} of term {r.term}, piece {r.number})",
     raft.Beginning: lambda r: f"beginning(after {r.index} of term {r.term})",
     raft.Entries: lambda r: f"entries(from {r.first}: {_entries(r.entries)})",
@@ -75,8 +75,8 @@ MESSAGES = {
     raft.SnapshotArrived: lambda m: (
         f"install_snapshot_ok(term {m.term}, after {m.index}, up to piece {m.number})"
     ),
-    raft.Heartbeat: lambda m: f"heartbeat(term {m.term}, round {m.round}, commit {m.commit}{edition(m)})",
-    raft.HeartbeatReply: lambda m: f"heartbeat_ok(term {m.term}, round {m.round}{edition(m)})",
+    raft.Heartbeat: lambda m: f"heartbeat(term {m.term}, round {m.round}, commit {m.commit}{version(m)})",
+    raft.HeartbeatReply: lambda m: f"heartbeat_ok(term {m.term}, round {m.round}{version(m)})",
     raft.Forward: lambda m: f"forward({m.client}:{m.client_msg_id} {body(m.body)})",
     raft.Forwarded: lambda m: f"forwarded({m.client}:{m.client_msg_id} {body(m.reply)})",
 }

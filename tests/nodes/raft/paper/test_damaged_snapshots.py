@@ -162,7 +162,7 @@ def test_a_candidate_without_pre_votes_is_given_the_log_too():
     c.write(25)
     c.script("request n0 c8:1 write key=last value=1", "stored n0", "drop *>*")
     damage(c, "n0")
-    assert (c.core("n0").edition, c.core("n1").edition) == (1, 0)
+    assert (c.core("n0").version, c.core("n1").version) == (1, 0)
     assert c.go(20_000, c.serving) is not None, f"n1 is in term {c.core('n1').term}"
 
 
@@ -173,7 +173,7 @@ def test_the_time_in_the_log_never_goes_back():
     for i in range(50):
         c.do(f"request n0 w:{i} write key=k value=1")
         c.go(100)
-    assert c.core("n1").edition == 0
+    assert c.core("n1").version == 0
     c.script("kill n0", "kill n1", "restart n1")
     c.lose = lambda *_: False
     c.queue.clear()
@@ -197,7 +197,7 @@ def test_a_leader_does_not_campaign():
     c.script("drop *>*", "request n1 x:1 write key=k value=1", "settle n0 n1", "kill n1")
     c.queue.clear()
     damage(c, "n0")
-    assert c.core("n0").edition == 0
+    assert c.core("n0").version == 0
     c.go(1000, lambda: c.leaders() == ["n0"])
     term, log = c.core("n0").term, c.core("n2").log
     c.queue.clear()  # its first Append and heartbeat are lost, and a late copy of n2's request arrives

@@ -187,7 +187,7 @@ def test_5_2_a_rejected_candidate_does_not_put_off_the_election_of_a_node_with_a
 
 def test_5_2_a_pre_vote_that_meets_a_later_term_is_repeated_at_once():
     one = One(term=3, terms=(1, 3))
-    one.core.edition = 1
+    one.core.version = 1
     assert set(messages(one.timer())) == {RequestPreVote(4, 2, 3)}
     assert set(messages(one.receive("n1", PreVote(8, 4, granted=False)))) == {RequestPreVote(9, 2, 3)}
     assert set(messages(one.receive("n1", PreVote(8, 9, granted=True)))) == {RequestVote(9, 2, 3)}

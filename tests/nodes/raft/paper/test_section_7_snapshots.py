@@ -143,7 +143,7 @@ def test_7_an_unfinished_snapshot_does_not_lend_its_configuration_to_earlier_ent
     cluster.config["log_entries_max"] = 2
     cluster.writes.clear()
     cluster.script("kill n1", "restart n1", "drop *>*")
-    cluster.arrive("n0", "n1", Heartbeat(1, 1, commit=2, edition=1))
+    cluster.arrive("n0", "n1", Heartbeat(1, 1, commit=2, version=1))
     cluster.script("stored n1", "stored n1")
     records = [record for node, effect in cluster.writes if node == "n1" for record in effect.records]
     (first,) = [record for record in records if isinstance(record, Snapshot) and record.number == 1]
@@ -232,7 +232,7 @@ def test_7_a_new_member_stores_no_empty_configuration_for_the_time_before_it_joi
     cluster = Timed(3, log_entries_max=2).boot()
     cluster.do("spare n3")
     entries = (cluster.core("n0").log[1],) * 3
-    cluster.arrive("n0", "n3", Heartbeat(1, 1, commit=0, edition=1))
+    cluster.arrive("n0", "n3", Heartbeat(1, 1, commit=0, version=1))
     cluster.arrive("n0", "n3", Append(1, 0, 0, entries, commit=3))
     cluster.do("settle n3")
     records = [record for node, effect in cluster.writes if node == "n3" for record in effect.records]

@@ -101,11 +101,11 @@ def test_members_use_what_is_new_once_all_know_it():
             assert len({cluster.core(n).machine.digest for n in cluster.members}) == 1
             if earlier:
                 assert cluster.core(leader).sessions.now == 0, "an earlier member forgets no client"
-                assert {cluster.core(n).edition for n in cluster.members} == {0}
+                assert {cluster.core(n).version for n in cluster.members} == {0}
                 assert cluster.core(leader).log.start == 0, "nobody could be sent a snapshot"
                 refusal = 'code=11 text="some members may still run an earlier release"'
                 assert refusal in cluster.script(f"request {leader} c:9 remove_member member=n0")[0]
-    assert {cluster.core(n).edition for n in cluster.members} == {1}
+    assert {cluster.core(n).version for n in cluster.members} == {1}
     assert cluster.core("n2").log.start > 0
     cluster.script("pass 1000", "request n2 c:1 write key=x value=1", "settle")
     assert cluster.core("n2").sessions.now >= 1000
@@ -120,7 +120,7 @@ def test_a_new_cluster_does_not_wait_for_a_founder_that_never_starts():
     cluster.do("request n0 c1:1 replace_member member=n2 by=n3")
     cluster.run(200)
     assert cluster.answers("c1") == ["replace_member_ok"]
-    assert {cluster.core(n).edition for n in ("n0", "n1", "n3")} == {1}
+    assert {cluster.core(n).version for n in ("n0", "n1", "n3")} == {1}
     assert cluster.core("n0").log.start > 0
 
 
@@ -129,7 +129,7 @@ def test_a_cluster_that_an_earlier_release_founded_waits_for_a_member_that_is_do
     cluster.do("kill n2")
     cluster.run(1500)
     assert cluster.leaders()
-    assert {cluster.core(n).edition for n in ("n0", "n1")} == {0}
+    assert {cluster.core(n).version for n in ("n0", "n1")} == {0}
 
 
 def test_a_new_cluster_waits_for_a_member_that_runs_an_earlier_release():
@@ -137,14 +137,14 @@ def test_a_new_cluster_waits_for_a_member_that_runs_an_earlier_release():
     cluster.elect("n0")
     for _ in range(20):
         cluster.script("pass 50", "timer n0 heartbeat", "settle")
-    assert (cluster.leaders(), cluster.core("n0").edition) == (["n0"], 0)
+    assert (cluster.leaders(), cluster.core("n0").version) == (["n0"], 0)
 
 
 def test_a_leader_that_missed_the_upgrade_learns_it_from_a_follower():
     cluster = Timed(3)
     cluster.elect("n0")
     cluster.script("timer n0 heartbeat", "drop n0>n1", "settle", "kill n0")
-    assert (cluster.core("n1").edition, cluster.core("n2").edition) == (0, 1)
+    assert (cluster.core("n1").version, cluster.core("n2").version) == (0, 1)
     cluster.do("pass 150")
     cluster.elect("n1")
-    assert cluster.core("n1").edition == 1
+    assert cluster.core("n1").version == 1

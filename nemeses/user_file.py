@@ -19,10 +19,10 @@ import msgspec
 from nemeses.draws import Draws
 from nemeses.family import LIFE, MOTION, Effect, Family, Shape, Words, each, linger
 from nemeses.fault import Fault
+from nemeses.phrases import Phrase, listing, of_nodes
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
-from nemeses.words import Phrase, listing, of_nodes
-from splitbrain_loader import OwnFileError, failure, load
+from splitbrain_loader import UserFileError, failure, load
 
 Act = Callable[[str, int], Any]
 """a user's function that is called with a member's host and port; it returns False if it had no effect"""
@@ -36,7 +36,7 @@ SHAPES = (
 def from_file(name: str) -> Family:
     """Load a user's family of faults from a Python file. The path is the family's name.
 
-    Raises OwnFileError with a one-line message.
+    Raises UserFileError with a one-line message.
     """
     file = load(name)
     namespace = file.settings
@@ -44,7 +44,7 @@ def from_file(name: str) -> Family:
     if isinstance(found, Family):
         return guarded(msgspec.structs.replace(found, name=name), name)
     if not callable(namespace.get("begin")):
-        raise OwnFileError(
+        raise UserFileError(
             f"{name}: the file must define either `FAMILY` or the function `begin(host, port)`"
         )
     summary = (file.module.__doc__ or "").strip().partition("\n")[0]
@@ -60,7 +60,7 @@ def from_file(name: str) -> Family:
 
 
 def guarded(family: Family, file: str) -> Family:
-    """Wrap a user's family so that its mistakes raise an OwnFileError that names ``file``."""
+    """Wrap a user's family so that its mistakes raise an UserFileError that names ``file``."""
     return msgspec.structs.replace(family, applied=partial(_guarded, file, family))
 
 
@@ -79,9 +79,9 @@ async def _guarded(
                 outside = e
                 raise
     except Exception as e:
-        if e is outside or isinstance(e, OwnFileError) or not _is_mistake(e, file, port):
+        if e is outside or isinstance(e, UserFileError) or not _is_mistake(e, file, port):
             raise
-        raise OwnFileError(f"{file}: `applied` raised {failure(file, e)}") from e
+        raise UserFileError(f"{file}: `applied` raised {failure(file, e)}") from e
     _check_recordable(file, effect, "evidence")
 
 
@@ -99,19 +99,19 @@ def _is_mistake(error: Exception, file: str, port: FaultPort) -> bool:
 def _check_targets(file: str, effect: object) -> None:
     targets = getattr(effect, "targets", None)
     if not isinstance(targets, Iterable):
-        raise OwnFileError(f"{file}: the `targets` of the Effect must be a list of node names")
+        raise UserFileError(f"{file}: the `targets` of the Effect must be a list of node names")
     if isinstance(targets, list):
         _check_recordable(file, effect, "targets")
 
 
 def _check_recordable(file: str, effect: object, field: str) -> None:
-    """Raise OwnFileError unless this field of ``effect`` can be written to the history."""
+    """Raise UserFileError unless this field of ``effect`` can be written to the history."""
     if not hasattr(effect, field):
-        raise OwnFileError(f"{file}: `applied` yielded {type(effect).__name__}; expected an Effect")
+        raise UserFileError(f"{file}: `applied` yielded {type(effect).__name__}; expected an Effect")
     try:
         msgspec.json.encode(getattr(effect, field))
     except (TypeError, ValueError, RecursionError) as e:
-        raise OwnFileError(f"{file}: the `{field}` of the Effect cannot be stored as JSON: {e}") from e
+        raise UserFileError(f"{file}: the `{field}` of the Effect cannot be stored as JSON: {e}") from e
 
 
 def _applied(
@@ -137,7 +137,7 @@ def _applied(
                 try:
                     await port.visit(node, end)
                 except Exception as e:
-                    raise OwnFileError(f"{name}: `end` failed on {node} with {failure(name, e)}") from e
+                    raise UserFileError(f"{name}: `end` failed on {node} with {failure(name, e)}") from e
 
         try:
             await each(port, chosen.nodes, act)

@@ -8,7 +8,7 @@ from typing import Any
 
 from checkers.record import TraceEvent
 from checkers.requests import SETUP_CLIENT, named, ordinal, parse
-from harness.diagnosis import words
+from harness.diagnosis import prose
 
 
 def _request(identity: str) -> str:
@@ -38,7 +38,7 @@ def _appended(data: dict[str, Any]) -> str:
         f"{first + n} (term {term}{f', {_request(who)}' if who else ''})"
         for n, (term, who) in enumerate(entries)
     ]
-    return f"appended {'entry' if len(shown) == 1 else 'entries'} {words.listing(shown, 5)}"
+    return f"appended {'entry' if len(shown) == 1 else 'entries'} {prose.listing(shown, 5)}"
 
 
 def _started(data: dict[str, Any]) -> str:
@@ -90,13 +90,13 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     "decide": lambda d: (
         (
             f"decided block {d['id'][:8]} at height {d['height']}, round {d['round']}: "
-            f"{words.listing([_request(one) for one in d['value']] or ['no request'], 6)}"
+            f"{prose.listing([_request(one) for one in d['value']] or ['no request'], 6)}"
         )
         if "height" in d
         else f"decided {named(str(d['value']))} at index {d['index']}"
     ),
     "update": lambda d: (
-        f"accepted {'add' if d['f'] == 'count' else d['f']} {words.compact(d['value'])} as {_update(d['id'])}"
+        f"accepted {'add' if d['f'] == 'count' else d['f']} {prose.compact(d['value'])} as {_update(d['id'])}"
     ),
     "learned": lambda d: f"received {_update(d['id'])} from {d['from']}",
     "forgot": lambda d: f"dropped the tombstone for a removal ({_update(d['id'])})",
@@ -122,6 +122,6 @@ def trace_words(event: TraceEvent) -> str:
             return _describe_membership(event)
         if event.kind == "heard":
             return _describe_statement(event)
-        return formatter(event.data) if formatter else words.compact(event.data)
+        return formatter(event.data) if formatter else prose.compact(event.data)
     except (KeyError, TypeError, ValueError):
-        return words.compact(event.data)
+        return prose.compact(event.data)

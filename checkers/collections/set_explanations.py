@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import Op
 from checkers.operations import Operation
 from checkers.running import Findings
-from checkers.words import canonical, identity, listing, moment, plural, who
 
 ADDS = frozenset({"add", "broadcast"})
 

@@ -1,6 +1,6 @@
 """Online checking by re-running a batch checker on the growing history.
 
-``Following`` re-checks all ops each time the history has grown by 50%, which in total costs at most three times as
+``Periodic`` re-checks all ops each time the history has grown by 50%, which in total costs at most three times as
 much as the final check. If the caller passes a clock, a check that took t seconds is also repeated after 10 t
 seconds. Without a clock, checks happen at the same op counts on every machine.
 """
@@ -23,7 +23,7 @@ PAGE = 1000
 """number of ops to buffer before converting them to columns"""
 
 
-class Following:
+class Periodic:
     """An adapter that turns a batch checker into an online one by periodically re-running it on all ops so far.
 
     The checker must declare ``lasting``, meaning that later ops cannot undo a violation (checkers/record.py). The

@@ -5,7 +5,7 @@ from __future__ import annotations
 from queue import SimpleQueue
 
 from fleet.client import Claim, Fleet
-from fleet.keeper import Keeper
+from fleet.lease_renewal import LeaseRenewer
 from tests.fleet.mock import member
 
 PATIENCE_S = 30
@@ -25,16 +25,16 @@ def test_a_claim_is_renewed_until_it_is_lost_and_given_back_at_the_end():
         return answers.pop(0) if body["name"] == "lost" and answers else RENEWED
 
     with member(answer) as (port, _), Fleet(f"127.0.0.1:{port}", patience_s=0) as fleet:
-        keeper = Keeper(fleet, lease_s=0.01)
-        keeper.keep(Claim("lost", 7, until=0))
+        renewer = LeaseRenewer(fleet, lease_s=0.01)
+        renewer.keep(Claim("lost", 7, until=0))
         for _ in range(4):
             assert seen.get(timeout=PATIENCE_S) == ("renew", "lost", 7)
-        keeper.keep(Claim("kept", 8, until=0))
+        renewer.keep(Claim("kept", 8, until=0))
         for _ in range(2):
             assert seen.get(timeout=PATIENCE_S) == ("renew", "kept", 8)
-        assert [claim.name for claim in keeper.held] == ["kept"]
-        assert keeper.get("lost").token == 7
-        keeper.close()
+        assert [claim.name for claim in renewer.held] == ["kept"]
+        assert renewer.get("lost").token == 7
+        renewer.close()
         left = [seen.get(timeout=PATIENCE_S)]
         while left[-1][0] == "renew":
             left.append(seen.get(timeout=PATIENCE_S))

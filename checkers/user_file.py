@@ -15,10 +15,10 @@ from checkers.operations import Operation, operations
 from checkers.record import Checker, Record
 from checkers.result import Anomaly, Result
 from checkers.running import KEPT_MAX
-from splitbrain_loader import OwnFileError, failure, load
+from splitbrain_loader import UserFileError, failure, load
 
 
-class OwnCheck:
+class FunctionChecker:
     """A checker that wraps a user-defined function ``check(operations)``."""
 
     def __init__(self, path: str, function: Callable[[Sequence[Operation]], Iterable[Any] | None]) -> None:
@@ -33,10 +33,10 @@ class OwnCheck:
         coverage = {"operations": done}
         try:
             found = [self._anomaly(finding) for finding in self._function(paired) or ()]
-        except OwnFileError:
+        except UserFileError:
             raise
         except Exception as e:
-            raise OwnFileError(f"{self._path}: {failure(self._path, e)}") from e
+            raise UserFileError(f"{self._path}: {failure(self._path, e)}") from e
         if found:
             kinds = {anomaly.type: 0 for anomaly in found}
             for anomaly in found:
@@ -57,14 +57,14 @@ class OwnCheck:
                 str(kind), sorted({i for one in shown for i in one.indexes()}), explanation=str(text)
             )
         except (TypeError, ValueError, AttributeError) as e:
-            raise OwnFileError(
+            raise UserFileError(
                 f"{self._path}: check yielded {finding!r}; expected an anomaly name, a list of operations and "
                 "an explanation"
             ) from e
 
 
 def checker(name: str) -> Callable[[], Checker]:
-    """Load the Python file ``name`` and return a factory for the checker that it defines. Raises OwnFileError if it
+    """Load the Python file ``name`` and return a factory for the checker that it defines. Raises UserFileError if it
     defines none.
     """
     namespace = load(name).settings
@@ -72,5 +72,5 @@ def checker(name: str) -> Callable[[], Checker]:
         made: Callable[[], Checker] = namespace["CHECKER"]
         return made
     if not callable(namespace.get("check")):
-        raise OwnFileError(f"{name}: expected the file to define `check(operations)` or `CHECKER`")
-    return partial(OwnCheck, name, namespace["check"])
+        raise UserFileError(f"{name}: expected the file to define `check(operations)` or `CHECKER`")
+    return partial(FunctionChecker, name, namespace["check"])

@@ -9,7 +9,7 @@ from fleet.client import LEASE_S, Claim, Fleet
 from fleet.errors import PRECONDITION_FAILED, Refused, Unknown
 
 
-class Keeper:
+class LeaseRenewer:
     """A set of claims (leases on locks or tasks) that a background thread renews until ``close`` is called.
 
     ``get`` still returns a claim after its lease has expired, so that the task's result can be submitted; the fleet
@@ -23,7 +23,7 @@ class Keeper:
         """by name, and whether the claim is on a task"""
         self._lost: set[int] = set()
         self._closed = threading.Event()
-        threading.Thread(target=self._renew_loop, name="keeper", daemon=True).start()
+        threading.Thread(target=self._renew_loop, name="renewer", daemon=True).start()
 
     def keep(self, claim: Claim) -> None:
         self._held[_key(claim)] = claim

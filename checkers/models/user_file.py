@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from checkers.models.model import Model, ModelError
-from splitbrain_loader import OwnFileError, load
+from splitbrain_loader import UserFileError, load
 
 
 def is_in_file(name: str) -> bool:
@@ -20,7 +20,7 @@ def from_file(name: str) -> Model:
     attribute = attribute or "MODEL"
     try:
         held = vars(load(path).module)
-    except OwnFileError as e:
+    except UserFileError as e:
         raise ModelError(str(e)) from e
     found = held.get(attribute)
     if not isinstance(found, Model):

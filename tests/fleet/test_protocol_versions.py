@@ -53,7 +53,7 @@ def test_both_releases_apply_a_log_alike_and_read_each_others_snapshots(tmp_path
         for step in range(150):
             if step == 40:
                 given.append([board.figures, snapshot(board).hex(), log := []])
-            log.append([5 * step, body := random_request(draws, tokens, first_edition=True)])
+            log.append([5 * step, body := random_request(draws, tokens, first_version=True)])
             board.pass_time(5 * step)
             if "until" in (reply := board.apply(body)) and "name" in reply:
                 tokens[reply["name"]] = reply["token"]
@@ -71,7 +71,7 @@ def test_both_releases_apply_a_log_alike_and_read_each_others_snapshots(tmp_path
 
 
 class FirstRelease(Member):
-    last_edition = 1
+    last_version = 1
 
 
 class Mixed(Timed):

@@ -49,7 +49,7 @@ def decision(decided: Certificate, proposer: str) -> dict[str, object]:
     }
 
 
-class Testimony:
+class VoteLog:
     """A bounded store of signed votes and proposals. ``hear`` adds one, and returns trace events if it is new."""
 
     __slots__ = ("_heard",)

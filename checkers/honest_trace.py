@@ -16,13 +16,13 @@ LYING = "lying"
 """the trace event of a node on which a Byzantine fault was injected"""
 
 
-class Witnesses:
+class ByzantineFilter:
     """A trace filter that remembers which nodes have turned Byzantine, so that their later events can be ignored."""
 
     def __init__(self) -> None:
         self._liars: set[str] = set()
 
-    def believes(self, node: str, kind: str) -> bool:
+    def accepts(self, node: str, kind: str) -> bool:
         """Process the next trace event, and return False if its node turned Byzantine before it."""
         if node in self._liars:
             return (
@@ -32,22 +32,22 @@ class Witnesses:
             self._liars.add(node)
         return True
 
-    def believed(self, events: Sequence[TraceEvent]) -> Sequence[TraceEvent]:
-        """Process the next trace events, and return those for which ``believes`` is true."""
+    def accepted(self, events: Sequence[TraceEvent]) -> Sequence[TraceEvent]:
+        """Process the next trace events, and return those for which ``accepts`` is true."""
         if not self._liars and LYING not in [event.kind for event in events]:
             return events
-        return [event for event in events if self.believes(event.node, event.kind)]
+        return [event for event in events if self.accepts(event.node, event.kind)]
 
 
-class Testimony:
+class HonestTrace:
     """A re-iterable view of a trace that omits the events a node emitted after it turned Byzantine."""
 
     def __init__(self, trace: Iterable[TraceEvent]) -> None:
         self._trace = trace
 
     def __iter__(self) -> Iterator[TraceEvent]:
-        witnesses = Witnesses()
-        return (event for event in self._trace if witnesses.believes(event.node, event.kind))
+        honest = ByzantineFilter()
+        return (event for event in self._trace if honest.accepts(event.node, event.kind))
 
 
 def liars(history: Iterable[Op]) -> tuple[str, ...]:

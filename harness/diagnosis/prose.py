@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-import nemeses.words
+import nemeses.phrases
 from checkers.history import Op
 from checkers.result import Anomaly
 
@@ -16,7 +16,7 @@ SECOND = 1_000_000_000
 QUOTE_MAX = 400
 
 # Re-exported so that reports and fault descriptions format counts, lists and durations alike.
-count, listing, duration = nemeses.words.count, nemeses.words.listing, nemeses.words.duration
+count, listing, duration = nemeses.phrases.count, nemeses.phrases.listing, nemeses.phrases.duration
 
 # A plain-language description of each anomaly type. Lookups ignore case, spaces, dashes and underscores. Sources:
 # Adya 1999 (G0..G2), Jepsen, and figure 3 of the Raft paper.

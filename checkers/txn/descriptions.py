@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Protocol
 
+from checkers.formatting import moment, seconds, who
 from checkers.micro_ops import micro_ops as micro_ops_of
 from checkers.micro_ops import outcome
 from checkers.operations import Operation
@@ -13,7 +14,6 @@ from checkers.txn.cycles import Cycle
 from checkers.txn.graph import CLASS_NAMES, PROCESS, RT
 from checkers.txn.kinds import Edge
 from checkers.txn.micro import Micro, indexes
-from checkers.words import moment, seconds, who
 
 SHOWN_MAX = 6
 """how many elements of a list are shown, from its end"""

@@ -9,12 +9,12 @@ import msgspec
 
 from checkers.byzantine.signatures import Chain
 from checkers.history import MalformedHistoryError, Op
+from checkers.honest_trace import LYING, ByzantineFilter
 from checkers.record import TraceEvent
 from checkers.stepwise import Disturbances, Stepwise, names
-from checkers.testimony import LYING, Witnesses
 
 
-class Testimony(Stepwise):
+class HonestChecker(Stepwise):
     """A checker that uses only the events of honest members. ``hearing`` maps each kind of event to its handler.
 
     Events are ignored until a ``started`` event has supplied the cluster's public keys. A member's events are also
@@ -24,7 +24,7 @@ class Testimony(Stepwise):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self.liars = frozenset(names(self.options, "byzantine"))
-        self.witnesses = Witnesses()
+        self.filter = ByzantineFilter()
         self.disturbances = Disturbances()
         self.chain: Chain | None = None
         self.hearing: dict[str, Callable[[TraceEvent], None]] = {"started": self._started}
@@ -36,7 +36,7 @@ class Testimony(Stepwise):
         take = self.hearing.get(event.kind)
         if take is None and event.kind != LYING:
             return  # fast path: no handler for this kind of event
-        if not self.witnesses.believes(event.node, event.kind) or event.node in self.liars:
+        if not self.filter.accepts(event.node, event.kind) or event.node in self.liars:
             return
         if take is None or (self.chain is None and "chain" not in event.data):
             return

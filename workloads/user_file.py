@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from checkers.history import Op
-from splitbrain_loader import OwnFileError, failure, load
+from splitbrain_loader import UserFileError, failure, load
 from workloads.generators import Context, Draws, Gen, Spec, concat, count, each_thread, limit, one
 from workloads.options import resolve
 from workloads.port import FINAL_REQUESTS, Call, Workload
@@ -27,7 +27,7 @@ DEFAULT_CHECKERS = ("stats", "availability", "progress")
 """checkers that a user's workload gets in addition to those that its file names"""
 
 
-class OwnClient:
+class UserClient:
     """Sends each operation as a request whose type is the operation's ``f``."""
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
@@ -51,7 +51,7 @@ def _fields(value: Any) -> dict[str, Any]:
 
 
 def judges_only(name: str) -> bool:
-    """Return whether this is a Python file with a checker and no workload. Raises OwnFileError."""
+    """Return whether this is a Python file with a checker and no workload. Raises UserFileError."""
     return (
         name.endswith(".py")
         and not load(name).settings.keys() & {"request", "requests", "WORKLOAD"}
@@ -64,7 +64,7 @@ def _has_checker(name: str) -> bool:
 
 
 def from_file(name: str) -> Workload:
-    """Load a user's workload from a Python file. Raises OwnFileError with a one-line message."""
+    """Load a user's workload from a Python file. Raises UserFileError with a one-line message."""
     namespace = load(name).settings
     if isinstance(namespace.get("WORKLOAD"), Workload):
         found: Workload = namespace["WORKLOAD"]
@@ -75,7 +75,7 @@ def from_file(name: str) -> Workload:
             if judges_only(name)
             else ""
         )
-        raise OwnFileError(
+        raise UserFileError(
             f"{name}: the file must define either WORKLOAD, or both `requests` (a set of request types) and "
             f"the function `request(number, random)`{hint}"
         )
@@ -83,7 +83,7 @@ def from_file(name: str) -> Workload:
     first = tuple(namespace.get("setup", ()))
     return Workload(
         name=Path(name).stem,
-        client=OwnClient,
+        client=UserClient,
         generator=partial(_generator, name, namespace["request"]),
         final=partial(_final, name, namespace["request"], tuple(namespace.get("final", ()))),
         reads=frozenset(namespace.get("reads", ())),
@@ -115,12 +115,12 @@ def _next_request(name: str, request: Request, ctx: Context, number: int) -> Spe
     try:
         body = request(number, ctx.stream)
     except Exception as e:
-        raise OwnFileError(f"{name}: request: {failure(name, e)}") from e
+        raise UserFileError(f"{name}: request: {failure(name, e)}") from e
     return _spec(name, body)
 
 
 def _spec(name: str, body: Any) -> Spec:
     if not isinstance(body, Mapping) or "type" not in body:
-        raise OwnFileError(f"{name}: expected a request such as {{'type': 'read', 'key': 3}}, got {body!r}")
+        raise UserFileError(f"{name}: expected a request such as {{'type': 'read', 'key': 3}}, got {body!r}")
     fields = {field: value for field, value in body.items() if field not in ("type", "key")}
     return str(body["type"]), body.get("key"), _value(fields)

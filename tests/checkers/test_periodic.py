@@ -10,8 +10,8 @@ import pytest
 
 from checkers import registry
 from checkers.columns import History
-from checkers.following import EFFORT, PATIENCE, Following
 from checkers.history import MalformedHistoryError, Op
+from checkers.periodic import EFFORT, PATIENCE, Periodic
 from checkers.record import Record
 from checkers.result import Result
 from tests.checkers.histories import History as Made
@@ -135,7 +135,7 @@ def ops(count: int) -> list[Op]:
 @pytest.mark.parametrize("count", [10, 1000, 20_000])
 def test_a_loop_over_a_run_costs_three_batches_at_the_most(count: int) -> None:
     noting = Noting()
-    online = Following(noting)
+    online = Periodic(noting)
     for op in ops(count):
         online.observe(op)
     assert sum(noting.asked) <= 3 * count
@@ -143,7 +143,7 @@ def test_a_loop_over_a_run_costs_three_batches_at_the_most(count: int) -> None:
 
 def test_before_the_end_a_search_is_bounded_by_what_it_explores_and_not_by_time() -> None:
     noting = Noting()
-    online = Following(noting, {"model": "register"})
+    online = Periodic(noting, {"model": "register"})
     online.observe_all(ops(50))
     online.observe(ops(51)[-1])
     assert online.verdict() == "valid"
@@ -162,7 +162,7 @@ def test_by_a_clock_the_batch_is_asked_when_ten_times_as_long_has_passed_as_it_t
         now[0] += 2.0
 
     noting = Noting(spends)
-    online = Following(noting, clock=lambda: now[0])
+    online = Periodic(noting, clock=lambda: now[0])
     online.observe_all(ops(1000))
     asked_at, noting.asked = now[0], []
     for op in ops(100):
@@ -175,7 +175,7 @@ def test_by_a_clock_the_batch_is_asked_when_ten_times_as_long_has_passed_as_it_t
 
 def test_columns_stay_columns_until_more_comes() -> None:
     noting = Noting()
-    online = Following(noting)
+    online = Periodic(noting)
     columns = History.from_ops(ops(10))
     online.observe_all(columns)
     assert noting.history is columns

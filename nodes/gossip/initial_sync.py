@@ -1,18 +1,18 @@
 """The initial sync: decides how long a member that starts empty waits for its peers' data.
 
-A waiting member is called *young*. It waits because it may have lost its disk, and cannot remove or overwrite values
-that it has not fetched yet. The wait ends when it has caught up with all live peers that have shown it data, and all
-its live neighbours have responded or had a probe interval to do so. It also ends when the cluster turns out to be
-new: no live peer is known to have data, and either
+A waiting member is called *syncing*. It waits because it may have lost its disk, and cannot remove or overwrite
+values that it has not fetched yet. The wait ends when it has caught up with all live peers that have shown it data,
+and all its live neighbours have responded or had a probe interval to do so. It also ends when the cluster turns out
+to be new: no live peer is known to have data, and either
 
-- the whole address book is young, or
-- the other nodes, which may hold the data, have had a probe interval to respond, and the young ones are a majority of
-  the address book, or of both the founders and the current members.
+- the whole address book is syncing, or
+- the other nodes, which may hold the data, have had a probe interval to respond, and the syncing ones are a majority
+  of the address book, or of both the founders and the current members.
 
-Young members pass on the names of other young ones, so the count does not depend on the overlay. A name travels
+Syncing members pass on the names of other syncing ones, so the count does not depend on the overlay. A name travels
 with its age and expires, because that node may have got data since.
 
-A node that has just received data can therefore still count as young for 8 * (``probe_timeout_ms`` + 2 *
+A node that has just received data can therefore still count as syncing for 8 * (``probe_timeout_ms`` + 2 *
 ``gossip_interval_ms``), or 7.2 s by default.
 """
 
@@ -34,16 +34,16 @@ def _is_majority(some: int, of: int) -> bool:
     return 2 * some > of or some > ASKED_MAX
 
 
-class Youth:
+class InitialSync:
     """The state of the initial sync. ``lasts`` is true while the member is waiting."""
 
-    __slots__ = ("_age_max_ms", "_aims", "_hop_ms", "_members", "_now_ms", "_rounds", "_young", "lasts")
+    __slots__ = ("_age_max_ms", "_aims", "_hop_ms", "_members", "_now_ms", "_rounds", "_syncing", "lasts")
 
     def __init__(self, members: Members, config: GossipConfig, *, lasts: bool) -> None:
         self.lasts = lasts
         self._members = members
         self._now_ms = 0
-        self._young: dict[str, int] = {}
+        self._syncing: dict[str, int] = {}
         """other node -> when it last said that it waits for data, by this node's monotonic clock"""
         self._hop_ms = config.probe_timeout_ms
         """the age that a name gains in transit. Without it, two nodes could keep a name fresh between them"""
@@ -58,29 +58,29 @@ class Youth:
         """Note the time, and forget the names that have expired."""
         self._now_ms = now_ns // MS
         oldest = self._now_ms - self._age_max_ms
-        self._young = {name: said for name, said in self._young.items() if said >= oldest}
+        self._syncing = {name: said for name, said in self._syncing.items() if said >= oldest}
 
     def others(self) -> dict[str, int]:
-        """Return the other young nodes to tell a peer about, each with the age of that knowledge in ms."""
-        newest = sorted(self._young.items(), key=lambda item: (-item[1], item[0]))[:ASKED_MAX]
+        """Return the other syncing nodes to tell a peer about, each with the age of that knowledge in ms."""
+        newest = sorted(self._syncing.items(), key=lambda item: (-item[1], item[0]))[:ASKED_MAX]
         return {name: self._now_ms - said for name, said in newest}
 
     def hear(self, member: str, message: Compare) -> None:
         if not self.lasts:
             return
-        if message.young:
+        if message.syncing:
             self._aims.pop(member, None)  # it has lost its data too
             self._note(member, 0)
-            for name, age_ms in zip(message.also_young, chain(message.ages_ms, repeat(0)), strict=False):
+            for name, age_ms in zip(message.also_syncing, chain(message.ages_ms, repeat(0)), strict=False):
                 self._note(name, max(0, age_ms) + self._hop_ms)
         elif member != self._members.me:
-            self._young.pop(member, None)
+            self._syncing.pop(member, None)
             self._aims[member] = message.have
 
     def _note(self, name: str, age_ms: int) -> None:
         if name != self._members.me and self._members.is_listed(name) and age_ms <= self._age_max_ms:
             said = self._now_ms - age_ms
-            self._young[name] = max(said, self._young.get(name, said))
+            self._syncing[name] = max(said, self._syncing.get(name, said))
 
     def asked(self) -> None:
         """Count a round in which this member asked its peers for data."""
@@ -105,23 +105,25 @@ class Youth:
     def _all_responded(self) -> bool:
         members = self._members
         return all(
-            peer in self._aims or peer in self._young
+            peer in self._aims or peer in self._syncing
             for peer in members.near
             if members.may_reach(peer, ("alive", "suspect"))
         )
 
     def _is_new(self) -> bool:
-        members, young = self._members, {self._members.me, *self._young}
+        members, syncing = self._members, {self._members.me, *self._syncing}
         if self._rounds > 0:
-            return len(young) == len(members.names)
-        if _is_majority(len(young), len(members.names)):
+            return len(syncing) == len(members.names)
+        if _is_majority(len(syncing), len(members.names)):
             return True
-        current = [name for name in members.names if name in young or not members.has_left(name)]
+        current = [name for name in members.names if name in syncing or not members.has_left(name)]
         founders = [name for name in current if members.is_founder(name)]
         return all(
-            _is_majority(len(young.intersection(group)), len(group)) for group in (current, founders) if group
+            _is_majority(len(syncing.intersection(group)), len(group))
+            for group in (current, founders)
+            if group
         )
 
     def end(self) -> None:
         self.lasts = False
-        self._young, self._aims = {}, {}
+        self._syncing, self._aims = {}, {}
