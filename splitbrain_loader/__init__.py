@@ -1,7 +1,7 @@
 """Loads users' Python files by path: clients, adapters, MCP servers, workloads, checkers, models and faults.
 
-``checkers`` and ``nemeses`` both load such files and may not import each other, so this package lies below both. It
-imports only the standard library.
+``checkers`` and ``nemeses`` both load such files and may not import each other, so this package lies below both. This
+module imports only the standard library.
 
 A file's top-level names belong to its author, except for those in ``BARE_NAMES``, which is closed. Any setting may be
 given in the mapping ``__splitbrain__``, and new settings only there (docs/extending.md).

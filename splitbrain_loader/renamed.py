@@ -1,0 +1,28 @@
+"""Lets a field of a frozen msgspec struct keep its released name beside its new one.
+
+Both names are fields with the same default, so that the constructor and ``msgspec.structs.replace`` accept either.
+The struct also has the field ``_aliased: tuple[Any, ...] = ()``, and calls ``alias_fields`` in ``__post_init__``.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec.structs import force_setattr
+
+
+def alias_fields(struct: Any, **released: str) -> None:
+    """Give both names of each field the value that was set last. ``released`` maps new names to released ones."""
+    before = struct._aliased  # noqa: SLF001  ``replace`` copies it, which shows the name that it was given
+    defaults = dict(zip(struct.__struct_fields__[::-1], struct.__struct_defaults__[::-1], strict=False))
+    values = []
+    for number, (new, old) in enumerate(released.items()):
+        unchanged = before[number] if before else defaults[old]
+        value = getattr(struct, old)
+        # An empty collection is a new object in each struct.
+        if value is unchanged or (not before and isinstance(value, dict | list | set) and not value):
+            value = getattr(struct, new)
+        force_setattr(struct, new, value)
+        force_setattr(struct, old, value)
+        values.append(value)
+    force_setattr(struct, "_aliased", tuple(values))
