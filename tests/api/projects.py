@@ -13,6 +13,8 @@ CORRECT_PROTOCOL = PROTOCOL.replace("sync=False", "sync=True")
 def pytest_in(directory: Path, *arguments: str, python: tuple[str, ...] = (), stdin: str = "") -> str:
     """Return the output of pytest. To start sooner, it loads no other plugin unless ``-p`` names one."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
+    if old := os.environ.get("SPLITBRAIN_OLD_PYTEST"):  # a directory, from `.ci/nightly old-pytest`
+        inherited["PYTHONPATH"] = old
     done = subprocess.run(
         [sys.executable, *python, "-m", "pytest", "-p", "pytest_splitbrain", *arguments],
         cwd=directory,
