@@ -80,7 +80,9 @@ def up(
     moved: Annotated[
         bool,
         typer.Option(
-            "--moved", help="Use this copy in place of the original fleet. Never start the original again."
+            "--moved",
+            help="Use this copy, made after the original's last `fleet down`, in place of the original. Never "
+            "start the original again, and never use this to restore one machine of several from a backup.",
         ),
     ] = False,
 ) -> int:
@@ -182,7 +184,9 @@ def _take_possession(local: Local, *, moved: bool) -> None:
     else:
         raise UsageError(
             f"fleet up: {local.root} is a copy of {original}, and the two cannot run at the same time. Add "
-            "--moved if the copy replaces the original. To start a new fleet instead, rename the copy first."
+            "--moved only if the original was stopped before it was copied and has not run since. An older "
+            "backup of one machine can split the board or lose notes: rename it, and add this machine as a new "
+            "node. To start a new fleet, also rename the copy first."
         )
 
 
