@@ -12,7 +12,7 @@
 | record, result | the input of a checker; verdicts and anomalies |
 | registry, catalogue | lookup of built-in and third-party checkers; the table of all checkers |
 | own | loading user-defined checkers from Python files |
-| options | the options of all checkers |
+| declarations, options | what a checker declares about itself; shared options, and the validation of options |
 | functions | normalizes operation names (``Op.f``) and rejects unsupported ones |
 | synonyms | the everyday names of operations |
 | unused, attempts, answers | evidence is checked or reported; one check; values that checkers skip |

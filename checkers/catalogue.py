@@ -5,9 +5,7 @@ The table is made from the checkers' classes and docstrings; tests/checkers/test
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from importlib import import_module
 
 from checkers import registry
 from checkers.txn.isolation import VARIANTS
@@ -37,21 +35,8 @@ def _kinds(anomalies: Sequence[str]) -> str:
 
 
 def purpose(name: str) -> str:
-    """Return a checker's one-sentence description: the first sentence of its module docstring, or of its class
-    docstring if the module defines several checkers.
-    """
-    target = registry.BUILT_IN[name]
-    module, _, attribute = target.partition(":")
-    found = import_module(module)
-    texts = [found.__doc__ or ""]
-    if sum(other.startswith(f"{module}:") for other in registry.BUILT_IN.values()) > 1:
-        texts.insert(0, getattr(found, attribute).__doc__ or "")
-    for text in texts:
-        paragraph = " ".join(text.strip().split("\n\n")[0].split())
-        if paragraph and not paragraph.startswith(("Options:", "No options", "Takes no")):
-            sentence = re.split(r"(?<=[.?!])\s", paragraph)[0].removesuffix(".")
-            return _cell(re.sub(r"\s*\((\"[^\"]+\"(,| and)? ?)+\)", "", sentence).rstrip(":"))
-    return ""
+    """Return a checker's one-line summary."""
+    return _cell(registry.describe(name).summary)
 
 
 def _cell(text: str) -> str:

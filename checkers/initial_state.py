@@ -14,7 +14,7 @@ from checkers.linearizability.descriptions import value as shown
 from checkers.models import Model, ModelError, thaw
 from checkers.models.values import beginning
 from checkers.operations import pair
-from checkers.options import READ
+from checkers.options import declared
 from checkers.synonyms import usual
 from checkers.unused import ANY, INVALID, Then, Unused
 
@@ -34,7 +34,7 @@ def stated(history: History, checkers: Sequence[str], model: Model | None) -> It
 
 def _can_begin(checkers: Sequence[str], model: Model | None, initial: Any) -> bool:
     if model is None:
-        return any("initial" in READ.get(name, ()) for name in checkers)
+        return any("initial" in declared([name]) for name in checkers)
     try:
         beginning(model, initial)
     except ModelError:

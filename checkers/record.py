@@ -45,6 +45,9 @@ class Record(msgspec.Struct):
 class Checker(Protocol):
     """The interface of a checker, which returns a verdict on a recorded run. It is selected by ``name``.
 
+    A checker describes itself with ``summary``, ``guarantee``, ``severity``, ``accepts`` (its options) and
+    ``anomalies``; see checkers/declarations.py and docs/checkers.md.
+
     ``anomalies`` lists every anomaly type that it can report. Each type has a self-test in ``checkers/pairs``: a
     valid and an invalid history that differ in one op (checkers/selftest.py).
 

@@ -11,6 +11,7 @@ from difflib import get_close_matches
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from checkers.declarations import Description, description
 from checkers.record import Checker
 
 if TYPE_CHECKING:
@@ -100,6 +101,11 @@ def create(name: str) -> Checker:
     near = get_close_matches(name, names(), 1, 0.4)
     hint = f"did you mean {near[0]}?" if near else f"available checkers: {', '.join(names())}"
     raise UnknownCheckerError(f"unknown checker {name!r}; {hint}")
+
+
+def describe(name: str) -> Description:
+    """Return what the checker of this name declares, importing no other checker. Raises what ``create`` raises."""
+    return description(_factory(name) if name in BUILT_IN else create(name))
 
 
 def is_online(name: str) -> bool:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from checkers.declarations import option_value
 from checkers.history import Op
 from checkers.kernels.paired import Paired
 from checkers.record import Record
@@ -78,6 +79,10 @@ class Running(Paired):
         super().__init__()
         self.options: Mapping[str, Any] = options or {}
         self.found = Findings()
+
+    def option(self, name: str) -> Any:
+        """Return an option of ``accepts``, or its default. Raises ValueError for a value of another type."""
+        return option_value(self, self.options, name)
 
     def observe_all(self, ops: Sequence[Op]) -> None:
         observe = self.observe

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from checkers.declarations import FOREVER_S, option_value
 from checkers.faults import PERHAPS_LIFE, Fault, faults
 from checkers.history import NEMESIS, MalformedHistoryError, Op
 from checkers.record import Record, TraceEvent
@@ -17,14 +18,12 @@ from checkers.result import Anomaly, Result, Verdict
 
 SECOND = 1_000_000_000
 MS = 1_000_000
-FOREVER_S = 1e9
-"""longer time limits, such as infinity, are reduced to this one, which can be converted to nanoseconds"""
 KEPT_MAX = 5
 """anomalies of each type that are kept; the rest are only counted"""
 
 
 class Stepwise:
-    """The base class of incremental checkers of ops and trace events. Each subclass documents its ``options``.
+    """The base class of incremental checkers of ops and trace events.
 
     Subclasses override what they need: ``observe`` (ops), ``observe_trace`` (events), ``result``, and ``violated`` if
     a later op or event can undo a violation.
@@ -41,6 +40,10 @@ class Stepwise:
         self.options: dict[str, Any] = dict(options or {})
         self._found: list[Anomaly] = []
         self._counts: dict[str, int] = {}
+
+    def option(self, name: str) -> Any:
+        """Return an option of ``accepts``, or its default. Raises ValueError for a value of another type."""
+        return option_value(self, self.options, name)
 
     def observe(self, op: Op) -> None:
         """Process the next op of the history."""

@@ -4,14 +4,6 @@ The protocol tolerates f liars. If honest members decide different values at one
 against more than f members. There must never be proof against an honest member. A proof is two conflicting statements
 signed by one member (statement.py), taken from the traces of any honest members.
 
-| anomaly | what was seen |
-|---|---|
-| unaccounted | a fork, but proof against too few members to have caused it |
-| equivocation, amnesia | a member broke the rules although no fault had made it lie |
-| unproved | an honest member prevoted a value because of a quorum that never existed |
-| framed | an honest member accused another, citing statements that prove nothing |
-| forged | an honest member accepted a statement that its signer never signed |
-
 Lying alone does not make a run invalid; the result then names the proven liars in ``why``. The checker ignores the
 traces of members that are targeted by a ``byzantine`` fault or listed in the option ``byzantine``.
 """
@@ -24,10 +16,12 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
 from checkers.byzantine.evidence import Guilty, Signed
 from checkers.byzantine.honest_checker import HonestChecker
 from checkers.byzantine.signatures import Chain, NoCryptographyError
 from checkers.byzantine.statement import Conviction, Statement, convictions, line, offence, short
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import listing
 from checkers.honest_trace import liars
 from checkers.record import TraceEvent
@@ -45,13 +39,26 @@ Heard = dict[Statement, dict[str, int]]
 
 
 class Accountability(HonestChecker):
-    """Checks that every fork leaves proof against its liars, and that no honest member is accused.
-
-    Options: ``byzantine``: members whose traces are ignored, in addition to the targets of Byzantine faults.
-    """
-
     name = "accountability"
-    anomalies = ("unaccounted", "equivocation", "amnesia", "unproved", "framed", "forged")
+    summary = "Which nodes can be proved to be Byzantine?"
+    guarantee = (
+        "Honest nodes follow the voting rules. Any node that breaks the rules is proven guilty, and no "
+        "honest node is accused."
+    )
+    accepts = (shared.BYZANTINE,)
+    anomalies = Anomalies(
+        AnomalyType(
+            "unaccounted",
+            "the chain forked, but the evidence does not identify all the nodes that caused the fork",
+        ),
+        AnomalyType("equivocation", "an honest node signed two conflicting messages in the same round"),
+        AnomalyType("amnesia", "an honest node was locked on one value but voted for another"),
+        AnomalyType(
+            "unproved", "an honest node accepted a proposal on the basis of votes that were never cast"
+        ),
+        AnomalyType("framed", "an honest node accused another node without proof"),
+        AnomalyType("forged", "a node accepted a forged message"),
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)

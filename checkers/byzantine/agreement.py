@@ -1,14 +1,4 @@
-"""Do honest nodes decide the same chain of client-signed requests? ("bft-agreement")
-
-| anomaly | property | what was seen |
-|---|---|---|
-| fork | agreement | two honest members decided different values at one height |
-| redecided | integrity | one honest member decided two values at one height |
-| gap | integrity | a member decided a height without having decided the one before |
-| uncertified | integrity | a decision without a quorum of precommits that different members signed |
-| unproposed | validity | no honest member heard a proposal of the decided value |
-| unasked | validity | a decided request has no client signature, or the batch does not match the signed hash |
-"""
+"""Do honest nodes decide the same chain of client-signed requests? ("bft-agreement")"""
 
 from __future__ import annotations
 
@@ -18,9 +8,11 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
 from checkers.byzantine.honest_checker import HonestChecker
 from checkers.byzantine.signatures import Chain, NoCryptographyError
 from checkers.byzantine.statement import Statement, short
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import canonical, plural, seconds
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
@@ -55,13 +47,21 @@ class _Known(msgspec.Struct, gc=False):
 
 
 class BftAgreement(HonestChecker):
-    """Checks that honest members decide the same chain, with quorum-signed decisions and client-signed requests.
-
-    Options: ``byzantine``: members whose traces do not count.
-    """
-
     name = "bft-agreement"
-    anomalies = ("fork", "redecided", "gap", "uncertified", "unproposed", "unasked")
+    summary = "Do honest nodes decide the same chain of client-signed requests?"
+    guarantee = (
+        "No matter what Byzantine nodes send, honest nodes agree on one chain and decide only with a quorum "
+        "of votes."
+    )
+    accepts = (shared.BYZANTINE,)
+    anomalies = Anomalies(
+        AnomalyType("fork", "two honest nodes decided different values at the same height"),
+        AnomalyType("redecided", "an honest node decided two values at one height"),
+        AnomalyType("gap", "a node decided a height without having decided the one before"),
+        AnomalyType("uncertified", "a node decided a value without a quorum of votes"),
+        AnomalyType("unproposed", "no honest node received a proposal of the decided value"),
+        AnomalyType("unasked", "the nodes decided a value that no client had requested"),
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)

@@ -10,7 +10,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checkers import options as shared
 from checkers.byzantine.honest_checker import HonestChecker
+from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
 from checkers.faults import HONESTY
 from checkers.formatting import seconds
 from checkers.record import TraceEvent
@@ -19,14 +21,25 @@ from checkers.stepwise import integer, number, span
 
 
 class BftProgress(HonestChecker):
-    """Finds BFT decisions that took too many rounds while no faults other than Byzantine ones were active.
-
-    Options: ``rounds_max`` (default twice the number of members). The harness multiplies that for a simulated
-    run whose ``recovery_s`` is a multiple of the system's own.
-    """
-
     name = "bft-progress"
-    anomalies = ("too-many-rounds",)
+    summary = "Does a BFT cluster decide within a bounded number of rounds on a healthy network?"
+    guarantee = "Honest nodes decide within a few rounds once the network is stable."
+    severity = Severity.LIVENESS
+    accepts = (
+        shared.BYZANTINE,
+        Option(
+            "rounds_max",
+            NUMBER,
+            "how many rounds a decision may take; by default, twice the number of nodes. The harness "
+            "multiplies that for a simulated run whose `recovery_s` is a multiple of the system's own",
+        ),
+    )
+    anomalies = Anomalies(
+        AnomalyType(
+            "too-many-rounds",
+            "the nodes kept voting without reaching a decision, although no fault was active",
+        )
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)

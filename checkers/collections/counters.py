@@ -23,6 +23,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option, OptionType
 from checkers.faults import FINAL, PHASE
 from checkers.formatting import canonical, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
@@ -34,6 +36,7 @@ SPAN_MAX = 1 << 22
 """The widest range of possible sums that is tracked exactly, as a bitmap. Beyond it, a read is only checked against
 the lower and upper bound.
 """
+INDEX = OptionType("the index of an op", lambda value: type(value) is int and value >= 0)
 
 
 class _Add(msgspec.Struct, eq=False):
@@ -117,28 +120,36 @@ class _CounterState(msgspec.Struct):
 
 
 class PnCounter(Running):
-    """Do the last reads of an eventually consistent counter show every acknowledged addition?
-
-    Options:
-
-    - ``linearizable`` (false): every read must include all additions acknowledged before it. By default this applies
-      only to each node's last read in the final phase; other reads may include any additions invoked so far.
-    - ``quiet`` (false): in a history without phases, treat the reads after the last addition as final. By default, an
-      addition missing from these reads makes the verdict unknown, as replicas may still have been converging.
-    - ``final_from``: the index at which the final phase starts, for histories that do not mark it.
-
-    Only operations in progress, and the reads that depend on them, are kept in memory.
-    """
+    """Only operations in progress, and the reads that depend on them, are kept in memory."""
 
     name = "pn-counter"
     functions = frozenset({*SIGNS, "read"})
-    anomalies: tuple[str, ...] = ("impossible-value",)
+    summary = "Do the last reads of an eventually consistent counter show every acknowledged addition?"
+    guarantee = "Every node eventually reports the sum of all increments, each counted once."
+    accepts: tuple[Option, ...] = (
+        shared.LINEARIZABLE.using(
+            "whether every read must be up to date, and not only each node's final read", False
+        ),
+        Option(
+            "quiet",
+            BOOLEAN,
+            "whether the reads after the last addition are final in a history without phases; otherwise an "
+            "addition that they miss makes the verdict unknown",
+            False,
+        ),
+        Option("final_from", INDEX, "where the final phase starts, in a history that does not mark it"),
+    )
+    anomalies = Anomalies(
+        AnomalyType(
+            "impossible-value", "a counter's value could not be explained by any order of the updates"
+        )
+    )
     exact = True
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
         self._check_all_reads = self._checks_all_reads()
-        self._quiet = self.flag("quiet", default=False)
+        self._quiet = self.option("quiet")
         self._final_from = self.options.get("final_from", math.inf)
         self._keys: dict[Hashable, _CounterState] = {}
         self._final = False
@@ -148,7 +159,7 @@ class PnCounter(Running):
         self._bounds_only_checks = 0
 
     def _checks_all_reads(self) -> bool:
-        return self.flag("linearizable", default=False)
+        return bool(self.option("linearizable"))
 
     def disturbed(self, op: Op, position: int) -> None:  # noqa: ARG002
         if op.f == PHASE and isinstance(op.value, dict) and op.value.get("name") == FINAL:
@@ -324,13 +335,16 @@ class PnCounter(Running):
 
 
 class Counter(PnCounter):
-    """Is every read of a counter between the lowest and highest sums possible at that time?
-
-    No options. Memory use does not grow with the length of the history.
-    """
+    """Memory use does not grow with the length of the history."""
 
     name = "counter"
-    anomalies = ("below-bounds", "above-bounds")
+    summary = "Is every read of a counter between the lowest and highest sums possible at that time?"
+    guarantee = "The counter's value is the sum of all increments."
+    accepts = ()
+    anomalies = Anomalies(
+        AnomalyType("below-bounds", "a counter was lower than the additions allow"),
+        AnomalyType("above-bounds", "a counter was higher than the additions allow"),
+    )
     exact = False
 
     def _checks_all_reads(self) -> bool:
@@ -351,7 +365,9 @@ class Counter(PnCounter):
 
     def _anomaly_type(self, read: _Read) -> str:
         assert read.done is not None
-        return self.anomalies[read.done.value > read.certain + self._sums(read, []).high]
+        return (
+            "above-bounds" if read.done.value > read.certain + self._sums(read, []).high else "below-bounds"
+        )
 
 
 def _delta(op: Op) -> int:

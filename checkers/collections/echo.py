@@ -7,6 +7,7 @@ from typing import Any
 import numpy as np
 
 from checkers.columns import OK, columnar
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import canonical, listing, moment, who
 from checkers.operations import operations, pair
 from checkers.record import Record
@@ -15,14 +16,14 @@ from checkers.running import KEPT_MAX, Findings, conclude
 
 
 class Echo:
-    """Does every successful ``echo`` return the value that was sent, bare or in a Maelstrom reply?
-
-    Maelstrom's reply is a message of the type ``echo_ok`` that contains the value.
-    """
+    """The value may be bare, or in Maelstrom's reply: a message of the type ``echo_ok``."""
 
     name = "echo"
     functions = frozenset({"echo"})
-    anomalies = ("wrong-echo",)
+    summary = "Does every successful `echo` return the value that was sent?"
+    guarantee = "Each response echoes the payload of its request."
+    accepts = ()
+    anomalies = Anomalies(AnomalyType("wrong-echo", "a response did not echo the payload of its request"))
 
     def check(self, record: Record) -> Result:
         wrong: list[Anomaly] = []
@@ -54,11 +55,12 @@ def _echoed(reply: Any) -> bytes | None:
 
 
 class UniqueIds:
-    """Does every successful ``generate`` return a unique id?"""
-
     name = "unique-ids"
     functions = frozenset({"generate"})
-    anomalies = ("duplicate-id",)
+    summary = "Does every successful `generate` return a unique id?"
+    guarantee = "No ID is issued twice."
+    accepts = ()
+    anomalies = Anomalies(AnomalyType("duplicate-id", "the same ID was issued twice"))
     lasting = True
 
     def check(self, record: Record) -> Result:

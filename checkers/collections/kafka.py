@@ -3,23 +3,6 @@
 Modelled on the tests of that name in Jepsen and Maelstrom. ``send`` appends a message to the log of a key and returns
 its offset; ``poll`` returns messages with their offsets.
 
-| anomaly | meaning |
-|---|---|
-| inconsistent-offsets | two messages at one offset |
-| duplicate | one message at two offsets |
-| lost-write | an acknowledged message was never polled, though one at the same or a later offset was |
-| G1a | a message was polled whose send had failed |
-| unwritten-message | a message was polled that nobody had sent |
-| precommitted-read | a transaction polled a message that it was sending itself |
-| poll-skip, nonmonotonic-poll | between two successive polls of a process, messages are skipped, or come again |
-| int-poll-skip, int-nonmonotonic-poll | the same within one operation |
-| nonmonotonic-send | a process' later send has a smaller offset |
-| int-send-skip | within one operation, two consecutive sends have another operation's message between them |
-| int-nonmonotonic-send | within one operation, a later send has a smaller offset |
-| lost-commit | ``committed`` returned a lower offset than any commit that may have been the latest |
-| unexpected-commit | a read returned an offset above every one that was ever committed |
-| G1c, G0 | a dependency cycle among operations (see kafka_cycles.py) |
-
 ``G1c-process``, ``G1c-realtime`` and so on: cycles that also need the order of operations within a process, or in
 real time.
 
@@ -51,10 +34,12 @@ from checkers.collections.kafka_log import (
     messages,
     uncommitted_polls,
 )
+from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option
 from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
+from checkers.txn.isolation import of_transactions
 
 VERBS = {SEND: "sent", POLL: "polled"}
 MESSAGE_FUNCTIONS = frozenset({"send", "poll", "txn"})
@@ -80,14 +65,8 @@ class Pair(NamedTuple):
 
 
 class Kafka(Running):
-    """Checks that logs of messages deliver every message once, in order and without gaps.
-
-    Options: ``allow``: anomalies that are counted but are no violation (default ["int-send-skip"], as transactions
-    interleave). ``ww_deps`` (default false): whether the order of messages in a log also orders the operations that
-    sent them; write cycles (G0) are detected only if it does.
-
-    Every message is kept in memory, because a later poll may return it. Skipped and lost messages, and the order of
-    sends whose offset is unknown, are checked only at the end, because later polls can still change the outcome.
+    """Every message is kept in memory, because a later poll may return it. Skipped and lost messages, and the order
+    of sends whose offset is unknown, are checked only at the end, because later polls can still change the outcome.
     """
 
     name = "kafka"
@@ -99,23 +78,43 @@ class Kafka(Running):
         "crash",
         "debug-topic-partitions",
     }
-    anomalies = (
-        "inconsistent-offsets",
-        "duplicate",
-        "lost-write",
-        "G1a",
-        "unwritten-message",
-        "precommitted-read",
-        "poll-skip",
-        "nonmonotonic-poll",
-        "int-poll-skip",
-        "int-nonmonotonic-poll",
-        "nonmonotonic-send",
-        "int-send-skip",
-        "int-nonmonotonic-send",
-        "lost-commit",
-        "unexpected-commit",
-        *CYCLES,
+    summary = "Do logs deliver every message once, in order and without gaps?"
+    guarantee = "A log delivers every acknowledged message in order, and each message has exactly one offset."
+    accepts = (
+        Option("allow", TEXTS, "anomalies that are counted but tolerated", ("int-send-skip",)),
+        Option(
+            "ww_deps",
+            BOOLEAN,
+            "whether a log's order also orders the sends, which is needed to find G0",
+            False,
+        ),
+    )
+    anomalies = Anomalies(
+        AnomalyType("inconsistent-offsets", "two messages were stored at one offset"),
+        AnomalyType("duplicate", "one message was stored at two offsets"),
+        AnomalyType(
+            "lost-write",
+            "an acknowledged message was never polled, though one at the same or a later offset was",
+        ),
+        AnomalyType("G1a", "a message was polled although its send had failed"),
+        AnomalyType("unwritten-message", "a message was polled that nobody had sent"),
+        AnomalyType("precommitted-read", "a transaction polled a message that it was sending itself"),
+        AnomalyType("poll-skip", "messages were skipped between two successive polls of a process"),
+        AnomalyType("nonmonotonic-poll", "a poll returned messages that the same process had already passed"),
+        AnomalyType("int-poll-skip", "messages were skipped between polls within one operation"),
+        AnomalyType(
+            "int-nonmonotonic-poll", "a poll returned messages that the same operation had already passed"
+        ),
+        AnomalyType("nonmonotonic-send", "a later send of a process got a smaller offset"),
+        AnomalyType(
+            "int-send-skip", "another operation's message lies between two consecutive sends of one operation"
+        ),
+        AnomalyType("int-nonmonotonic-send", "within one operation, a later send has a smaller offset"),
+        AnomalyType(
+            "lost-commit", "the committed offset was lower than any commit that may have been the latest"
+        ),
+        AnomalyType("unexpected-commit", "a read returned an offset above every one that was ever committed"),
+        *of_transactions(lambda name: name in CYCLES).types,
     )
 
     def __init__(self, options: Any = None) -> None:
@@ -134,7 +133,7 @@ class Kafka(Running):
         self._indeterminate: dict[int, tuple[Witness, list[Message]]] = {}
         """index of an invocation of unknown outcome -> the operation, and its sends with a known offset"""
         self._commits = Commits(self._report_commit_anomaly)
-        self._precedence = Precedence(ww=self.flag("ww_deps", False))
+        self._precedence = Precedence(ww=self.option("ww_deps"))
         self._counts = dict.fromkeys(("sends", "polls", "messages_polled", "polls_subscribed"), 0)
 
     def _log(self, key: str) -> Log:

@@ -3,12 +3,6 @@
 ``enqueue`` puts a value in, ``dequeue`` returns one, ``drain`` returns the list of all that are left. For the order
 use the checker "linearizability" with the model fifo-queue or another one.
 
-| anomaly | meaning |
-|---|---|
-| unexpected | a value came out that nobody had put in, or whose enqueue had failed or not begun |
-| duplicated | a value came out more often than it was put in (not checked with ``at_least_once``) |
-| lost | an acknowledged value never came out, though the queue was found empty afterwards (total-queue) |
-
 Each anomaly counts a value once, however many dequeues returned it. A dequeue that returns ``{"value": v,
 "redelivered": true}`` is a declared redelivery and does not count as a duplicate.
 
@@ -26,6 +20,7 @@ from typing import Any
 
 import msgspec
 
+from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option, OptionType, Severity
 from checkers.formatting import canonical, how_often, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
@@ -36,6 +31,7 @@ EMPTY = ("empty", "exhausted")
 NO_SUCH_KEY = 20
 REDELIVERY_FIELDS = frozenset({"value", "redelivered"})
 """The keys of a dequeue result that carries a redelivery flag along with the value."""
+DRAINED = OptionType("true, false or auto", lambda value: isinstance(value, bool) or value == "auto")
 
 
 class _Value(msgspec.Struct, eq=False, gc=False):
@@ -73,19 +69,28 @@ class _Queue(msgspec.Struct):
 
 
 class Queue(Running):
-    """Does a queue return only enqueued values, each at most once?
-
-    Options: ``at_least_once`` (default false: a value that comes out twice is an anomaly). All values are kept in
-    memory to detect duplicates.
-    """
+    """All values are kept in memory to detect duplicates."""
 
     name = "queue"
     functions = frozenset({"enqueue", "dequeue", "drain"})
-    anomalies: tuple[str, ...] = ("unexpected", "duplicated")
+    summary = "Does a queue return only enqueued values, each at most once?"
+    guarantee = (
+        "A queue delivers only what was enqueued, and does not exceed the allowed number of redeliveries."
+    )
+    accepts: tuple[Option, ...] = (
+        Option("at_least_once", BOOLEAN, "whether a value may be delivered more than once", False),
+    )
+    anomalies = Anomalies(
+        AnomalyType(
+            "unexpected",
+            "a value was dequeued that nobody had enqueued, or whose enqueue had failed or not begun",
+        ),
+        AnomalyType("duplicated", "a value was dequeued more often than it was enqueued", Severity.MINOR),
+    )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
-        self._once = not self.flag("at_least_once", default=False)
+        self._once = not self.option("at_least_once")
         self.queues: dict[Hashable, _Queue] = {}
         self._counts = dict.fromkeys(
             ("attempted", "acknowledged", "dequeued", "repeated", "redelivered", "recovered"), 0
@@ -207,24 +212,41 @@ class Queue(Running):
 
 
 class TotalQueue(Queue):
-    """Does a drained queue return every enqueued value exactly once?
-
-    Options: ``at_least_once``, as for ``Queue``; ``drained`` (default ``auto``: only values acknowledged before the
-    queue was found empty can be lost; true: the history ends with an empty queue); ``crashed_take`` (default true: a
-    dequeue of unknown outcome may have taken a value). To get the same verdict as Jepsen, set ``drained`` to true,
-    ``crashed_take`` to false and ``at_least_once`` to true.
+    """To get the same verdict as Jepsen, set ``drained`` to true, ``crashed_take`` to false and ``at_least_once`` to
+    true.
 
     Losses are reported only after the run, because until then a missing value may still be dequeued.
     """
 
     name = "total-queue"
-    anomalies = ("unexpected", "duplicated", "lost")
+    summary = "Does a drained queue return every enqueued value exactly once?"
+    guarantee = (
+        "A queue delivers everything that was enqueued and nothing else. It does not exceed the allowed "
+        "number of redeliveries."
+    )
+    accepts = (
+        *Queue.accepts,
+        Option(
+            "drained",
+            DRAINED,
+            "whether the history ends with an empty queue; with `auto`, only values acknowledged before "
+            "the queue was found empty can be lost",
+            "auto",
+        ),
+        Option("crashed_take", BOOLEAN, "whether a dequeue of unknown outcome may have taken a value", True),
+    )
+    anomalies = Anomalies(
+        *Queue.anomalies.types,
+        AnomalyType(
+            "lost", "an acknowledged value was never dequeued, although the queue was later found empty"
+        ),
+    )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
         self._drained = self.options.get("drained", "auto") is not False
         self._at_end = self.options.get("drained", "auto") is True
-        self._crashed_take = self.flag("crashed_take", default=True)
+        self._crashed_take = self.option("crashed_take")
 
     def _missing(self, queue: _Queue) -> tuple[list[_Value], Op | None]:
         """Return the lost values, and the operation that found the queue empty.

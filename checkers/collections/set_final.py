@@ -2,11 +2,6 @@
 
 Modelled on Jepsen's checker of that name.
 
-| anomaly | meaning |
-|---|---|
-| lost | an acknowledged element is missing from the last read |
-| unexpected | the last read has an element that was never added, or whose add had failed |
-
 ``recovered`` counts elements of the last read whose add had not been acknowledged. An add that had not ended when
 the last read began may be missing from it.
 """
@@ -18,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
@@ -40,15 +36,19 @@ class _Set(msgspec.Struct):
 
 
 class FinalSet(Running):
-    """Checks that the last read of a set shows every element that was added.
-
-    No options. Anomalies are reported only after the run, when the last read is known. Every added element and the
-    latest read are kept in memory.
+    """Anomalies are reported only after the run, when the last read is known. Every added element and the latest read
+    are kept in memory.
     """
 
     name = "set"
     functions = frozenset({"add", "read"})
-    anomalies = ("lost", "unexpected")
+    summary = "Does the last read of a set show every element that was added?"
+    guarantee = "The final read contains every acknowledged element, and no element that was never added."
+    accepts = ()
+    anomalies = Anomalies(
+        AnomalyType("lost", "acknowledged elements are missing from the final reads"),
+        AnomalyType("unexpected", "a read returned an element that was never added"),
+    )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)

@@ -23,10 +23,12 @@ from typing import Any
 
 import numpy as np
 
+from checkers import options as shared
 from checkers.collections import set_explanations
 from checkers.collections.set_columns import NEVER, REMOVES, Sets
 from checkers.collections.set_explanations import ADDS
 from checkers.columns import Int64, columnar
+from checkers.declarations import Anomalies, AnomalyType, Severity
 from checkers.formatting import quantiles_ms
 from checkers.operations import Operation
 from checkers.record import Record
@@ -35,15 +37,22 @@ from checkers.running import KEPT_MAX, Findings, conclude
 
 
 class SetFull:
-    """Checks that once an element is known to be in a set, reads keep returning it.
-
-    Options: ``linearizable`` (false). By default only eventual consistency is required, as in Maelstrom's broadcast
-    and g-set workloads.
-    """
-
     name = "set-full"
     functions = ADDS | REMOVES | {"read"}
-    anomalies = ("lost", "stale", "resurrected", "unexpected", "duplicated")
+    summary = "Does every acknowledged element of a set or broadcast become visible and stay visible?"
+    guarantee = "Every acknowledged element is visible to every later read."
+    accepts = (
+        shared.LINEARIZABLE.using(
+            "whether every read must be up to date, and not only the final reads", False
+        ),
+    )
+    anomalies = Anomalies(
+        AnomalyType("lost", "acknowledged elements are missing from the final reads"),
+        AnomalyType("stale", "acknowledged elements were temporarily missing from reads"),
+        AnomalyType("resurrected", "an element reappeared after it was removed"),
+        AnomalyType("unexpected", "a read returned an element that was never added"),
+        AnomalyType("duplicated", "an element was returned more often than it was added", Severity.MINOR),
+    )
 
     @staticmethod
     def lasting(options: Mapping[str, Any]) -> tuple[str, ...]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import canonical, moment, who
 from checkers.history import Op
 from checkers.result import Result
@@ -17,14 +18,16 @@ from checkers.running import Running, conclude
 
 
 class AdyaG2(Running):
-    """A checker for Adya's G2 anomaly: two insert-if-absent transactions on the same key both succeeded.
-
-    No options. Memory grows with the number of keys, because any key may be inserted again later.
-    """
+    """Memory grows with the number of keys, because any key may be inserted again later."""
 
     name = "adya-g2"
     functions = frozenset({"insert"})
-    anomalies = ("G2-predicate",)
+    summary = "Do two insert-if-absent transactions on the same key both succeed?"
+    guarantee = "At most one insert-if-absent transaction succeeds for each key."
+    accepts = ()
+    anomalies = Anomalies(
+        AnomalyType("G2-predicate", "two insert-if-absent transactions on the same key both succeeded")
+    )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)

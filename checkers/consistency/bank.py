@@ -2,19 +2,10 @@
 
 Under snapshot isolation and stronger models a read shows a state between two transactions, so its balances add up.
 
-| anomaly | meaning |
-|---|---|
-| unknown-account | a read shows an account that does not exist |
-| nil-balance | an account has no balance, or one that is not a number |
-| wrong-total | the balances do not add up to the total |
-| negative-balance | an account is overdrawn although that is not allowed |
-| lost-transfer | the reads after the last transfer do not reflect all acknowledged transfers |
-| divergence | replicas still differ in the final reads |
-
 Lost transfers and divergence leave the total intact, so they are detected only if the option ``balance`` gives the
 accounts' initial balance (accounts.py). Before the final reads, a read may be stale by any amount.
 
-A read is reported under the first anomaly in the table that applies. A read's value is a map of account to balance, a
+A read is reported under the first declared anomaly that applies. A read's value is a map of account to balance, a
 list of [account, balance], a transaction's list of ["r", account, balance], or the balances alone, in the order of
 the option ``accounts`` (without that option accounts are numbered from 0). Fractional totals may differ by one part
 in 10^12.
@@ -30,6 +21,7 @@ import math
 from typing import Any
 
 from checkers.consistency.accounts import ExpectedBalances
+from checkers.declarations import AMOUNT, BOOLEAN, LIST, Anomalies, AnomalyType, Option, Severity
 from checkers.faults import FINAL, PHASE
 from checkers.formatting import canonical, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
@@ -42,25 +34,30 @@ ROUNDING = 1e-12
 
 
 class Bank(Running):
-    """A check that the balances in every read of all accounts add up to the same total.
-
-    Options: ``accounts`` (a list; default: any), ``total`` (default: the total of the first complete read),
-    ``negative_balances`` (default false: an account may not be overdrawn), ``balance`` (the initial balance of every
-    account; default: unknown, which disables the detection of lost transfers).
-
-    Account names are compared as strings, like JSON object keys. Memory grows with the number of transfers whose
+    """Account names are compared as strings, like JSON object keys. Memory grows with the number of transfers whose
     outcome is unknown.
     """
 
     name = "bank"
     functions = READS | {"transfer"}
-    anomalies = (
-        "unknown-account",
-        "nil-balance",
-        "wrong-total",
-        "negative-balance",
-        "lost-transfer",
-        "divergence",
+    summary = "Do the account balances add up to the same total in every read?"
+    guarantee = (
+        "Each acknowledged transfer takes effect exactly once, and the total of all accounts never changes."
+    )
+    accepts = (
+        Option("accounts", LIST, "the accounts that exist; by default, any"),
+        Option("balance", AMOUNT, "every account's initial balance, which is needed to find lost transfers"),
+        Option("total", AMOUNT, "the sum of all balances; by default, that of the first complete read"),
+        Option("total_amount", AMOUNT, "Jepsen's name for `total`"),
+        Option("negative_balances", BOOLEAN, "whether an account may be overdrawn", False),
+    )
+    anomalies = Anomalies(
+        AnomalyType("unknown-account", "a read shows an account that does not exist"),
+        AnomalyType("nil-balance", "an account has no balance, or one that is not a number"),
+        AnomalyType("wrong-total", "the balances do not add up to the total"),
+        AnomalyType("negative-balance", "an account is overdrawn although that is not allowed"),
+        AnomalyType("lost-transfer", "the final balances do not match the acknowledged transfers"),
+        AnomalyType("divergence", "replicas did not agree after every fault was healed", Severity.MINOR),
     )
 
     def __init__(self, options: Any = None) -> None:
@@ -70,7 +67,7 @@ class Bank(Running):
         self._accounts = None if accounts is None else frozenset(str(a) for a in accounts)
         self._total: Any = self.options.get("total", self.options.get("total_amount"))
         self._given = self._total is not None
-        self._negative = self.flag("negative_balances", default=False)
+        self._negative = self.option("negative_balances")
         opening = self.options.get("balance")
         self._expected = None if opening is None else ExpectedBalances(opening)
         self._reads = 0

@@ -18,15 +18,17 @@ from typing import Any
 
 import numpy as np
 
+from checkers import options as shared
 from checkers.columns import FAIL, INFO, LIST, NIL, Column, columnar
 from checkers.consistency import causal_lists
 from checkers.consistency.accesses import accesses, items
+from checkers.declarations import TEXT, Option
 from checkers.history import MalformedHistoryError
 from checkers.micro_ops import FUNCTIONS
 from checkers.record import Record
 from checkers.result import Result
 from checkers.txn import rw_register
-from checkers.txn.isolation import ANOMALIES
+from checkers.txn.isolation import of_transactions
 from checkers.txn.micro import APPEND, Micro, R, W
 
 LEVELS = ("cc", "ccv")
@@ -42,15 +44,20 @@ def level_of(options: Mapping[str, Any]) -> str:
 
 
 class Causal:
-    """A causal consistency checker: a process that sees a write must also see all writes that causally precede it.
-
-    Options: ``level``: ``ccv`` (default: causal convergence) or ``cc`` (causal consistency); ``initial``: the
-    value of a register that was never written (default: nil).
-    """
-
     name = "causal"
     functions = FUNCTIONS
-    anomalies = tuple(a for a in ANOMALIES if a in causal_lists.FORBIDDEN and a != "cyclic-versions")
+    summary = "Does a client that sees a write also see the writes that it depends on?"
+    guarantee = "A client that sees a write also sees everything that the write depends on."
+    accepts = (
+        Option(
+            "level",
+            TEXT,
+            "`ccv`: all replicas order concurrent writes alike; `cc`: each read may differ",
+            "ccv",
+        ),
+        shared.INITIAL,
+    )
+    anomalies = of_transactions(lambda name: name in causal_lists.FORBIDDEN and name != "cyclic-versions")
     lasting = True
 
     def check(self, record: Record) -> Result:

@@ -3,12 +3,6 @@
 After Jepsen's test of that name: one site issues read-init, write 1, read, write 2, read to a key. The value of an op
 is the register's value, or a map of ``value``, ``position`` (where the operation stands in the store's order) and
 ``link`` (the last position that the site had seen, or "init").
-
-| anomaly | meaning |
-|---|---|
-| broken-link | the operation does not follow the last position that the site saw |
-| unexpected-write | the value written is not the next one: 1, 2, ... |
-| unexpected-read | the value read is not the one last written (0 before any write) |
 """
 
 from __future__ import annotations
@@ -18,6 +12,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import Op
 from checkers.result import Result
@@ -37,12 +33,19 @@ class CausalRegister(Running):
     """A checker of Jepsen's causal register test: one client issues five operations (read, write 1, read, write 2,
     read), which must take effect in that order.
 
-    Options: ``initial``: the value before any write (default 0). Memory: one value per key.
+    Memory: one value per key.
     """
 
     name = "causal-register"
     functions = READS | {"write"}
-    anomalies = ("broken-link", "unexpected-write", "unexpected-read")
+    summary = "Do a causal register's five operations appear to execute in order?"
+    guarantee = "A client that sees a write also sees everything that the write depends on."
+    accepts = (shared.INITIAL.using("the value before any write", 0),)
+    anomalies = Anomalies(
+        AnomalyType("broken-link", "an operation does not follow the last position that its client saw"),
+        AnomalyType("unexpected-write", "the value written is not the next one in the sequence"),
+        AnomalyType("unexpected-read", "the value read is not the one last written"),
+    )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)

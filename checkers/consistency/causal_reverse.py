@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Any
 
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
@@ -36,14 +37,19 @@ class _Key:
 
 
 class CausalReverse(Running):
-    """A checker for reads that see a write B but miss a write A that completed before B began.
-
-    No options. Every written value is kept in memory, because a later read may return it.
-    """
+    """Every written value is kept in memory, because a later read may return it."""
 
     name = "causal-reverse"
     functions = WRITES | {"read"}
-    anomalies = ("causal-reverse",)
+    summary = "Does a read see a later write but miss an earlier one?"
+    guarantee = (
+        "If one write completes before another begins, any read that sees the second "
+        "write also sees the first."
+    )
+    accepts = ()
+    anomalies = Anomalies(
+        AnomalyType("causal-reverse", "a read saw a write but missed one that had completed before it began")
+    )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)

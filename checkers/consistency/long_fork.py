@@ -4,11 +4,6 @@ Snapshot isolation forbids this, parallel snapshot isolation (Sovran et al., SOS
 at most once; a read transaction reads a group of keys. Under snapshot isolation, the sets of writes that two reads
 saw must be nested: one contains the other. Reads are compared with others of the same group of keys.
 
-| anomaly | meaning |
-|---|---|
-| long-fork | two reads of the same keys each saw a write that the other did not |
-| unwritten-value | a read saw a value that was never written to the key, or whose write failed or had not begun |
-
 An operation's value is a list of ["r", key, value] and ["w", key, value]; a plain ``read`` or ``write`` of one key
 counts as a list of length one.
 """
@@ -19,6 +14,8 @@ from bisect import bisect_left
 from collections.abc import Hashable
 from typing import Any, NamedTuple
 
+from checkers import options as shared
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import canonical, identity, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.micro_ops import R, micro_ops, outcome
@@ -33,17 +30,22 @@ class _Read(NamedTuple):
 
 
 class LongFork(Running):
-    """A checker that finds two reads that see two independent writes in opposite orders.
-
-    Options: ``initial``: the value of a key that was never written (default: nil).
-
-    Every write is kept in memory. So are up to k + 1 reads for each group of k keys that are read together: one read
-    that found none of the keys written, one that found one written, and so on.
+    """Every write is kept in memory. So are up to k + 1 reads for each group of k keys that are read together: one
+    read that found none of the keys written, one that found one written, and so on.
     """
 
     name = "long-fork"
     functions = frozenset({"read", "write", "txn"})
-    anomalies = ("long-fork", "unwritten-value")
+    summary = "Do two readers see two independent writes in opposite orders?"
+    guarantee = "All readers see independent writes in the same order."
+    accepts = (shared.INITIAL,)
+    anomalies = Anomalies(
+        AnomalyType("long-fork", "two reads of the same keys each saw a write that the other did not"),
+        AnomalyType(
+            "unwritten-value",
+            "a read saw a value that was never written to the key, or whose write failed or had not begun",
+        ),
+    )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)

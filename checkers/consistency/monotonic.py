@@ -3,12 +3,6 @@
 A successful operation returns a number for its key, or a map of keys to numbers. The numbers that one process sees
 for a key must never decrease. With the option ``realtime``, this also holds across processes for operations that do
 not overlap. It must also be possible to order all multi-key reads so that no key's value decreases.
-
-| anomaly | meaning |
-|---|---|
-| nonmonotonic-process | a process saw less than it had seen before |
-| nonmonotonic-realtime | an operation saw less than another that had ended before it began (option ``realtime``) |
-| nonmonotonic-keys | a cycle of operations, each of which saw a smaller number of some key than the next |
 """
 
 from __future__ import annotations
@@ -17,6 +11,7 @@ from collections import deque
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
@@ -38,22 +33,32 @@ class Observation(NamedTuple):
 
 
 class Monotonic(Running):
-    """A checker that verifies that values such as sequence numbers and revisions never decrease.
-
-    Options: ``realtime`` (default false: compare only within a process), ``fs`` (default ["read"]: the operations
-    whose results are checked).
-
-    Memory: one number per key, and one per live process and key. Operations that saw several keys are all kept, and
-    are checked for cycles only when a result is requested.
+    """Memory: one number per key, and one per live process and key. Operations that saw several keys are all kept,
+    and are checked for cycles only when a result is requested.
     """
 
     name = "monotonic"
     functions = frozenset({"read", *CHANGES})
-    anomalies = ("nonmonotonic-process", "nonmonotonic-realtime", "nonmonotonic-keys")
+    summary = "Does a monotonic value, such as a counter, timestamp or revision, ever decrease?"
+    guarantee = "A monotonic value never decreases."
+    accepts = (
+        Option("fs", TEXTS, "the operations that return the monotonic values", ("read",)),
+        Option("realtime", BOOLEAN, "whether values are also compared across processes", False),
+    )
+    anomalies = Anomalies(
+        AnomalyType("nonmonotonic-process", "a process saw less than it had seen before"),
+        AnomalyType(
+            "nonmonotonic-realtime", "an operation saw less than another that had ended before it began"
+        ),
+        AnomalyType(
+            "nonmonotonic-keys",
+            "operations form a cycle in which each saw a smaller value of some key than the next",
+        ),
+    )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
-        self._realtime = self.flag("realtime", default=False)
+        self._realtime = self.option("realtime")
         self._fs = frozenset(self.options.get("fs", ("read",)))
         self._by_process: dict[int | str, dict[Hashable, Seen]] = {}
         self._greatest: dict[Hashable, Seen] = {}

@@ -34,6 +34,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import TEXT, TEXTS, Anomalies, AnomalyType, Option
 from checkers.formatting import canonical, identity, seconds
 from checkers.history import Op
 from checkers.kernels.ordering import AGAINST, Order
@@ -167,17 +169,26 @@ class _Sessions:
 
 
 class Sessions(Running):
-    """A checker of the four session guarantees, such as read-your-writes and monotonic reads.
-
-    Options: ``guarantees`` (a list of the anomalies' names; default all), ``version_order`` (``unknown``, the
-    default, or ``value``), ``initial`` (the value of a register that was never written; default: nil).
-
-    Every written value is kept in memory, because a later read may return it.
-    """
+    """Every written value is kept in memory, because a later read may return it."""
 
     name = "sessions"
     functions = FUNCTIONS | DELETES
-    anomalies = GUARANTEES
+    summary = "Do the session guarantees hold, such as read-your-writes and monotonic reads?"
+    guarantee = "A client sees its own writes, and never sees a value older than one it has already seen."
+    accepts = (
+        Option("guarantees", TEXTS, "the session guarantees to check", GUARANTEES),
+        Option("version_order", TEXT, "`value` if larger values are newer", "unknown"),
+        shared.INITIAL,
+    )
+    anomalies = Anomalies(
+        AnomalyType("monotonic-writes", "two writes by the same client took effect in reverse order"),
+        AnomalyType(
+            "writes-follow-reads",
+            "a client's write took effect before a write that the client had already seen",
+        ),
+        AnomalyType("read-your-writes", "a client read a value older than its own write"),
+        AnomalyType("monotonic-reads", "a client read a value older than one it had already read"),
+    )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)

@@ -14,14 +14,6 @@ held* from the completion until invocation + ``ttl``, and has *definitely expire
 between, either state is accepted (Gray and Cheriton 1989). The option ``drift_ppm`` widens this window. A successful
 renewal postpones both deadlines; one with an unknown outcome postpones only the definite expiry.
 
-| anomaly | what was seen |
-|---|---|
-| two-holders | two processes definitely held leases on the same key at once |
-| use-after-expiry | an operation succeeded although its lease had definitely expired before it began |
-| renewed-after-expiry | a definitely expired lease was renewed |
-| outlived-lease | a read returned a value whose lease had definitely expired before the read began |
-| expired-early | a read missed the key's value while that value's lease was definitely held |
-
 The checker "lock" checks fencing tokens instead of times. Every lease and every written value is kept in memory.
 """
 
@@ -32,11 +24,12 @@ from typing import Any
 
 import msgspec
 
+from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option
 from checkers.formatting import canonical, identity, seconds, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.stepwise import MS, number
+from checkers.stepwise import MS
 
 PPM = 1_000_000
 
@@ -100,21 +93,33 @@ class _Key(msgspec.Struct):
 
 
 class Leases(Running):
-    """Checks that each lease has one holder at a time, and gives no rights once it is over.
-
-    Options: ``drift_ppm`` (0): how far clocks may drift; ``grace_ms`` (0): how long after its end a lease may still
-    be renewed, used or have its value read. Two holders at once are a violation whatever ``grace_ms`` is.
-    """
-
     name = "leases"
     functions = frozenset({"grant", "renew", "release", "read", "write", "put", "delete", "cas"})
     bearing = "lease"
-    anomalies = ("two-holders", "use-after-expiry", "renewed-after-expiry", "outlived-lease", "expired-early")
+    summary = "Is each lease held by one client at a time, and rejected once it has expired?"
+    guarantee = "A lease has one holder at a time, and is not used after it expires."
+    accepts = (
+        Option("drift_ppm", NUMBER, "how far clocks may drift", 0),
+        Option(
+            "grace_ms",
+            NUMBER,
+            "how long after its end a lease may still be renewed, used or have its value read; it never "
+            "excuses two holders",
+            0,
+        ),
+    )
+    anomalies = Anomalies(
+        AnomalyType("two-holders", "two clients held the same lock or task at the same time"),
+        AnomalyType("use-after-expiry", "a lease was used after it had expired"),
+        AnomalyType("renewed-after-expiry", "a lease was renewed after it had expired"),
+        AnomalyType("outlived-lease", "a value still existed after its lease had expired"),
+        AnomalyType("expired-early", "a value disappeared before its lease had expired"),
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._drift = int(number(self.options, "drift_ppm", 0))
-        self._grace = int(number(self.options, "grace_ms", 0) * MS)
+        self._drift = int(self.option("drift_ppm"))
+        self._grace = int(self.option("grace_ms") * MS)
         self._leases: dict[Hashable, _Lease] = {}
         """lease id -> the latest lease granted under that id, for any key"""
         self._leases_by_key: dict[tuple[Hashable, Hashable], _Lease] = {}

@@ -6,14 +6,6 @@ succeeds or has an unknown outcome. If two such spans overlap, two processes hel
 exclusion is broken. Otherwise the lock can have changed hands between the spans. Any other operation whose value has
 a ``token`` field is *protected* by that token (Kleppmann, How to do distributed locking, 2016: storage must refuse a
 token older than one it has seen).
-
-| anomaly | meaning |
-|---|---|
-| two-holders | two processes held the lock at one moment (not checked with the option ``leases``) |
-| release-without-acquire | a release was ok though the process held nothing |
-| duplicate-token | one token was given out twice |
-| token-not-monotonic | an acquire got a smaller token than an earlier, non-overlapping acquire |
-| stale-token-accepted | a protected operation was accepted after another one with a greater token |
 """
 
 from __future__ import annotations
@@ -23,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.models.locks import token_in
@@ -54,28 +47,35 @@ class _Lock(msgspec.Struct):
 
 
 class Lock(Running):
-    """Checks that each lock has one holder at a time, and that fencing tokens grow.
-
-    Options: ``leases`` (default false): if true, a lock can expire without a release, so overlapping holders are not
-    reported.
-
-    Every token is kept in order to detect duplicates, so memory use grows with the number of tokens issued.
-    """
+    """Every token is kept in order to detect duplicates, so memory use grows with the number of tokens issued."""
 
     name = "lock"
     functions = frozenset({"acquire", "release"})
     bearing = "token"
-    anomalies = (
-        "two-holders",
-        "release-without-acquire",
-        "duplicate-token",
-        "token-not-monotonic",
-        "stale-token-accepted",
+    summary = "Is each lock held by one client at a time, and do its fencing tokens increase?"
+    guarantee = "A lock is held by one client at a time, and each new holder gets a higher fencing token."
+    accepts = (
+        Option(
+            "leases",
+            BOOLEAN,
+            "whether a lock can expire without a release, so that holders may overlap",
+            False,
+        ),
+    )
+    anomalies = Anomalies(
+        AnomalyType("two-holders", "two clients held the same lock or task at the same time"),
+        AnomalyType("release-without-acquire", "a lock was released by a client that did not hold it"),
+        AnomalyType("duplicate-token", "the same fencing token was issued twice"),
+        AnomalyType("token-not-monotonic", "fencing tokens did not increase from one holder to the next"),
+        AnomalyType(
+            "stale-token-accepted",
+            "a request was accepted from a client that no longer held the lock or task",
+        ),
     )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
-        self._leases = self.flag("leases", default=False)
+        self._leases = self.option("leases")
         self._locks: dict[Hashable, _Lock] = {}
         self._started: dict[int | str, Hold | None] = {}
         self._acquired = 0

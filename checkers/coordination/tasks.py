@@ -20,22 +20,6 @@ token. When that time is over, the task is free for the next worker.
 
 The limits are ``timeout_ms``, ``backoff_ms``, ``max_tries`` and ``max_deaths``. A task may fail by them at any time.
 
-| anomaly | what was seen |
-|---|---|
-| claimed-too-early | a task was given out while one of its dependencies was definitely unfinished |
-| stale-token-accepted | a result, renewal or release was accepted from a worker who no longer held the task |
-| finished-twice | two results of one task were accepted: either their tokens or their outcomes differ |
-| reopened | a task that was done was given out again, or listed as not done |
-| lost-task | a list of all tasks lacks one that was added, or an unfinished task was purged |
-| cancel-ignored | a cancelled task had its result accepted, or was given out, renewed or listed as open |
-| cycle-accepted | a dependency was accepted that makes a task wait for itself |
-| half-added | a list of all tasks has only some of those that one request adds |
-| retried-too-soon | a task was given out again during its backoff |
-| held-by-nobody | a list shows a task as claimed under a token that no claim of its holder can have returned |
-| token-not-monotonic | a claim got a token that is not greater than that of an earlier claim of the task |
-| two-holders | a task was given to a worker while another one's lease was running for certain |
-| withheld | a worker was given no task, though one had been ready for longer than a lease and an election take |
-
 Tokens determine who holds a task. Timing checks use a margin. A lease is definitely held for 90% of its duration,
 counted from the request, unless a clock fault occurred. It has definitely expired after 110% of its duration, not
 counting time under faults or the ``settle_s`` after each heal. An operation of unknown outcome may have happened.
@@ -54,7 +38,9 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
 from checkers.coordination.task_plan import NEVER, PLANNING, Plan, listed, new_tasks
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.faults import CLOCK, FINAL, PHASE, Fault
 from checkers.formatting import canonical, identity, listing, plural, seconds, who
 from checkers.history import MalformedHistoryError, Op
@@ -191,35 +177,41 @@ class _ServiceClock:
 
 
 class Tasks(Running):
-    """Checks that each task is done once, by the worker that holds it, and after the tasks on which it depends.
-
-    Options: ``settle_s`` (2): the time that the cluster may need to elect a leader after a fault has ended.
-    ``patience_s`` (``settle_s``): no election takes less than a sixteenth of this.
-
-    Every task and every successful claim is kept in memory.
-    """
+    """Every task and every successful claim is kept in memory."""
 
     name = "tasks"
     functions = frozenset({"claim", "tasks", *HOLDER_REQUESTS, *PLANNING})
-    anomalies = (
-        "claimed-too-early",
-        "stale-token-accepted",
-        "finished-twice",
-        "reopened",
-        "lost-task",
-        "held-by-nobody",
-        "token-not-monotonic",
-        "two-holders",
-        "withheld",
-        "cancel-ignored",
-        "cycle-accepted",
-        "half-added",
-        "retried-too-soon",
+    summary = "Is each task finished once, by its current holder, and after its dependencies?"
+    guarantee = (
+        "Each task is completed once, after its dependencies are done. Only the current holder can complete "
+        "it. A dead worker's tasks are released."
+    )
+    accepts = (
+        shared.SETTLE_S.using("how long the cluster may need to elect a leader after a heal", SETTLE_S),
+        shared.PATIENCE_S.using("no election takes less than a sixteenth of this; by default, `settle_s`"),
+    )
+    anomalies = Anomalies(
+        AnomalyType("claimed-too-early", "a task was assigned before one of its dependencies was done"),
+        AnomalyType(
+            "stale-token-accepted",
+            "a request was accepted from a client that no longer held the lock or task",
+        ),
+        AnomalyType("finished-twice", "two results were accepted for the same task"),
+        AnomalyType("reopened", "a finished task was reopened"),
+        AnomalyType("lost-task", "a task was added and then lost, or was purged before it was finished"),
+        AnomalyType("held-by-nobody", "a task was listed with a claim that had never been granted"),
+        AnomalyType("token-not-monotonic", "fencing tokens did not increase from one holder to the next"),
+        AnomalyType("two-holders", "two clients held the same lock or task at the same time"),
+        AnomalyType("withheld", "workers were told that no task was ready, although a task was available"),
+        AnomalyType("cancel-ignored", "a task was still treated as active after it was cancelled"),
+        AnomalyType("cycle-accepted", "a dependency was accepted although it created a cycle"),
+        AnomalyType("half-added", "only some of the tasks in an atomic request were added"),
+        AnomalyType("retried-too-soon", "a task was reassigned during its backoff"),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._settle = int(number(self.options, "settle_s", SETTLE_S) * SECOND)
+        self._settle = int(self.option("settle_s") * SECOND)
         self._fault_free = _FaultFreeClock(self._settle)
         patience = int(number(self.options, "patience_s", 0) * SECOND) or self._settle
         self._service = _ServiceClock(self._fault_free, min(patience, self._settle) // 16)

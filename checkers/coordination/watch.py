@@ -17,20 +17,6 @@ were delivered.
 
 The guarantees are etcd's (its documentation, "API guarantees"; its robustness tests check them):
 
-| anomaly | guarantee | what was seen |
-|---|---|---|
-| unordered | ordered | an event after one of a later revision |
-| duplicate-event | unique | an event twice |
-| missed-event | reliable | an acknowledged write without an event, although later events were delivered |
-| resume-gap | resumable | a missed event between where a watch was resumed and the first event after that |
-| before-start | resumable | an event before the requested revision |
-| split-revision | atomic | events of one revision in two answers |
-| broken-bookmark | bookmarkable | an event at or before a bookmark that came earlier |
-| wrong-previous | prev-kv | a previous value that is not the one delivered before |
-| wrong-event | | an event that is not the write acknowledged at its revision |
-| phantom-event | | an event of a write that no client requested, or that failed |
-| conflicting-event | | two watches that deliver different changes of one key at one revision |
-
 Every acknowledged write and every delivered event is kept in memory.
 """
 
@@ -42,6 +28,7 @@ from typing import Any
 
 import msgspec
 
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
@@ -95,25 +82,29 @@ class _Stream(msgspec.Struct):
 
 
 class Watch(Running):
-    """Checks that watches deliver every change of their keys once and in order.
-
-    No options. In a history without writes, events are not compared with writes.
-    """
+    """In a history without writes, events are not compared with writes."""
 
     name = "watch"
     functions = WRITES | {"watch", "read", "get"}
-    anomalies = (
-        "unordered",
-        "duplicate-event",
-        "missed-event",
-        "resume-gap",
-        "before-start",
-        "split-revision",
-        "broken-bookmark",
-        "wrong-previous",
-        "wrong-event",
-        "phantom-event",
-        "conflicting-event",
+    summary = "Does a watch deliver every change of its keys once and in order, even after it is resumed?"
+    guarantee = "A watch delivers every change once, in order, and resumes where it left off."
+    accepts = ()
+    anomalies = Anomalies(
+        AnomalyType("unordered", "an event was delivered after one of a later revision"),
+        AnomalyType("duplicate-event", "an event was delivered twice"),
+        AnomalyType(
+            "missed-event", "an acknowledged write had no event, although later events were delivered"
+        ),
+        AnomalyType("resume-gap", "an event was missed right after a watch was resumed"),
+        AnomalyType("before-start", "an event from before the requested revision was delivered"),
+        AnomalyType("split-revision", "the events of one revision were split between two responses"),
+        AnomalyType("broken-bookmark", "an event was delivered that an earlier bookmark had covered"),
+        AnomalyType("wrong-previous", "an event's previous value is not the one delivered before"),
+        AnomalyType("wrong-event", "an event is not the write that was acknowledged at its revision"),
+        AnomalyType("phantom-event", "an event reported a write that failed or that no client requested"),
+        AnomalyType(
+            "conflicting-event", "two watches delivered different changes of one key at one revision"
+        ),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

@@ -11,6 +11,8 @@ from difflib import get_close_matches
 from time import perf_counter
 from typing import Any
 
+from checkers import options as shared
+from checkers.declarations import BOOLEAN, TEXT, Anomalies, AnomalyType, Option, OptionType
 from checkers.history import Op
 from checkers.linearizability.budget import Budget, effort
 from checkers.linearizability.engine_choice import NAME, judge
@@ -18,12 +20,14 @@ from checkers.linearizability.engines import engine_named
 from checkers.memory import peak_mb
 from checkers.models import CAS_REGISTER, MODELS, Model, ModelError, beginning, user_file
 from checkers.models.prefilled import prefilled
-from checkers.models.returning import returning
+from checkers.models.returning import MEANINGS, returning
 from checkers.record import Record
 from checkers.result import Cost, Result
 
-BUDGET_S = 60.0
-BUDGET_MB = 1000.0
+RETURNS = OptionType(
+    f"a map from function names to one of {', '.join(MEANINGS)}",
+    lambda value: isinstance(value, Mapping) and all(meaning in MEANINGS for meaning in value.values()),
+)
 
 
 def model_named(name: str) -> Model:
@@ -61,13 +65,35 @@ class Linearizability:
 
     ``model`` is a model or its name. ``budget_s`` (wall-clock time) and ``budget_mb`` (estimated memory) limit the
     search over all keys; if they run out, the verdict is unknown. ``engine`` forces one checking algorithm.
-
-    The record may also have the options ``initial``, a register's initial value (default: nil), and ``effort``, a
-    deterministic limit on search states that replaces the time limit.
     """
 
     name = NAME
-    anomalies = ("nonlinearizable",)
+    summary = "Is there one order of all operations that respects real time and the model?"
+    guarantee = (
+        "Linearizability: every operation appears to take effect atomically between "
+        "its invocation and its response."
+    )
+    accepts = (
+        shared.MODEL.using(
+            "the sequential specification: a built-in model, or `FILE.py:NAME`", CAS_REGISTER.name
+        ),
+        shared.INITIAL,
+        Option(
+            "prefilled",
+            BOOLEAN,
+            "whether registers start with unknown values; this excludes `initial`, `returns`, and the "
+            "operations `append` and `contains`",
+            False,
+        ),
+        Option("returns", RETURNS, 'what each update returns, as in `{"put": "previous"}`'),
+        Option("engine", TEXT, "the checking algorithm; by default, the first that can handle the key"),
+        *shared.SEARCH_LIMITS,
+    )
+    anomalies = Anomalies(
+        AnomalyType(
+            "nonlinearizable", "the results do not match any order of operations that respects real time"
+        )
+    )
     lasting = True
 
     def __init__(
@@ -100,10 +126,12 @@ class Linearizability:
     def _check(self, record: Record) -> Result:
         options = record.options
         model = model_of(options, self.model)
-        megabytes = _first(self.budget_mb, options.get("budget_mb"), BUDGET_MB)
+        megabytes = _first(self.budget_mb, options.get("budget_mb"), shared.BUDGET_MB.default)
         counted = options.get("effort")
         if counted is None:
-            budget = Budget(_first(self.budget_s, options.get("budget_s"), BUDGET_S), megabytes)
+            budget = Budget(
+                _first(self.budget_s, options.get("budget_s"), shared.BUDGET_S.default), megabytes
+            )
         else:
             budget = effort(counted, megabytes)
         forced = self.engine or options.get("engine")

@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from checkers.declarations import Anomalies
 from checkers.faults import FINAL, MAIN, Fault, faults, phase_position
 from checkers.history import NEMESIS, Op
 from checkers.operations import operations
@@ -55,10 +56,11 @@ class _Run(msgspec.Struct):
 
 
 class Availability:
-    """Measures how many operations were answered during faults and after them. No options."""
-
     name = "availability"
-    anomalies: tuple[str, ...] = ()
+    summary = "How available was the system, during faults and after them?"
+    guarantee = "The system serves requests, and recovers after a fault is healed."
+    accepts = ()
+    anomalies = Anomalies()
 
     def check(self, record: Record) -> Result:
         history = record.history

@@ -19,12 +19,14 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
 from checkers.formatting import listing, plural, seconds
 from checkers.history import Op
 from checkers.liveness.quorums import allowance_ns
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
-from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names, number
+from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names
 
 SETTLE_S = 2.0
 LEADER_CHANGES_MAX = 2
@@ -47,22 +49,36 @@ class _Term(msgspec.Struct, gc=False):
 
 
 class Elections(Stepwise):
-    """Checks that a cluster has a leader, and keeps it, while no fault is active.
-
-    Options: ``settle_s`` (2), ``leader_changes_max`` (2), ``terms_max`` (20). ``leader`` ("leader") and ``epoch``
-    ("term"): what the trace calls a leader and a term. ``byzantine``: nodes whose events do not count.
-    ``simulated``: ``allowance_s`` replaces the 2 s of ``no-leader`` if it is shorter.
-    """
-
     name = "elections"
     counted = ("role",)
-    anomalies = ("unsettled", "leaderless-terms", "no-leader")
+    summary = "Do elections settle while no fault is active?"
+    guarantee = "In the absence of faults, the nodes elect a leader and keep it."
+    severity = Severity.LIVENESS
+    accepts = (
+        shared.SETTLE_S.using("how soon after a heal leadership must be stable", SETTLE_S),
+        Option(
+            "leader_changes_max", NUMBER, "how many leader changes to tolerate after that", LEADER_CHANGES_MAX
+        ),
+        Option("terms_max", NUMBER, "how many terms in a row may have no leader", TERMS_MAX),
+        shared.ALLOWANCE_S.using(
+            "in simulation, replaces the 2 s that `no-leader` waits at least", shared.ALLOWANCE_S.default
+        ),
+        shared.LEADER,
+        shared.EPOCH,
+        shared.BYZANTINE,
+        shared.SIMULATED,
+    )
+    anomalies = Anomalies(
+        AnomalyType("unsettled", "the leader kept changing although no fault was active"),
+        AnomalyType("leaderless-terms", "too many terms in a row had no leader although no fault was active"),
+        AnomalyType("no-leader", "the run ended without a leader although no fault was active"),
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._settle = int(number(self.options, "settle_s", SETTLE_S) * SECOND)
-        self._changes_max = number(self.options, "leader_changes_max", LEADER_CHANGES_MAX)
-        self._terms_max = number(self.options, "terms_max", TERMS_MAX)
+        self._settle = int(self.option("settle_s") * SECOND)
+        self._changes_max = self.option("leader_changes_max")
+        self._terms_max = self.option("terms_max")
         self._liars = frozenset(names(self.options, "byzantine"))
         self._leader = str(self.options.get("leader", "leader"))
         self._epoch = str(self.options.get("epoch", "term"))

@@ -32,6 +32,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option
 from checkers.faults import CLOCK, LIFE, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES
 from checkers.formatting import seconds
 from checkers.history import Op
@@ -51,6 +53,9 @@ DETAINING = frozenset({CLOCK, LIFE, MOTION, PERHAPS_LIFE})
 """kinds of fault effects (clock skew, crash, pause) that excuse a deposed leader for stepping down late"""
 UNTIMELY = frozenset({CLOCK, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES})
 """kinds of fault effects (clock skew, pause, delay) that can make followers wrongly suspect their leader"""
+UP_TO_DATE = (
+    "A leader's responses are up to date: they reflect everything that was committed before the request."
+)
 
 
 class _Reign(msgspec.Struct, gc=False):
@@ -87,24 +92,36 @@ class _Candidacies(msgspec.Struct):
 
 
 class Leadership(Stepwise):
-    """Finds leaders that do not notice that they were replaced, and members that disturb a working leader.
-
-    Options: ``patience_s`` (2): how long a leader may take to notice that it was replaced; ``leader`` ("leader") and
-    ``epoch`` ("term"): the trace's names for the leader role and the term; ``one_clock`` (true): the history and the
-    trace share a clock; ``lease_s``: how long an isolated leader may still answer (0: there are no leases).
-    ``local_operations``: the operations that any node serves by itself, leader or not.
-    """
-
     name = "leadership"
     counted = ("commit", "role")
-    anomalies = (
-        "stale-leader",
-        "hasty-leader",
-        "isolated-leader",
-        "isolated-candidate",
-        "clinging-leader",
-        "disturbed-leader",
-        "dead-successor",
+    summary = "Is there one leader at a time, and does a healthy leader keep its role?"
+    guarantee = "There is one leader at a time, and other nodes do not disrupt it."
+    accepts = (
+        shared.PATIENCE_S.using("how long a leader may take to notice that it was replaced", PATIENCE_S),
+        Option("lease_s", NUMBER, "how long an isolated leader may still respond; 0 if there are no leases"),
+        shared.LOCAL_OPERATIONS,
+        shared.LEADER,
+        shared.EPOCH,
+        shared.ONE_CLOCK,
+    )
+    anomalies = Anomalies(
+        AnomalyType("stale-leader", "a deposed leader kept serving requests", guarantee=UP_TO_DATE),
+        AnomalyType(
+            "hasty-leader",
+            "a new leader served requests before it could know which entries were committed",
+            guarantee=UP_TO_DATE,
+        ),
+        AnomalyType(
+            "isolated-leader",
+            "a leader responded to a request while it was cut off from the majority",
+            guarantee=UP_TO_DATE,
+        ),
+        AnomalyType(
+            "isolated-candidate", "a node incremented its term although it could not have won a pre-vote"
+        ),
+        AnomalyType("clinging-leader", "a leader did not step down after losing its majority"),
+        AnomalyType("disturbed-leader", "a node disrupted a healthy leader by starting an election"),
+        AnomalyType("dead-successor", "leadership was transferred to a node that was down"),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

@@ -71,12 +71,7 @@ class _Streak(msgspec.Struct):
 
 
 class Outages:
-    """Collects streaks of failed requests, and decides which of them are outages.
-
-    Options: ``allowance_s``, ``read_operations`` (["read"]), ``local_operations`` (those that need no quorum, and
-    are followed separately), ``asks_all``, ``answers``, ``retries``, ``eventual``, ``overload_error`` (a part of
-    the text of the error with which the system sheds load), and those of ``Health``.
-    """
+    """Collects streaks of failed requests, and decides which of them are outages."""
 
     def __init__(self, options: Mapping[str, Any]) -> None:
         self.options = options

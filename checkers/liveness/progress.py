@@ -43,6 +43,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import BOOLEAN, NUMBER, TEXT, TEXTS, Anomalies, AnomalyType, Option, Severity
 from checkers.faults import FINAL, MAIN, PHASE, Fault
 from checkers.formatting import canonical, identity, plural, seconds
 from checkers.history import Op
@@ -89,30 +91,53 @@ class _Silent(msgspec.Struct, gc=False):
 
 
 class Progress(Running):
-    """Checks that operations succeed again soon after faults are healed.
-
-    Options: ``max_recovery_s``: the longest time from a heal to the first success. Without this option the bound is 2
-    s, and only the time after the last heal is checked, not the recovery from each single fault. ``patience_s``: a
-    longer default for systems that are known to recover slowly. ``asks_all`` (false): skip the ``dead-node`` check,
-    because clients send each request to all nodes. ``allowance_s`` (5): how long a healthy quorum may take to serve.
-    quorums.py and outages.py describe the options that define such a quorum.
-    """
-
     name = "progress"
-    anomalies = (
-        "slow-recovery",
-        "no-progress-after-heal",
-        "slow-after-heal",
-        "dead-node",
-        "dead-key",
-        UNAVAILABLE,
-        UNSERVED,
+    summary = "Do operations succeed whenever a quorum is healthy, and again once faults are healed?"
+    guarantee = (
+        "Operations succeed while a quorum is healthy. Once faults are healed, operations succeed on every "
+        "node and for every key."
+    )
+    severity = Severity.LIVENESS
+    accepts = (
+        Option(
+            "max_recovery_s",
+            NUMBER,
+            "the longest time from each heal to the first success; without it, only the time after the "
+            "last heal is checked",
+        ),
+        shared.PATIENCE_S.using("the bound without `max_recovery_s`, at least 2 s", BOUND_S),
+        shared.ALLOWANCE_S,
+        Option("read_operations", TEXTS, "the operations that only read", ("read",)),
+        shared.LOCAL_OPERATIONS,
+        Option("overload_error", TEXT, "a part of the error text with which the system sheds load"),
+        Option("retries", BOOLEAN, "whether clients resend requests that got no response", True),
+        Option("asks_all", BOOLEAN, "whether clients send each request to all nodes", False, hidden=True),
+        Option("eventual", BOOLEAN, "whether the system is only eventually consistent", False, hidden=True),
+        shared.ANSWERS,
+        *shared.QUORUM,
+    )
+    anomalies = Anomalies(
+        AnomalyType("slow-recovery", "the system took too long to recover after a fault was healed"),
+        AnomalyType("no-progress-after-heal", "no operation succeeded after the last fault was healed"),
+        AnomalyType(
+            "slow-after-heal",
+            "throughput stayed below a tenth of its earlier level after the faults were healed",
+        ),
+        AnomalyType(
+            "dead-node", "a node responded to nothing after the last fault was healed, although others did"
+        ),
+        AnomalyType(
+            "dead-key",
+            "requests for one key kept failing after the last fault was healed, while other keys worked",
+        ),
+        AnomalyType(UNAVAILABLE, "a healthy quorum served no reads, or no writes, for too long"),
+        AnomalyType(UNSERVED, "a node of a healthy quorum served no reads, or no writes, for too long"),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._gated = self.options.get("max_recovery_s") is not None
-        usual_s = max(BOUND_S, number(self.options, "patience_s", BOUND_S))
+        usual_s = max(BOUND_S, self.option("patience_s"))
         bound_s = number(self.options, "max_recovery_s", BOUND_S) if self._gated else usual_s
         self._bound = int(bound_s * SECOND)
         self._nemesis = Disturbances()

@@ -82,12 +82,7 @@ class Quorum(NamedTuple):
 
 
 class Health:
-    """What the trace says about the nodes' lives, roles, configurations and positions, and the quorums that follow.
-
-    Options: ``nodes``: the first members. ``may_fail`` (0): how many voters a quorum may lack, or a list with that
-    number for each size of the cluster from 0. ``may_lie`` (0), ``half_connected`` (false), ``byzantine``, ``leader``
-    ("leader"; "" if no node leads), ``epoch`` ("term"), ``simulated`` (false).
-    """
+    """What the trace says about the nodes' lives, roles, configurations and positions, and their quorums."""
 
     def __init__(self, options: Mapping[str, Any], grain: int) -> None:
         self.options = options

@@ -22,6 +22,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import Anomalies, AnomalyType, Severity
 from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
@@ -51,20 +53,26 @@ class _Usage(msgspec.Struct, gc=False):
 
 
 class Rest(Stepwise):
-    """Finds members that go on sending or growing while there are no requests.
-
-    Options: ``nodes``: all members. ``settle_s`` (10): members must be idle after half of this time. ``patience_s``
-    (4): the traffic limit applies per quarter of this time. ``byzantine``: members that are not checked.
-
-    Memory holds the events of kind ``usage``: one per second and member.
-    """
+    """Memory holds the events of kind ``usage``: one per second and member."""
 
     name = "rest"
-    anomalies = ("still-sending", "still-growing")
+    summary = "Do network traffic and memory use level off when the cluster is idle?"
+    guarantee = "Nodes become idle when clients send no requests."
+    severity = Severity.LIVENESS
+    accepts = (
+        shared.SETTLE_S.using("nodes must be idle after half of this time", SETTLE_S),
+        shared.PATIENCE_S.using("the traffic limit applies per quarter of this time", 4 * RECOVERY_S),
+        shared.NODES,
+        shared.BYZANTINE,
+    )
+    anomalies = Anomalies(
+        AnomalyType("still-sending", "an idle node sent more than heartbeats need"),
+        AnomalyType("still-growing", "an idle node's memory or log kept growing"),
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._grace = int(number(self.options, "settle_s", SETTLE_S) * SECOND) // 2
+        self._grace = int(self.option("settle_s") * SECOND) // 2
         self._recovery = int(number(self.options, "patience_s", 0) * SECOND) // 4 or int(RECOVERY_S * SECOND)
         self._liars = frozenset(names(self.options, "byzantine"))
         self._nemesis = Disturbances()

@@ -1,13 +1,5 @@
 """Does every node start successfully and run without uncaught exceptions? ("startup")
 
-| anomaly | what was seen |
-|---|---|
-| exception | a protocol raised an exception (a ``panic`` with that ``cause``), even if the node was restarted |
-| never-started | a member of the cluster never reported a start, and never answered, though others did |
-| stuck-startup | a node started and did nothing more for ``startup_s`` without a fault: no event, no answer |
-| panic | a node stopped by itself and was not started again, though all faults were healed |
-| panic-loop | a node stopped by itself ``panics_max`` times in a row, and did nothing in between |
-
 If ``panics_max`` is given, an exception counts only as a panic like any other. A panic is ignored, and resets the
 ``panic-loop`` count, if a ``disk`` or ``resource`` fault is active or being injected on the node. Faults are recorded
 only after injection, so online checking waits ``startup_s`` before it reports a ``panic-loop``. A new node may also
@@ -26,12 +18,14 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import BOOLEAN, NUMBER, Anomalies, AnomalyType, Option, Severity
 from checkers.faults import away
 from checkers.formatting import plural, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
-from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, names, number, span
+from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, names, span
 from checkers.voters import Voters
 
 STARTUP_S = 10.0
@@ -81,20 +75,40 @@ def _exception(events: list[TraceEvent]) -> Anomaly:
 
 
 class Startup(Stepwise):
-    """Checks that every node that was started begins to work.
-
-    Options: ``nodes``: all members. ``startup_s`` (10), ``panics_max`` (3). ``answers`` (true): treat a reply as
-    proof that the addressed node works; disable this if clients fail over to other nodes. ``byzantine``: nodes whose
-    events do not count. ``exceptions_only`` (false): check nothing else, for protocols that do not trace their work.
-    """
-
     name = "startup"
-    anomalies = ("never-started", "stuck-startup", "panic", "panic-loop", "exception")
+    summary = "Does every node start successfully and run without uncaught exceptions?"
+    guarantee = "Every node starts successfully and does not crash with an exception."
+    severity = Severity.LIVENESS
+    accepts = (
+        Option("startup_s", NUMBER, "how long a node may take to start", STARTUP_S),
+        Option("panics_max", NUMBER, "how many crashes in a row are a crash loop", PANICS_MAX),
+        Option(
+            "exceptions_only",
+            BOOLEAN,
+            "check only for exceptions, if nodes do not trace their work",
+            False,
+            hidden=True,
+        ),
+        shared.ANSWERS,
+        shared.NODES,
+        shared.BYZANTINE,
+    )
+    anomalies = Anomalies(
+        AnomalyType(
+            "never-started", "a node never reported a start and never responded, although others did"
+        ),
+        AnomalyType("stuck-startup", "a node started and then did nothing, although no fault was active"),
+        AnomalyType(
+            "panic", "a node stopped by itself and was not restarted, although all faults were healed"
+        ),
+        AnomalyType("panic-loop", "a node crashed several times in a row, and did nothing in between"),
+        AnomalyType("exception", "a node crashed with an exception in its protocol code", Severity.CRASH),
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._patience = int(number(self.options, "startup_s", STARTUP_S) * SECOND)
-        self._panics_max = max(1, int(number(self.options, "panics_max", PANICS_MAX)))
+        self._patience = int(self.option("startup_s") * SECOND)
+        self._panics_max = max(1, int(self.option("panics_max")))
         self._liars = frozenset(names(self.options, "byzantine"))
         self._asked = bool(self.options.get("answers", True))
         self._tolerant = "panics_max" in self.options

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import listing, seconds
 from checkers.record import TraceEvent
 from checkers.result import Result
@@ -16,10 +17,11 @@ from checkers.stepwise import Stepwise
 
 
 class Storm(Stepwise):
-    """Finds nodes that send each other messages without end. No options."""
-
     name = "storm"
-    anomalies = ("storm",)
+    summary = "Are nodes stuck in an endless exchange of messages?"
+    guarantee = "Nodes become idle between requests."
+    accepts = ()
+    anomalies = Anomalies(AnomalyType("storm", "nodes exchanged messages endlessly (message storm)"))
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)

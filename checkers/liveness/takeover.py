@@ -9,10 +9,6 @@ others before, as a standby does.
 
 In lease workloads, a takeover counts as tested only if a lease granted before the fault is still held when another
 client requests it after the takeover. Otherwise a new leader that forgets leases would go unnoticed.
-
-| anomaly | what was seen |
-|---|---|
-| standstill | a single fault hit the leader, and no client was answered within the allowed recovery time |
 """
 
 from __future__ import annotations
@@ -22,6 +18,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
 from checkers.faults import LIFE, MESSAGES, MOTION, PHASE, Fault
 from checkers.formatting import how_often, seconds
 from checkers.history import Op
@@ -54,16 +52,23 @@ class _Silence(msgspec.Struct, gc=False):
 
 
 class Takeover(Stepwise):
-    """Checks that another member takes over after a fault has hit the leader.
-
-    Options: ``leader`` ("leader"): the trace's word for the leader's role. ``patience_s`` (5, at least 2): how
-    long a system may take to serve again; three times that while elections keep failing. ``failover_s``: the
-    default of ``patience_s``, for a system whose failover may take longer. ``epoch`` ("term").
-    """
-
     name = "takeover"
     counted = ("role",)
-    anomalies = ("standstill",)
+    summary = "Did another node take over after the leader was isolated, paused or killed?"
+    guarantee = "When the leader fails, another node takes over and serves clients within the time limit."
+    severity = Severity.LIVENESS
+    accepts = (
+        shared.PATIENCE_S.using(
+            "how long a system may take to serve again: at least 2 s, and three times as long while "
+            "elections keep failing; by default, `failover_s`"
+        ),
+        Option("failover_s", NUMBER, "how long a failover may take if `patience_s` is not set", UNKNOWN_S),
+        shared.LEADER,
+        shared.EPOCH,
+    )
+    anomalies = Anomalies(
+        AnomalyType("standstill", "the cluster took too long to serve clients again after the leader failed")
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
@@ -80,7 +85,7 @@ class Takeover(Stepwise):
         it has served from the beginning
         """
         self._nemesis = Disturbances()
-        patience_s = number(self.options, "patience_s", 0) or number(self.options, "failover_s", UNKNOWN_S)
+        patience_s = number(self.options, "patience_s", 0) or self.option("failover_s")
         self._patience = int(max(PATIENCE_S, patience_s) * SECOND)
         self._events = 0
         self._ops = 0

@@ -3,17 +3,6 @@
 The log of a replicated system is a sequence of decided values. It must have these properties (Hadzilacos and Toueg
 1994; Cachin, Guerraoui and Rodrigues, chapters 3, 5 and 6), as far as correct nodes are concerned:
 
-| anomaly | property | what was seen |
-|---|---|---|
-| disagreement | agreement | two nodes decided different values at one index |
-| redecided | integrity | one node decided two values at one index |
-| duplicate | integrity | one value was decided at two indexes |
-| forged | integrity | a decided value claims to be a client's operation, but this client never invoked it |
-| unproposed | validity | nobody proposed a decided value |
-| gap | prefix order | a node decided an index without the one before |
-| prefix | prefix order | two nodes delivered sequences, and neither is a prefix of the other |
-| order | total order | two nodes delivered the same two values in opposite orders |
-
 Nodes can report their log in three ways (docs/formats.md):
 
 - ``decide`` events, with an index and a value;
@@ -32,6 +21,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option
 from checkers.formatting import identity, plural, seconds
 from checkers.history import NEMESIS, MalformedHistoryError, Op
 from checkers.record import TraceEvent
@@ -79,22 +70,27 @@ class _Divergence(msgspec.Struct, gc=False):
 
 
 class Agreement(Stepwise):
-    """Checks that all replicas decide the same log, and that every decided value was proposed.
-
-    Options: ``nodes``: all replicas. ``byzantine``: replicas whose trace does not count. ``gaps`` (default false):
-    indexes may be decided in any order. ``repeats`` (default false): a value may be decided at several indexes.
-    """
-
     name = "agreement"
-    anomalies = (
-        "disagreement",
-        "redecided",
-        "duplicate",
-        "forged",
-        "unproposed",
-        "gap",
-        "prefix",
-        "order",
+    summary = "Do replicas agree on one log?"
+    guarantee = (
+        "Correct nodes agree on the values in the log and on their order. Every value "
+        "comes from a client request."
+    )
+    accepts = (
+        shared.NODES,
+        shared.BYZANTINE,
+        Option("gaps", BOOLEAN, "whether indexes may be decided in any order", False),
+        Option("repeats", BOOLEAN, "whether a value may be decided at several indexes", False),
+    )
+    anomalies = Anomalies(
+        AnomalyType("disagreement", "two nodes decided different values at one index"),
+        AnomalyType("redecided", "one node decided two values at one index"),
+        AnomalyType("duplicate", "one value was decided at two indexes"),
+        AnomalyType("forged", "a decided value claims to be an operation that its client never invoked"),
+        AnomalyType("unproposed", "nobody proposed a decided value"),
+        AnomalyType("gap", "a node decided an index without the one before"),
+        AnomalyType("prefix", "two nodes delivered sequences, and neither is a prefix of the other"),
+        AnomalyType("order", "two nodes delivered the same two values in opposite orders"),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

@@ -15,6 +15,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from checkers import options as shared
+from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
 from checkers.formatting import listing, seconds
 from checkers.history import Op
 from checkers.honest_trace import LYING
@@ -24,28 +26,31 @@ from checkers.liveness.startup import OUTSIDE
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
-from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
+from checkers.stepwise import SECOND, Disturbances, Stepwise, names
 
 SETTLE_S = 10.0
 
 
 class CatchUp(Stepwise):
-    """Checks that lagging nodes catch up while they are healthy.
-
-    Options: ``settle_s`` (10), ``catch_up_s`` (0): a lagging node may stall for the longer of these two durations.
-    ``settle_s`` is shared with other checkers; ``catch_up_s`` affects only this one. ``allowance_s`` (0): a stall
-    that ends before the run does, or while other nodes have faults, may also last this long. ``byzantine``: nodes to
-    ignore. The options that define a quorum are those of the checker "progress".
-    """
-
     name = "catch-up"
-    anomalies = ("left-behind",)
+    summary = "Does every healthy node catch up with the others?"
+    guarantee = "Every healthy node catches up with the others."
+    severity = Severity.LIVENESS
+    accepts = (
+        shared.SETTLE_S.using("how long a lagging node may stall", SETTLE_S),
+        Option("catch_up_s", NUMBER, "replaces `settle_s` for this checker alone, if it is longer", 0),
+        shared.ALLOWANCE_S.using(
+            "how long a stall may last if it ends before the run does, or while other nodes have faults", 0
+        ),
+        *shared.QUORUM,
+    )
+    anomalies = Anomalies(AnomalyType("left-behind", "a node did not catch up with the others"))
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        settle_s = max(number(self.options, "settle_s", SETTLE_S), number(self.options, "catch_up_s", 0))
+        settle_s = max(self.option("settle_s"), self.option("catch_up_s"))
         self._settle = max(STEPS, int(settle_s * SECOND))
-        self._allowance = max(self._settle, int(number(self.options, "allowance_s", 0) * SECOND))
+        self._allowance = max(self._settle, int(self.option("allowance_s") * SECOND))
         self._liars = set(names(self.options, "byzantine"))
         self._nemesis = Disturbances()
         self._health = Health(self.options, self._settle // STEPS)

@@ -27,6 +27,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option, Severity
 from checkers.faults import FINAL, PHASE
 from checkers.formatting import (
     canonical,
@@ -74,21 +76,32 @@ class _Elements(msgspec.Struct):
 
 
 class Convergence(Running):
-    """Checks that all replicas show the same data once the faults are over, and measures how soon.
-
-    Options: ``ordered_reads``: lists must also agree in order. ``max_convergence_s``: the time allowed for
-    convergence (default: unlimited). ``null_is_empty`` (true): a read of null agrees with a read of an empty list.
-    ``holds_requests`` (false): an update with an unknown outcome may take effect at any later time.
-    """
-
     name = "convergence"
-    anomalies = ("divergence", "too-late")
+    summary = "Do the replicas agree once the faults are over, and how soon?"
+    guarantee = "Once every fault is healed, all nodes converge to the same state."
+    accepts = (
+        shared.MAX_CONVERGENCE_S,
+        Option("ordered_reads", BOOLEAN, "whether lists must also agree in order", False),
+        Option("null_is_empty", BOOLEAN, "whether a read of null agrees with a read of an empty list", True),
+        Option(
+            "holds_requests",
+            BOOLEAN,
+            "whether an update that timed out may take effect at any later time, and not only until 10 s "
+            "after the last heal",
+            False,
+        ),
+        shared.NODES,
+    )
+    anomalies = Anomalies(
+        AnomalyType("divergence", "replicas did not agree after every fault was healed", Severity.MINOR),
+        AnomalyType("too-late", "the nodes took longer to converge than allowed"),
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._ordered = self.flag("ordered_reads", default=False)
-        self._null_is_empty = self.flag("null_is_empty", default=True)
-        self._holds_requests = self.flag("holds_requests", default=False)
+        self._ordered = self.option("ordered_reads")
+        self._null_is_empty = self.option("null_is_empty")
+        self._holds_requests = self.option("holds_requests")
         bound = self.options.get("max_convergence_s")
         self._bound = None if bound is None else int(number(self.options, "max_convergence_s", 0) * SECOND)
         self._final: int | None = None

@@ -5,16 +5,6 @@ For each key, the checker compares every node's final read with a reference merg
 or-set, ``add`` or ``broadcast`` with list-valued reads means g-set, and ``increment`` or ``decrement`` means
 pn-counter.
 
-| anomaly | the final read of a node |
-|---|---|
-| missing-update | lacks an acknowledged update that nothing undid |
-| resurrected-element | shows an element that was removed at a node that knew every add of it |
-| phantom-element | shows an element or value that was never added or written |
-| counter-overshoot, counter-undershoot | is too high or too low, even allowing for updates with an unknown outcome |
-| lww-wrong-winner | shows a value other than that of the write that wins |
-| lost-update | shows a value that a node had already seen when it acknowledged a newer write |
-| superseded-value | shows two values as concurrent, although one had overwritten the other |
-
 With the option ``monotonic_replicas``, every read is also checked against earlier operations at its node
 (regressions.py): ``vanished-update`` and ``returned-value``.
 
@@ -29,6 +19,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import BOOLEAN, NUMBER, TEXT, Anomalies, AnomalyType, Option, Severity
 from checkers.faults import FINAL, PHASE, faults
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import Op
@@ -38,7 +30,6 @@ from checkers.replicas.regressions import RETURNED, VANISHED, Regression, Regres
 from checkers.replicas.resurrections import explain_resurrections
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
-from checkers.stepwise import number
 
 LWW = "lww-register"
 SETS = frozenset({"g-set", "or-set", "mv-register"})
@@ -66,26 +57,41 @@ class _Key(msgspec.Struct):
 
 
 class Crdt(Running):
-    """Checks that the final reads of all replicas show the merge of all acknowledged updates.
-
-    Options: ``crdt``: g-set, or-set, g-counter, pn-counter, lww-register or mv-register. ``skew_ms`` (0): how far
-    clocks may be apart, for an lww-register whose completions have no timestamps. ``initial``: the value of an
-    lww-register that was never written (default: nil). ``monotonic_replicas`` (false): whether each node serves reads
-    from its own durable replica, and so must never go back. It needs ``crdt`` to name a set or a register.
-    """
-
     name = "crdt"
-    anomalies = (
-        "missing-update",
-        "resurrected-element",
-        "phantom-element",
-        "counter-overshoot",
-        "counter-undershoot",
-        "lww-wrong-winner",
-        "lost-update",
-        "superseded-value",
-        VANISHED,
-        RETURNED,
+    summary = "Do replicas end up with the merge of all acknowledged updates?"
+    guarantee = "Every node eventually merges all acknowledged updates."
+    severity = Severity.CAUSE
+    accepts = (
+        Option(
+            "crdt",
+            TEXT,
+            "the data type: g-set, or-set, g-counter, pn-counter, lww-register or mv-register; by default, "
+            "inferred from the operations",
+        ),
+        Option("skew_ms", NUMBER, "how far clocks may differ, for an lww-register without timestamps", 0),
+        shared.INITIAL.using("the value of an lww-register before its first write; by default, null"),
+        Option(
+            "monotonic_replicas",
+            BOOLEAN,
+            "whether each node serves reads from its own durable replica, and so must never go back; "
+            "`crdt` must name a set or a register",
+            False,
+        ),
+    )
+    anomalies = Anomalies(
+        AnomalyType("missing-update", "an acknowledged update is missing from the final state"),
+        AnomalyType("resurrected-element", "an element reappeared after it was removed"),
+        AnomalyType("phantom-element", "the final state contains an element that was never added"),
+        AnomalyType("counter-overshoot", "a counter was higher than the sum of all attempted increments"),
+        AnomalyType("counter-undershoot", "a counter was lower than the sum of the acknowledged increments"),
+        AnomalyType("lww-wrong-winner", "a register did not hold the last value written to it"),
+        AnomalyType(
+            "lost-update",
+            "a register held a value that a node had already seen when it acknowledged a newer write",
+        ),
+        AnomalyType("superseded-value", "a register still held an old value after it had been overwritten"),
+        AnomalyType(VANISHED, "a node lost an update that it had acknowledged or returned"),
+        AnomalyType(RETURNED, "a node returned a value that it had already dropped"),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
@@ -93,12 +99,12 @@ class Crdt(Running):
         asked = self.options.get("crdt")
         if asked is not None and asked not in MERGES:
             raise ValueError(f"option `crdt`: expected one of {', '.join(MERGES)}, got {asked!r}")
-        self._options = {"skew_ms": number(self.options, "skew_ms", 0)}
+        self._options = {"skew_ms": self.option("skew_ms")}
         self._asked: str | None = asked
         self._keys: dict[Hashable, _Key] = {}
         self._functions: set[str] = set()
         self._final: int | None = None
-        self._monotonic = self.flag("monotonic_replicas", False) and asked in (LWW, *SETS)
+        self._monotonic = self.option("monotonic_replicas") and asked in (LWW, *SETS)
         self._regressions: list[tuple[Any, Regression]] = []
         self._nemesis: list[Op] = []
         self._lives: dict[str | None, int] = {}

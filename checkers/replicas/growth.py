@@ -20,6 +20,8 @@ from itertools import groupby, pairwise
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from checkers import options as shared
+from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
 from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
@@ -49,15 +51,30 @@ class _Sample(NamedTuple):
 
 
 class Growth(Stepwise):
-    """Finds nodes whose log or memory grows without bound.
-
-    Options: ``snapshot_entries``: the applied entries after which a snapshot is due; if absent, no log is checked.
-    ``cache_bytes``: the most that a node keeps in memory and never stores; if absent, no memory is checked.
-    ``patience_s`` (1 at least): how long an overdue snapshot may take. ``byzantine``: nodes that are not checked.
-    """
-
     name = "growth"
-    anomalies = ("unbounded-log", "unbounded-memory")
+    summary = "Do a node's log and memory stay bounded under load?"
+    guarantee = "Snapshots keep each node's log size and memory use bounded."
+    severity = Severity.LIVENESS
+    accepts = (
+        Option(
+            "snapshot_entries",
+            NUMBER,
+            "after how many entries a snapshot is due; without it, no log is checked",
+        ),
+        Option(
+            "cache_bytes",
+            NUMBER,
+            "the most that a node keeps in memory and never stores; without it, no memory is checked",
+        ),
+        shared.PATIENCE_S.using("how long an overdue snapshot may take, at least 1 s", 1),
+        shared.BYZANTINE,
+    )
+    anomalies = Anomalies(
+        AnomalyType("unbounded-log", "a node took no snapshot, so its log grew without bound"),
+        AnomalyType(
+            "unbounded-memory", "a node's memory use grew far beyond the size of its log and snapshot"
+        ),
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checkers.declarations import Anomalies, AnomalyType, Severity
 from checkers.formatting import seconds
 from checkers.record import TraceEvent
 from checkers.result import Result
@@ -16,10 +17,15 @@ from checkers.stepwise import Stepwise, integer
 
 
 class Invariants(Stepwise):
-    """Reports the invariants that failed. No options."""
-
     name = "invariants"
-    anomalies = ("invariant-violated",)
+    summary = "Do a protocol's own invariants hold after every step?"
+    guarantee = "The protocol's own invariants hold after every step."
+    accepts = ()
+    anomalies = Anomalies(
+        AnomalyType(
+            "invariant-violated", "one of the protocol's own invariants did not hold", Severity.INTERNAL
+        )
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)

@@ -27,6 +27,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import NUMBER, TEXTS, Anomalies, AnomalyType, Option, Severity
 from checkers.faults import HONESTY, LIFE, MESSAGES, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES, Fault
 from checkers.formatting import how_often, listing, seconds
 from checkers.history import Op
@@ -112,31 +114,56 @@ class _Claim(msgspec.Struct, gc=False):
 
 
 class Membership(Stepwise):
-    """Checks that members know which of their peers are alive.
-
-    Options: ``nodes``: all members. ``settle_s`` (10): how soon all members must learn of a change.
-    ``false_positives_max``: how often healthy members may be declared dead (default: unlimited). ``standstill_s``
-    (0): a member that is paused for less than this must not declare healthy peers dead, provided that it knows of
-    at least ``standstill_nodes`` (0) members. ``relays``: members through which others are connected.
-    ``byzantine``: members whose events are ignored. ``founders`` (all): how many of ``nodes`` create the cluster.
-    The others join by discovery, so their peers may never hear of them.
-    """
-
     name = "membership"
     counted = ("member",)
-    anomalies = (
-        "live-seen-dead",
-        "dead-seen-alive",
-        "back-from-the-dead",
-        "older-incarnation",
-        "false-positive",
+    summary = "Do nodes know which of their peers are alive?"
+    guarantee = "Once every fault is healed, every node knows which members are up and which are down."
+    severity = Severity.CAUSE
+    accepts = (
+        shared.SETTLE_S.using("how soon all members must learn of a change", SETTLE_S),
+        Option(
+            "false_positives_max",
+            NUMBER,
+            "how often healthy members may be declared dead; by default, no limit",
+        ),
+        Option(
+            "standstill_s",
+            NUMBER,
+            "a member that is paused for less than this must not declare healthy peers dead",
+            0,
+        ),
+        Option(
+            "standstill_nodes",
+            NUMBER,
+            "how many members a node must know for `standstill_s` to apply",
+            0,
+            hidden=True,
+        ),
+        Option(
+            "founders",
+            NUMBER,
+            "how many of `nodes` create the cluster; by default, all. The others join by discovery, so "
+            "their peers may never hear of them",
+        ),
+        Option("relays", TEXTS, "members through which others are connected", hidden=True),
+        shared.NODES,
+        shared.BYZANTINE,
+    )
+    anomalies = Anomalies(
+        AnomalyType("live-seen-dead", "a member was running, but other members considered it dead"),
+        AnomalyType("dead-seen-alive", "a member had stopped, but other members considered it alive"),
+        AnomalyType(
+            "back-from-the-dead", "a stopped member was marked as alive again after being declared dead"
+        ),
+        AnomalyType("older-incarnation", "a node's view of a member went back to an older incarnation"),
+        AnomalyType("false-positive", "members were declared dead although they never stopped running"),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._settle = int(number(self.options, "settle_s", SETTLE_S) * SECOND)
-        self._standstill = int(number(self.options, "standstill_s", 0.0) * SECOND)
-        self._standstill_nodes = number(self.options, "standstill_nodes", 0)
+        self._settle = int(self.option("settle_s") * SECOND)
+        self._standstill = int(self.option("standstill_s") * SECOND)
+        self._standstill_nodes = self.option("standstill_nodes")
         self._allowed = self.options.get("false_positives_max")
         self._liars = frozenset(names(self.options, "byzantine"))
         self._relays = frozenset(names(self.options, "relays"))

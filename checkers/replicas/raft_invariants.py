@@ -40,6 +40,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from checkers import options as shared
+from checkers.declarations import Anomalies, AnomalyType, Severity
 from checkers.formatting import listing, seconds
 from checkers.honest_trace import LYING
 from checkers.record import Record, TraceEvent
@@ -51,31 +53,46 @@ from checkers.result import Result
 
 
 class RaftInvariants(ElectionRules):
-    """Checks Raft's safety properties at every event of the trace.
-
-    Options: ``nodes``: the initial members. ``one_clock`` (true): whether the trace orders events exactly across
-    nodes. If false, the checker does not verify that a majority held each entry at commit time, but still detects
-    committed entries that are removed later.
-    """
-
     name = "raft-invariants"
     counted = tuple(INTEGERS)
-    anomalies = (
-        "MonotonicTerm",
-        "SingleVote",
-        "ElectionSafety",
-        "ElectionRestriction",
-        "LeaderCampaigned",
-        "LeaderCompleteness",
-        "LogMatching",
-        "LeaderAppendOnly",
-        "CommittedIsDurable",
-        "MonotonicCommit",
-        "CurrentTermCommit",
-        "StateMachineSafety",
-        "ExecutedOnce",
-        "LatestConfiguration",
-        "CurrentTermChange",
+    summary = "Does every event of the trace respect Raft's safety properties?"
+    guarantee = (
+        "Raft's safety properties: there is one leader per term, logs agree, committed entries are durable, "
+        "and each request is executed once."
+    )
+    accepts = (shared.NODES, shared.ONE_CLOCK)
+    anomalies = Anomalies(
+        AnomalyType("MonotonicTerm", "a node's term went backwards", Severity.INTERNAL),
+        AnomalyType("SingleVote", "a node voted for two candidates in the same term", Severity.INTERNAL),
+        AnomalyType("ElectionSafety", "two nodes became leader in the same term"),
+        AnomalyType(
+            "ElectionRestriction",
+            "a node voted for a candidate whose log was less up to date than its own",
+            Severity.INTERNAL,
+        ),
+        AnomalyType("LeaderCampaigned", "a leader started an election without stepping down first"),
+        AnomalyType("LeaderCompleteness", "a new leader's log lacked an entry that had been committed"),
+        AnomalyType("LogMatching", "two logs contained the same entry but differed in earlier entries"),
+        AnomalyType("LeaderAppendOnly", "a leader overwrote or removed entries of its own log"),
+        AnomalyType(
+            "CommittedIsDurable", "a committed entry was not durably stored on a majority of the nodes"
+        ),
+        AnomalyType("MonotonicCommit", "a node's commit index went backwards", Severity.INTERNAL),
+        AnomalyType(
+            "CurrentTermCommit",
+            "a leader committed an entry from an earlier term by counting replicas",
+            Severity.INTERNAL,
+        ),
+        AnomalyType("StateMachineSafety", "two nodes applied different entries at the same log index"),
+        AnomalyType("ExecutedOnce", "a request was executed twice"),
+        AnomalyType(
+            "LatestConfiguration", "a node used an outdated membership configuration", Severity.INTERNAL
+        ),
+        AnomalyType(
+            "CurrentTermChange",
+            "a leader changed the membership before it had committed an entry from its own term",
+            Severity.INTERNAL,
+        ),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

@@ -20,6 +20,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import Anomalies, AnomalyType, Severity
 from checkers.formatting import quantiles_ms, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
@@ -40,16 +42,14 @@ class _Update(msgspec.Struct, gc=False):
 
 
 class Spreading(Stepwise):
-    """Measures how quickly each update reaches every member.
-
-    Options: ``nodes``: all members. ``max_convergence_s``: the longest delay allowed (default: unlimited).
-    ``byzantine``: members whose events are ignored.
-
-    The checker stores each update until all members have it, plus a few bytes per measured delay.
-    """
+    """The checker stores each update until all members have it, plus a few bytes per measured delay."""
 
     name = "spreading"
-    anomalies = ("too-late",)
+    summary = "How quickly does an update reach every node?"
+    guarantee = "Once a node accepts an update, the update reaches all other nodes within the time limit."
+    severity = Severity.LIVENESS
+    accepts = (shared.MAX_CONVERGENCE_S, shared.NODES, shared.BYZANTINE)
+    anomalies = Anomalies(AnomalyType("too-late", "the nodes took longer to converge than allowed"))
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)

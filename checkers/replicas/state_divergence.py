@@ -12,6 +12,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checkers import options as shared
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import listing, seconds
 from checkers.record import TraceEvent
 from checkers.replicas.replica_logs import KINDS, UNKNOWN, Log, Positions
@@ -24,14 +26,14 @@ ENTRIES_MAX = 3
 
 
 class StateDivergence(Stepwise):
-    """Checks that replicas that applied the same log have the same state.
-
-    Options: ``nodes``: all replicas. ``byzantine``: replicas whose trace does not count.
-    """
-
     name = "state-divergence"
     counted = ("apply",)
-    anomalies = ("state-divergence",)
+    summary = "Do replicas that applied the same log have the same state?"
+    guarantee = "Nodes that applied the same log have the same state."
+    accepts = (shared.NODES, shared.BYZANTINE)
+    anomalies = Anomalies(
+        AnomalyType("state-divergence", "nodes that applied the same log ended up with different data")
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)

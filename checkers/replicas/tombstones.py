@@ -16,11 +16,13 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import listing, plural, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
-from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
+from checkers.stepwise import SECOND, Disturbances, Stepwise, names
 
 SETTLE_S = 10.0
 SHOWN_MAX = 5
@@ -41,18 +43,21 @@ class _Member(msgspec.Struct):
 
 
 class Tombstones(Stepwise):
-    """Checks that members garbage-collect their tombstones once no member needs them.
-
-    Options: ``nodes``: all members. ``settle_s`` (10): the time allowed for dropping tombstones. ``byzantine``:
-    members whose events do not count.
-    """
-
     name = "tombstones"
-    anomalies = ("kept-tombstone",)
+    summary = "Do nodes eventually garbage-collect their tombstones?"
+    guarantee = "Nodes eventually drop the tombstones of removed elements."
+    accepts = (
+        shared.SETTLE_S.using("the time allowed for dropping tombstones", SETTLE_S),
+        shared.NODES,
+        shared.BYZANTINE,
+    )
+    anomalies = Anomalies(
+        AnomalyType("kept-tombstone", "a node kept a tombstone that no node needed any more")
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._settle = int(number(self.options, "settle_s", SETTLE_S) * SECOND)
+        self._settle = int(self.option("settle_s") * SECOND)
         self._liars = frozenset(names(self.options, "byzantine"))
         self._nemesis = Disturbances()
         self._members: dict[str, _Member] = {}

@@ -2,12 +2,6 @@
 
 The checker compares the changes that leaders make (``members`` events) with the nodes' lives and the faults.
 
-| anomaly | what was seen |
-|---|---|
-| healthy-voter-replaced | a voter was removed that was up and connected to the leader for the whole waiting time |
-| dead-node-promoted | a node was added that had been down for longer than the leader may take to notice |
-| voter-not-replaced | a leader with a healthy quorum and spare kept a dead voter, or too few voters |
-
 A voter counts as connected if no fault has affected it, the leader or the link between them. A voter counts as dead
 from the ``member`` event in which the leader says so, and a spare as healthy from its ``contact`` event that names
 the leader.
@@ -21,6 +15,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option
 from checkers.faults import Fault
 from checkers.formatting import listing, seconds
 from checkers.history import Op
@@ -59,23 +55,42 @@ class _Tenure(msgspec.Struct):
 
 
 class VoterReplacement(Stepwise):
-    """Checks the automatic replacement of voters.
-
-    Options: ``replace_after_s``: the waiting time; required. ``healthy_after_s`` (0): how long a spare must be
-    healthy. ``contact_s`` (0): how long a leader may take a dead spare for healthy. ``allowance_s`` (5): how long a
-    change may take. ``simulated`` (false): if not, nodes get the allowance to reconnect after a fault or a start.
-    ``voters`` (0): the size to which the cluster must grow. An even number of voters is always too few.
-    """
-
     name = "voter-replacement"
-    anomalies = ("healthy-voter-replaced", "dead-node-promoted", "voter-not-replaced")
+    summary = "Does a cluster replace its dead voters, and only those?"
+    guarantee = "A dead voter is replaced by a healthy node, and a healthy voter is never replaced."
+    accepts = (
+        Option("replace_after_s", NUMBER, "how long a voter must be dead before it is replaced; required"),
+        Option("healthy_after_s", NUMBER, "how long a spare must be healthy before it is promoted", 0),
+        Option("contact_s", NUMBER, "how long a leader may take a dead spare for healthy", 0),
+        Option(
+            "voters", NUMBER, "the size to which the cluster must grow; an even number is always too few", 0
+        ),
+        shared.ALLOWANCE_S.using(
+            "how long a change may take, and in real time also a reconnection", shared.ALLOWANCE_S.default
+        ),
+        shared.SIMULATED,
+    )
+    anomalies = Anomalies(
+        AnomalyType(
+            "healthy-voter-replaced",
+            "a voter was removed that was up and connected to the leader for the whole waiting time",
+        ),
+        AnomalyType(
+            "dead-node-promoted",
+            "a node was added that had been down for longer than the leader may take to notice",
+        ),
+        AnomalyType(
+            "voter-not-replaced",
+            "a leader with a healthy quorum and spare kept a dead voter, or too few voters",
+        ),
+    )
     counted = ("members",)
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._wait = int(number(self.options, "replace_after_s", 0) * SECOND)
-        self._healthy = int(number(self.options, "healthy_after_s", 0) * SECOND)
-        self._contact = int(number(self.options, "contact_s", 0) * SECOND)
+        self._healthy = int(self.option("healthy_after_s") * SECOND)
+        self._contact = int(self.option("contact_s") * SECOND)
         self._allowance = allowance_ns(self.options)
         self._slack = 0 if self.options.get("simulated") else self._allowance
         self._nemesis = Disturbances()
@@ -201,7 +216,7 @@ class VoterReplacement(Stepwise):
 
     def _not_replaced(self, faults: Sequence[Fault]) -> Iterator[Anomaly]:
         allowed = max(self._wait, self._healthy + 2 * self._contact) + self._allowance + self._slack
-        size = number(self.options, "voters", 0)
+        size = self.option("voters")
         nodes = sorted(fact[1] for fact in self._facts if fact[0] == UP)
         for t in self._tenures:
             last = self._end if t.until is None else min(t.until, self._end)

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from checkers.declarations import TEXTS, Anomalies, AnomalyType, Option
 from checkers.faults import Fault, faults
 from checkers.formatting import listing, plural, seconds
 from checkers.record import Record
@@ -62,14 +63,19 @@ def outcomes(found: Sequence[Fault]) -> list[str]:
 
 
 class Bite:
-    """A checker that verifies that the injected faults had an effect.
-
-    Options: ``nemesis``: the planned fault types, such as ``kill`` or ``partition:halves``; default: those in the
-    history.
-    """
-
     name = "bite"
-    anomalies = ("did-not-bite",)
+    summary = "Did the faults have an effect?"
+    guarantee = "The planned faults had an observable effect on their targets."
+    accepts = (
+        Option(
+            "nemesis",
+            TEXTS,
+            "the planned faults, such as `kill` or `partition:halves`; by default, those in the history",
+        ),
+    )
+    anomalies = Anomalies(
+        AnomalyType("did-not-bite", "a fault was injected but had no observable effect on its targets")
+    )
 
     def check(self, record: Record) -> Result:
         found = faults(record.history)

@@ -6,6 +6,7 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
+from checkers.declarations import FRACTION, Anomalies, Option
 from checkers.faults import LIFE, faults
 from checkers.formatting import quantiles_ms
 from checkers.history import Op
@@ -59,14 +60,18 @@ def error_code(error: Any) -> int | None:
 
 
 class Stats:
-    """A checker that counts the clients' operations by outcome, and measures how long they took.
-
-    Options: ``min_ok_fraction`` (default 0.1): the verdict is unknown if a smaller fraction of the operations was
-    answered.
-    """
-
     name = "stats"
-    anomalies: tuple[str, ...] = ()
+    summary = "What were the counts, outcomes and latencies of the operations?"
+    guarantee = "Enough operations succeed for the run to be meaningful."
+    accepts = (
+        Option(
+            "min_ok_fraction",
+            FRACTION,
+            "the verdict is unknown if fewer operations got a response",
+            MIN_OK_FRACTION,
+        ),
+    )
+    anomalies = Anomalies()
 
     def check(self, record: Record) -> Result:
         found = operations(record.history)

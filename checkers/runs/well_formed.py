@@ -2,16 +2,6 @@
 
 All other checkers rely on these rules. A history that breaks one says nothing about the system that made it, so the
 verdict is unknown, never invalid.
-
-| rule | says |
-|---|---|
-| index | ops are numbered by their position |
-| time | time never goes back from one op to the next |
-| busy | a process invokes only if it has no open operation |
-| answer | a completion has the ``f`` and the ``key`` of the process's open invocation |
-| retired | a process never invokes again after an unknown outcome |
-| fault | each fault starts once, and then stops once or, if it is permanent, is kept once |
-| open | no operation and no fault is open at the end (option ``whole``) |
 """
 
 from __future__ import annotations
@@ -19,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option
 from checkers.faults import KEPT, PHASE
 from checkers.formatting import plural
 from checkers.history import NEMESIS, Op
@@ -30,13 +21,25 @@ KEPT_MAX = 20
 
 
 class WellFormed:
-    """A checker that verifies the rules that every history must follow before it can be checked.
-
-    Options: ``whole`` (default false): the history is complete, so no operation or fault may still be pending.
-    """
-
     name = "well-formed"
-    anomalies = tuple(f"ill-formed-{rule}" for rule in RULES)
+    summary = "Is this a well-formed history?"
+    guarantee = "The history is well-formed, so the other checkers can analyze it."
+    accepts = (
+        Option(
+            "whole", BOOLEAN, "whether the history is complete, so that nothing may still be pending", False
+        ),
+    )
+    anomalies = Anomalies(
+        AnomalyType("ill-formed-index", "ops are not numbered by their position"),
+        AnomalyType("ill-formed-time", "time goes back from one op to the next"),
+        AnomalyType("ill-formed-busy", "a process invoked an operation while it had an open one"),
+        AnomalyType("ill-formed-answer", "a completion lacks the function or the key of its invocation"),
+        AnomalyType("ill-formed-retired", "a process invoked again after an unknown outcome"),
+        AnomalyType("ill-formed-fault", "a fault did not start once and then stop, or stay, once"),
+        AnomalyType(
+            "ill-formed-open", "an operation or a fault is still open at the end of a complete history"
+        ),
+    )
 
     def check(self, record: Record) -> Result:
         found = list(_violations(record.history, whole=bool(record.options.get("whole", False))))

@@ -33,9 +33,11 @@ follows Elle. Models that differ only in predicate reads are left out.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
 from itertools import pairwise
+
+from checkers.declarations import Anomalies, AnomalyType
 
 CYCLES = ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item")
 VARIANTS = ("", "-process", "-realtime")
@@ -163,11 +165,62 @@ def _forbidden() -> dict[str, frozenset[str]]:
 FORBIDDEN: Mapping[str, frozenset[str]] = _forbidden()
 """model -> every type of anomaly that its histories cannot have"""
 
-ANOMALIES = (
-    *("duplicate-elements", "garbage-read", "incompatible-order", "internal", "future-read"),
-    *("G1a", "G1b", "dirty-update", "lost-update", "G-cursor", "fractured-read", "causality-violation"),
-    "cyclic-versions",
-    *(cycle + variant for variant in VARIANTS for cycle in CYCLES),
+ANOMALIES = Anomalies(
+    AnomalyType("duplicate-elements", "an element appears more than once in a list"),
+    AnomalyType("garbage-read", "a read returned a value that was never written"),
+    AnomalyType("incompatible-order", "two reads saw the same list in incompatible orders"),
+    AnomalyType("internal", "a transaction contradicted its own earlier reads or writes"),
+    AnomalyType("future-read", "a transaction read its own write before making that write"),
+    AnomalyType("G1a", "a transaction read a value written by a failed transaction (dirty read)"),
+    AnomalyType("G1b", "a transaction read another transaction's intermediate value (intermediate read)"),
+    AnomalyType("dirty-update", "a committed write was based on a write from a failed transaction"),
+    AnomalyType(
+        "lost-update", "an acknowledged update was overwritten by an update that was based on an older value"
+    ),
+    AnomalyType(
+        "G-cursor",
+        "a transaction read one version and then overwrote a later version that it never saw (lost update)",
+    ),
+    AnomalyType(
+        "fractured-read", "a transaction saw only some of another transaction's writes (fractured read)"
+    ),
+    AnomalyType(
+        "causality-violation", "a transaction saw an effect but missed its cause (causality violation)"
+    ),
+    AnomalyType("cyclic-versions", "the versions of a register are ordered in a cycle"),
+    AnomalyType("G0", "transactions overwrote each other in a cycle (dirty write)"),
+    AnomalyType("G1c", "transactions depend on each other in a cycle (circular information flow)"),
+    AnomalyType(
+        "G-single",
+        "a transaction saw one effect of another transaction but missed an earlier one (read skew)",
+    ),
+    AnomalyType(
+        "G-nonadjacent", "each transaction in a long cycle missed an effect of the next one (long fork)"
+    ),
+    AnomalyType("G2-item", "transactions missed each other's writes (write skew)"),
+    AnomalyType("G0-process", "transactions overwrote each other in an order that contradicts process order"),
+    AnomalyType("G1c-process", "transactions depend on each other in a cycle that contradicts process order"),
+    AnomalyType(
+        "G-single-process", "a process failed to see a write that it had made or seen earlier (stale read)"
+    ),
+    AnomalyType(
+        "G-nonadjacent-process", "transactions form an anti-dependency cycle that contradicts process order"
+    ),
+    AnomalyType(
+        "G2-item-process", "transactions missed writes, creating dependencies that contradict process order"
+    ),
+    AnomalyType("G0-realtime", "transactions overwrote each other in an order that contradicts real time"),
+    AnomalyType("G1c-realtime", "transactions depend on each other in a cycle that contradicts real time"),
+    AnomalyType(
+        "G-single-realtime", "a transaction missed a write that completed before it began (stale read)"
+    ),
+    AnomalyType(
+        "G-nonadjacent-realtime", "transactions form an anti-dependency cycle that contradicts real time"
+    ),
+    AnomalyType(
+        "G2-item-realtime",
+        "transactions missed writes, creating dependencies that contradict real-time order",
+    ),
 )
 """all anomalies, in the order of reports"""
 
@@ -206,3 +259,8 @@ def ruled_out(anomalies: Iterable[str]) -> tuple[list[str], list[str]]:
     impossible = [model for model, forbidden in FORBIDDEN.items() if not present.isdisjoint(forbidden)]
     above = frozenset[str]().union(*(_above(model) for model in impossible))
     return [m for m in impossible if m not in above], [m for m in impossible if m in above]
+
+
+def of_transactions(reported: Callable[[str], bool]) -> Anomalies:
+    """Return the declarations of those ``ANOMALIES`` that a checker reports."""
+    return Anomalies(*(declared for declared in ANOMALIES.types if reported(declared.name)))

@@ -1,7 +1,7 @@
 """Do transactions on append-only lists satisfy an isolation level? ("list-append")
 
 The method and the anomalies are Elle's (Kingsbury and Alvaro, VLDB 2020); a million transactions take seconds (see
-checkers/txn). Option: ``model``, a consistency model of checkers/txn/isolation.py (default strict-serializable).
+checkers/txn).
 
 Each violation is reported under one name:
 
@@ -19,6 +19,7 @@ from typing import Any
 
 import numpy as np
 
+from checkers import options as shared
 from checkers.columns import FAIL, Int32, columnar
 from checkers.kernels import lists as kernel
 from checkers.kernels import view
@@ -27,7 +28,7 @@ from checkers.result import Result
 from checkers.txn.cycles import search
 from checkers.txn.descriptions import AnomalyBuilder, named, shown, text
 from checkers.txn.graph import build
-from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known, without_real_time
+from checkers.txn.isolation import DEFAULT, FORBIDDEN, known, of_transactions, without_real_time
 from checkers.txn.list_reasons import ListReasons
 from checkers.txn.lists import CONTRADICTS, GARBAGE, NOTHING, TWICE, Lists, edges, reads_from, versions
 from checkers.txn.micro import APPEND, Bools, Micro, extract, scratch
@@ -40,17 +41,18 @@ ABORTED = 4
 
 
 class ListAppend:
-    """An isolation checker for transactions that append to lists and read them.
-
-    Any anomaly that the model forbids makes the history invalid. Otherwise, appending the same element to a key twice
-    makes the verdict unknown.
+    """Any anomaly that the model forbids makes the history invalid. Otherwise, appending the same element to a key
+    twice makes the verdict unknown.
 
     Raises MalformedHistoryError for a malformed transaction, ValueError for an unknown model.
     """
 
     name = "list-append"
     functions = frozenset({"txn"})
-    anomalies = tuple(a for a in ANOMALIES if not a.startswith("cyclic-versions"))
+    summary = "Do transactions on append-only lists satisfy an isolation level?"
+    guarantee = "Transactions satisfy their isolation level."
+    accepts = (shared.MODEL.using("the isolation level", DEFAULT),)
+    anomalies = of_transactions(lambda name: name != "cyclic-versions")
     lasting = True
 
     def check(self, record: Record) -> Result:

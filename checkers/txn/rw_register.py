@@ -1,10 +1,7 @@
 """Do transactions on read-write registers satisfy an isolation level? ("rw-register")
 
-The method and the anomalies are Elle's (Kingsbury and Alvaro, VLDB 2020). Options: ``model``, a consistency model of
-checkers/txn/isolation.py (default strict-serializable); ``initial``, the value of a key that was never written
-(default none); ``wfr_keys``, ``sequential_keys``, ``linearizable_keys``: what to assume about the order of versions
-beyond what the model implies (checkers/txn/evidence.py). If the order known so far shows no violation,
-checkers/txn/weighing.py infers more of it.
+The method and the anomalies are Elle's (Kingsbury and Alvaro, VLDB 2020). The model and the options imply a part
+of the order of versions (checkers/txn/evidence.py). If that shows no violation, checkers/txn/weighing.py infers more.
 
 Each violation is reported under one name: a lost update is not also a cycle; a read that contradicts its own
 transaction (internal) or sees another transaction's intermediate write (G1b) adds no rw edges. For cycles see
@@ -20,7 +17,9 @@ from typing import Any
 
 import numpy as np
 
+from checkers import options as shared
 from checkers.columns import FAIL, Int64, columnar
+from checkers.declarations import BOOLEAN, Option
 from checkers.formatting import perhaps_initial
 from checkers.record import Record
 from checkers.result import Result
@@ -28,7 +27,7 @@ from checkers.txn.cycles import Found, search
 from checkers.txn.descriptions import AnomalyBuilder, named, text
 from checkers.txn.evidence import Pairs, edges, order, sources
 from checkers.txn.graph import build
-from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known, without_real_time
+from checkers.txn.isolation import DEFAULT, FORBIDDEN, known, of_transactions, without_real_time
 from checkers.txn.micro import Micro, W, extract
 from checkers.txn.register_reasons import RegisterReasons
 from checkers.txn.registers import CONTRADICTS, EXTERNAL, Registers, reads, reads_from, registers
@@ -41,9 +40,7 @@ _OF_LISTS = ("duplicate-elements", "incompatible-order", "dirty-update", "G-curs
 
 
 class RwRegister:
-    """An isolation checker for transactions that write and read registers.
-
-    Any anomaly that the model forbids makes the history invalid. Otherwise, writing the same value to a key twice
+    """Any anomaly that the model forbids makes the history invalid. Otherwise, writing the same value to a key twice
     makes the verdict unknown.
 
     Raises MalformedHistoryError for a malformed transaction, ValueError for an unknown model or option.
@@ -51,7 +48,28 @@ class RwRegister:
 
     name = "rw-register"
     functions = frozenset({"txn"})
-    anomalies = tuple(a for a in ANOMALIES if a not in _OF_LISTS)
+    summary = "Do transactions on read-write registers satisfy an isolation level?"
+    guarantee = "Transactions satisfy their isolation level."
+    accepts = (
+        shared.MODEL.using("the isolation level", DEFAULT),
+        shared.INITIAL,
+        Option(
+            "wfr_keys",
+            BOOLEAN,
+            "assume that a transaction's write follows its read; by default, as the model implies",
+        ),
+        Option(
+            "sequential_keys",
+            BOOLEAN,
+            "assume that each key is sequentially consistent; by default, as the model implies",
+        ),
+        Option(
+            "linearizable_keys",
+            BOOLEAN,
+            "assume that each key is linearizable; by default, as the model implies",
+        ),
+    )
+    anomalies = of_transactions(lambda name: name not in _OF_LISTS)
     lasting = True
 
     def check(self, record: Record) -> Result:

@@ -13,7 +13,8 @@ from typing import Any
 
 import msgspec
 
-from checkers.options import ANYTHING, OPTIONS
+from checkers.declarations import ANYTHING
+from checkers.options import OPTIONS
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.store import file_sha256

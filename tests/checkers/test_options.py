@@ -1,4 +1,4 @@
-"""What checkers can be told: the table of names is that of their readers, and what is not in it is refused."""
+"""Checkers declare the options that they read, and other options are rejected."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from checkers.liveness.quorums import Health
 from checkers.txn import evidence
 
 SOURCES = Path(checkers.__file__).parent
-READ = re.compile(r'(?:\boptions\.get|\.flag|\b(?:number|names)\((?:self\.)?options,|options\[)\(?\s*"(\w+)"')
+READ = re.compile(
+    r'(?:\boptions\.get|\.flag|\.option|\b(?:number|names)\((?:self\.)?options,|options\[)\(?\s*"(\w+)"'
+)
+SIGNATURES = {(o.name, o.type, o.hidden) for o in options.declared().values()}
 
 
 def read() -> Iterator[str]:
@@ -27,8 +30,25 @@ def read() -> Iterator[str]:
         yield from READ.findall(path.read_text())
 
 
-def test_every_option_that_is_read_is_known_and_every_known_one_is_read() -> None:
-    assert set(read()) == options.OPTIONS.keys()
+def test_every_option_that_is_read_is_declared_and_every_declared_one_is_read() -> None:
+    assert set(read()) == options.declared().keys()
+
+
+def test_an_option_has_the_same_type_in_every_checker() -> None:
+    for name in registry.BUILT_IN:
+        assert {(o.name, o.type, o.hidden) for o in options.declared([name]).values()} <= SIGNATURES, name
+
+
+@pytest.mark.parametrize("name", sorted(registry.BUILT_IN))
+def test_declarations_are_complete(name: str) -> None:
+    declared = registry.describe(name)
+    assert declared.name == name
+    assert declared.summary
+    assert declared.guarantee.endswith(".")
+    assert declared.options is not None, "`accepts` is missing"
+    assert [o.name for o in declared.options if not o.meaning] == []
+    assert [o.name for o in declared.options if o.default is not None and not o.type.fits(o.default)] == []
+    assert [anomaly.name for anomaly in declared.anomalies if not anomaly.meaning] == []
 
 
 def read_by(name: str) -> set[str]:
@@ -50,8 +70,8 @@ def read_by(name: str) -> set[str]:
 
 
 @pytest.mark.parametrize("name", sorted(registry.BUILT_IN))
-def test_the_table_says_who_reads_what(name: str) -> None:
-    said = set(options.READ.get(name, ()))
+def test_a_checker_declares_exactly_the_options_that_it_reads(name: str) -> None:
+    said = options.declared([name]).keys() - options.BUDGETS
     # every read of a "counter" must fit, so there is nothing to say of the last ones
     inherited = {"linearizable", "quiet", "final_from"} if name == "counter" else set()
     assert read_by(name) - set(options.BUDGETS) - inherited == said

@@ -172,5 +172,5 @@ def test_the_last_read_of_a_set_is_the_one_invoked_last() -> None:
 
 
 def test_an_option_must_be_what_it_is_said_to_be() -> None:
-    with pytest.raises(ValueError, match="option `at_least_once` is 1, expected true or false"):
+    with pytest.raises(ValueError, match="at_least_once"):
         queue(1).judge(Queue(), at_least_once=1)

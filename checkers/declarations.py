@@ -1,0 +1,158 @@
+"""What a checker declares about itself: its options, and the anomalies that it reports (checkers/record.py)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from enum import StrEnum
+from typing import Any, NamedTuple, Self
+
+FOREVER_S = 1e9
+"""longer time limits, such as infinity, are reduced to this one, which can be converted to nanoseconds"""
+
+
+class OptionType(NamedTuple):
+    """The values that an option takes: ``what`` names them for a user, and ``fits`` tests one."""
+
+    what: str
+    fits: Callable[[Any], bool]
+
+
+AMOUNT = OptionType("a number", lambda value: isinstance(value, int | float) and not isinstance(value, bool))
+NUMBER = OptionType("a number of at least 0", lambda value: AMOUNT.fits(value) and value >= 0)
+FRACTION = OptionType("a number from 0 to 1", lambda value: AMOUNT.fits(value) and 0 <= value <= 1)
+BOOLEAN = OptionType("true or false", lambda value: isinstance(value, bool))
+TEXT = OptionType("a name", lambda value: isinstance(value, str))
+LIST = OptionType("a list", lambda value: isinstance(value, list | tuple))
+TEXTS = OptionType("a list of names", lambda value: LIST.fits(value) and all(map(TEXT.fits, value)))
+ANYTHING = OptionType("a value", lambda _: True)
+
+
+class Option(NamedTuple):
+    """An option of a checker. If ``default`` is None, ``meaning`` says what happens without the option.
+
+    A ``hidden`` option is one that the harness derives. It is accepted, but left out of listings and hints.
+    """
+
+    name: str
+    type: OptionType
+    meaning: str
+    default: Any = None
+    hidden: bool = False
+
+    def using(self, meaning: str, default: Any = None) -> Option:
+        """Return a shared option with what it means to one checker, and its default there."""
+        return self._replace(meaning=meaning, default=default)
+
+    def value_in(self, options: Mapping[str, Any]) -> Any:
+        """Return the option's value, or else its default. Raises ValueError for a value of another type."""
+        if self.name not in options:
+            return self.default
+        value = options[self.name]
+        if not self.type.fits(value):
+            raise ValueError(f"option {self.name}: expected {self.type.what}, got {value!r}")
+        return min(value, FOREVER_S) if self.type is NUMBER and self.name.endswith("_s") else value
+
+
+class Severity(StrEnum):
+    """How an anomaly ranks among the others of its run, most severe first.
+
+    From ``SAFETY`` to ``INTERNAL``, anomalies that clients saw precede all those that cite trace events.
+    """
+
+    CAUSE = "cause"
+    """a safety violation that explains others, and so ranks as if clients had seen it"""
+    SAFETY = "safety"
+    INTERNAL = "internal"
+    """a broken invariant of the protocol, which clients need not notice"""
+    MINOR = "minor"
+    """a safety violation that weighs less than others, such as lost data"""
+    CRASH = "crash"
+    """a node's crash: after safety violations, and before the outages that it causes"""
+    LIVENESS = "liveness"
+    """something happened too late, or not at all"""
+
+
+class AnomalyType(NamedTuple):
+    """A type of anomaly. ``meaning`` says what happened, in a clause that can lead a report.
+
+    ``severity`` and ``guarantee`` default to those of the checker. ``kinds`` gives the meanings of the subtypes that
+    the checker names in ``Anomaly.data["kind"]``.
+    """
+
+    name: str
+    meaning: str
+    severity: Severity | None = None
+    guarantee: str = ""
+    kinds: Mapping[str, str] = {}
+
+
+class Anomalies(tuple[str, ...]):  # noqa: SLOT001 (a tuple cannot have slots)
+    """The names of a checker's anomalies, in the order of its results. ``types`` has their declarations."""
+
+    types: tuple[AnomalyType, ...]
+
+    def __new__(cls, *types: AnomalyType) -> Self:
+        self = super().__new__(cls, (declared.name for declared in types))
+        self.types = types
+        return self
+
+    def __getnewargs__(self) -> tuple[Any, ...]:
+        return self.types
+
+
+class Description(NamedTuple):
+    """All that a checker declares, with defaults filled in. ``options`` includes the hidden ones.
+
+    ``options`` is None if the checker does not say which it reads. It is then given any option.
+    """
+
+    name: str
+    summary: str
+    guarantee: str
+    severity: Severity
+    options: tuple[Option, ...] | None
+    anomalies: tuple[AnomalyType, ...]
+
+    @property
+    def visible_options(self) -> tuple[Option, ...]:
+        return tuple(option for option in self.options or () if not option.hidden)
+
+
+def description(checker: Any) -> Description:
+    """Collect the declarations of a checker or its class.
+
+    All but the name are optional. An attribute of another type than expected is the checker's own, and is ignored.
+    """
+
+    def declared(name: str, kind: Any, default: Any) -> Any:
+        value = getattr(checker, name, None)
+        return value if isinstance(value, kind) else default
+
+    guarantee, severity = declared("guarantee", str, ""), declared("severity", Severity, Severity.SAFETY)
+    options = declared("accepts", tuple | list, None) if not _borrows_options(checker) else None
+    names = declared("anomalies", Iterable, ())
+    types = names.types if isinstance(names, Anomalies) else [AnomalyType(name, "") for name in names]
+    return Description(
+        checker.name,
+        declared("summary", str, ""),
+        guarantee,
+        severity,
+        tuple(options) if options is not None and all(isinstance(o, Option) for o in options) else None,
+        tuple(t._replace(severity=t.severity or severity, guarantee=t.guarantee or guarantee) for t in types),
+    )
+
+
+def _borrows_options(checker: Any) -> bool:
+    """Return whether a third-party checker only inherits a built-in one's options. It may well read others."""
+    kind = checker if isinstance(checker, type) else type(checker)
+    owner = next((base for base in kind.__mro__ if "accepts" in vars(base)), kind)
+    return owner.__module__.startswith("checkers.") and not kind.__module__.startswith("checkers.")
+
+
+def option_value(checker: Any, options: Mapping[str, Any], name: str) -> Any:
+    """Return the value in ``options`` of an option that ``checker`` or a base class declares, or its default."""
+    for kind in type(checker).__mro__:
+        for option in vars(kind).get("accepts", ()):
+            if isinstance(option, Option) and option.name == name:
+                return option.value_in(options)
+    raise LookupError(f"the option {name!r} is not declared in `accepts`")
