@@ -8,7 +8,6 @@
 |---|---|
 | history, columns, npz | ops; a whole history as columns; the file format of these columns |
 | formats | formats of histories: JSON, EDN, logs, columns |
-| text_files | encoding detection for text files |
 | record, result | the input of a checker; verdicts and anomalies |
 | registry, catalogue | lookup of built-in and third-party checkers; the table of all checkers |
 | own | loading user-defined checkers from Python files |

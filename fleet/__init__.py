@@ -5,6 +5,7 @@
 | `client`, `settings` | the client, blocking and asyncio; the settings of a task as users give them |
 | `mcp`, `tools`, `agent` | `splitbrain-mcp`: the protocol, the tools' schemas, and what they do for one agent |
 | `lease_renewal`, `presence` | renew the claims of a running process; announce it to a hybrid fleet |
+| `cli`, `advice` | the commands of `splitbrain fleet`; the recommendations of `splitbrain advise` |
 | `session` | retries and failover |
 | `wire` | authenticated connections to members |
 | `folder`, `home` | finds a running fleet; tells its directory from a copy |

@@ -17,7 +17,6 @@ Each entry may import only from those below it; import-linter checks this (``pyp
 | `storage/` | the store, and the files of a run |
 | `planning/` | from a specification and a seed to a validated plan |
 | `systems/` | adapters for third-party systems |
-| `printable` | escapes control characters for the console |
 | `runtime`, `user_input` | the interface for waiting and calling nodes; parsing of users' YAML |
 | `errors`, `old_imports` | errors that have an exit code; the import paths of earlier releases |
 """

@@ -16,5 +16,4 @@
 | ``links`` | compact sets of network links |
 | ``phrases`` | helpers that phrase faults for a report |
 | ``draws`` | the interface of the random stream that faults draw from |
-| ``strict_yaml`` | a YAML reader that refuses a key given twice |
 """

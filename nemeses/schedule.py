@@ -18,7 +18,6 @@ from typing import Literal, NamedTuple
 import msgspec
 import yaml
 
-from nemeses import strict_yaml
 from nemeses.draws import Draws, weighted
 from nemeses.family import LENGTH_MS_MIN, LIFE, MESSAGES, MOTION, Family, Shape, Slot
 from nemeses.fault import Fault
@@ -26,6 +25,7 @@ from nemeses.kill import NEVER_STARTS
 from nemeses.registry import parse
 from nemeses.targets import check
 from nemeses.together import Together, aimed, with_early_restart
+from splitbrain_io import strict_yaml
 
 FIRST_MS = 500
 """the earliest start of a fault, in ms after the start of the run: before, the cluster may have no leader to lose"""

@@ -26,6 +26,7 @@ PACKAGES = (
     "nemeses",
     "nodes",
     "splitbrain",
+    "splitbrain_io",
     "splitbrain_loader",
     "workloads",
 )

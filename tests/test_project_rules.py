@@ -74,7 +74,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/systems/mcp_host.py",
         "nodes/daemon.py",
         "fleet/worker.py",
-        "harness/cli/fleet_lock.py",
+        "fleet/cli/lock.py",
     ),
 }
 

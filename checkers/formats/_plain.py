@@ -23,7 +23,7 @@ from typing import IO, Any, BinaryIO
 
 from checkers.formats._input import OP_BYTES_MAX, PIECE_BYTES, unmarked
 from checkers.history import MalformedHistoryError
-from checkers.text_files import as_utf8, encoding_of
+from splitbrain_io.text_files import as_utf8, encoding_of
 
 DECOMPRESSORS: dict[bytes, Callable[[BinaryIO], Any]] = {
     b"\x1f\x8b": lambda file: gzip.GzipFile(fileobj=file),

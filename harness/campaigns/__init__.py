@@ -20,6 +20,5 @@
 | `failover_trial` | measures a real cluster's failover and restart |
 | `recovery_calibration` | measures how long a system takes to recover from a fault |
 | `hunt_coverage` | which faults and workloads a hunt has covered |
-| `fleet_advice` | recommends a cluster for a fleet of agents, and builds the campaign that tests it |
 | `display` | the progress on a terminal |
 """

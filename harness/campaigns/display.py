@@ -12,8 +12,8 @@ from rich.table import Table
 from rich.text import Text
 
 from harness.campaigns.journal_entry import Entry, Figures, figures
-from harness.printable import printable
 from nemeses.phrases import count
+from splitbrain_io.printable import printable
 
 LINES_MAX = 200
 """A campaign with more runs than this prints a line only for about this many of them, and for each unexpected

@@ -6,82 +6,29 @@ import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Annotated
 
 import msgspec
-import typer
 
-from checkers.formats import AUTO
 from checkers.kernels import COMPILED
 from checkers.memory import peak_mb
 from checkers.result import Result, merge
 from harness.cli.aliases import checker_of_model, named
 from harness.cli.check_request import Found, Request
-from harness.cli.common import VerboseOption, say, say_results
 from harness.cli.histories import FORMATS
+from harness.cli.verdicts import say_results
 from harness.errors import VERDICT_CODES, UsageError, nearest
-from harness.printable import printable
 from nemeses.phrases import count
+from splitbrain_io.console import say
+from splitbrain_io.printable import printable
 
 
-def register(app: typer.Typer) -> None:
-    app.command("check", help="Check a recorded history of operations for violations.")(check)
-
-
-def check(
-    history: Annotated[Path, typer.Argument(help="History file, or run directory.", metavar="HISTORY")],
-    model: Annotated[
-        str | None,
-        typer.Option(
-            help="Data type or consistency model (see: splitbrain list models), or FILE.py:NAME.",
-            metavar="NAME",
-        ),
-    ] = None,
-    workload: Annotated[
-        str | None,
-        typer.Option(
-            "--workload",
-            "--checker",
-            help="Run this checker, or the checkers of this workload.",
-            metavar="NAME",
-        ),
-    ] = None,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
-    budget_s: Annotated[
-        float | None,
-        typer.Option(help="Time limit in seconds; if it is exceeded, the verdict is unknown.", metavar="S"),
-    ] = None,
-    budget_mb: Annotated[
-        float | None,
-        typer.Option(help="Memory limit in MB; if it is exceeded, the verdict is unknown.", metavar="MB"),
-    ] = None,
-    engine: Annotated[
-        str | None, typer.Option(help="Use only this algorithm to check linearizability.", metavar="NAME")
-    ] = None,
-    format: Annotated[str, typer.Option(help=f"Input format: {', '.join(FORMATS)}.", metavar="NAME")] = AUTO,  # noqa: A002
-    trace: Annotated[
-        Path | None,
-        typer.Option(
-            help="Trace of the nodes' events, in JSON Lines format (default: the run's own trace).",
-            metavar="FILE",
-        ),
-    ] = None,
-    option: Annotated[
-        list[str] | None,
-        typer.Option(help="Set a checker option; the value is JSON. Repeatable.", metavar="NAME=VALUE"),
-    ] = None,
-    report: Annotated[
-        Path | None, typer.Option(help="Write an HTML report to this file.", metavar="FILE")
-    ] = None,
-    verbose: VerboseOption = False,
-) -> int:
+def run(request: Request) -> int:
     """Check a history and print the verdict. Returns the verdict's exit code."""
-    request = Request(history, model, workload, format, trace, engine, budget_s, budget_mb, option, report)
     found = checked(request)
-    if json:
+    if request.json:
         sys.stdout.write(printable(as_json(found)) + "\n")
     else:
-        say_found(found, report, verbose=verbose)
+        say_found(found, request.report, verbose=request.verbose)
     return VERDICT_CODES[merge(found.results)]
 
 

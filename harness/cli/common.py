@@ -1,30 +1,32 @@
-"""Code that the commands share: options, the console, and the printing of verdicts."""
+"""What the commands share: options, the store, the console, and the printing of verdicts."""
 
 from __future__ import annotations
 
-import os
-import sys
-from collections.abc import Iterator, Sequence
 from pathlib import Path
-from textwrap import indent
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from checkers.result import NOT_CHECKED, Result, Verdict
+from harness.cli.verdicts import STYLES, checker_lines, result_lines, say_results
 from harness.errors import UsageError
-from harness.printable import printable
 from harness.storage import node_data
-from harness.storage.store import Store
+from harness.storage.store import DEFAULT_STORE, Store
+from splitbrain_io.console import console, say, say_error
 
-if TYPE_CHECKING:
-    from rich.console import Console
+__all__ = [
+    "DEFAULT_STORE",
+    "STYLES",
+    "StoreOption",
+    "VerboseOption",
+    "checker_lines",
+    "console",
+    "open_store",
+    "result_lines",
+    "say",
+    "say_error",
+    "say_results",
+]
 
-DEFAULT_STORE = "store"
-
-EXPLANATIONS_MAX = 5
-_ABOUT_FAULTS = frozenset({"availability", "bite"})
-"""checkers whose only remark on a valid run is that it had no faults, which the run's summary already says"""
 
 StoreOption = Annotated[
     Path,
@@ -34,96 +36,9 @@ StoreOption = Annotated[
 ]
 VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Print the result of every checker.")]
 
-STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unknown": "bold yellow"}
-
-
-def console() -> Console:
-    """Return a Rich console for standard output, with no line wrapping, and with colour only on a terminal."""
-    from harness.cli.screen import Screen  # noqa: PLC0415 (Rich is slow to import)
-
-    return Screen(soft_wrap=True, highlight=False, markup=False, emoji=False)
-
-
-def say(text: str = "", style: str | None = None) -> None:
-    """Print on standard output, with control characters escaped."""
-    text = printable(text)
-    if not (sys.stdout.isatty() or os.environ.get("FORCE_COLOR")):
-        sys.stdout.write(f"{text}\n")
-        sys.stdout.flush()  # otherwise a pipe or a CI log shows no progress until the command exits
-        return
-    from rich.text import Text  # noqa: PLC0415
-
-    console().print(Text(text, style=style or ""))
-
-
-def say_error(line: str) -> None:
-    """Print one line on standard error."""
-    sys.stderr.write(f"splitbrain: {printable(line)}\n")
-    sys.stderr.flush()
-
 
 def open_store(path: Path) -> Store:
     if path.exists() and not path.is_dir():
         raise UsageError(f"--store: {path} is a file; expected a directory")
     node_data.limit_bytes()  # a wrong value is reported before anything runs
     return Store(path)
-
-
-def say_results(
-    verdict: Verdict, results: Sequence[Result], first: Sequence[str] = (), *, verbose: bool = False
-) -> None:
-    """Print the verdict, the lines in ``first``, and the results that explain or limit the verdict.
-
-    With ``verbose``, print the result of every checker.
-    """
-    for line, style in result_lines(verdict, results, first, verbose=verbose):
-        say(line, style)
-
-
-def result_lines(
-    verdict: Verdict, results: Sequence[Result], first: Sequence[str], *, verbose: bool = False
-) -> Iterator[tuple[str, str]]:
-    """Yield the lines of ``say_results``, each with its style."""
-    yield f"verdict: {verdict}", STYLES[verdict]
-    for line in first:
-        yield line.replace("\n", "\\n"), "bold"
-    if verbose:
-        yield from checker_lines(results)
-    elif verdict == "valid":
-        yield from ((line, "yellow") for line in _caveats(results, first))
-    else:
-        yield from checker_lines([result for result in results if result.verdict == verdict], first)
-
-
-def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:
-    """Yield what limits a valid verdict, unless it is already in the ``printed`` lines."""
-    if skipped := [result.checker for result in results if result.reason == NOT_CHECKED]:
-        yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
-    for result in results:
-        is_known = result.checker in _ABOUT_FAULTS or any(result.why in line for line in printed)
-        if result.why and result.reason != NOT_CHECKED and not is_known:
-            yield f"note: {result.checker}: {result.why}"
-
-
-def checker_lines(results: Sequence[Result], printed: Sequence[str] = ()) -> Iterator[tuple[str, str]]:
-    """Yield a line for each checker, followed by its first anomalies. Each line comes with its style.
-
-    An explanation that is already in the ``printed`` lines is not repeated.
-    """
-    above = "\n".join(printed).lower()
-    explained: set[str] = set()
-    for result in results:
-        shown = result.anomalies[:EXPLANATIONS_MAX]
-        is_repeated = any(result.why in (anomaly.explanation, anomaly.summary) for anomaly in shown)
-        why = f": {result.why}" if result.why and not is_repeated else ""
-        yield (f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold "))
-        for anomaly in shown:
-            text, background = anomaly.explanation, anomaly.explanation.removeprefix(anomaly.summary)
-            text = anomaly.summary if anomaly.summary and background in explained else text
-            explained.add(background)
-            text = "see above" if text and text.rstrip(".").lower() in above else text
-            yield f"    {anomaly.type}: {indent(text, '      ').lstrip()}", ""
-            for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():
-                yield f"      {frame}", ""
-        if len(result.anomalies) > EXPLANATIONS_MAX:
-            yield f"    and {len(result.anomalies) - EXPLANATIONS_MAX} more", ""

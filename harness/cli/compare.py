@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
-from harness.printable import printable
+from splitbrain_io.printable import printable
 
 COLOURS = {"worse": "red", "better": "green", "unsure": "yellow", "same": ""}
 

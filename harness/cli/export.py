@@ -13,7 +13,7 @@ from checkers import formats
 from harness.cli import histories
 from harness.cli.common import say_error
 from harness.errors import UsageError, nearest, refused_file
-from harness.printable import printable
+from splitbrain_io.printable import printable
 
 FORMATS = ("edn", "elle-json", "porcupine", "jsonl", "columns")
 

@@ -27,8 +27,8 @@ from harness.planning.spec import SECOND, EnvName, RunSpec, known
 from harness.storage import node_data
 from harness.storage.store import slug
 from harness.user_input import decode, in_words, read_text
-from nemeses import strict_yaml
 from nemeses.schedule import Schedule, parse_yaml
+from splitbrain_io import strict_yaml
 
 if TYPE_CHECKING:
     from harness.planning.plan import Plan

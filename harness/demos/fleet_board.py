@@ -20,13 +20,13 @@ from collections.abc import Callable
 from contextlib import chdir
 from pathlib import Path
 
+from fleet.cli.status import show
 from fleet.client import Fleet
 from fleet.folder import FLEET_VARIABLE
 from fleet.local import Local
 from fleet.overview import Overview, fetch_overview, poll_overviews
 from harness.cli import main as splitbrain
 from harness.cli.common import DEFAULT_STORE, STYLES, say
-from harness.cli.fleet_status import show
 from harness.errors import INVALID, OK
 from nodes.daemon import Daemon, end, start
 

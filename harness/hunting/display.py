@@ -21,8 +21,8 @@ from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures, warnings
 from harness.diagnosis.run_summary import MORE
 from harness.diagnosis.severity import is_late
 from harness.hunting.space import SearchSpace, tried
-from harness.printable import printable
 from nemeses.phrases import count
+from splitbrain_io.printable import printable
 
 NEWS_S = 30.0
 """seconds between two lines of progress where there is no terminal"""

@@ -16,7 +16,7 @@ from harness.diagnosis import prose
 from harness.diagnosis.run_summary import MORE, why
 from harness.diagnosis.severity import signs
 from harness.storage.store import RUN_FILE
-from nemeses import strict_yaml
+from splitbrain_io import strict_yaml
 
 _FIELD = re.compile(r"^(\w+):", re.MULTILINE)
 _WANTED = ("system", "bin", "bug", "workload", "nemesis", "faults", "env", "seed")

@@ -21,7 +21,7 @@ from harness.storage.store import file_sha256
 from nodes.description import LED, Roles
 from splitbrain_loader import instructions, modules_beside, names
 
-PACKAGES = tuple(sorted((*names.PACKAGES, "splitbrain", "splitbrain_loader")))
+PACKAGES = tuple(sorted((*names.PACKAGES, "splitbrain", "splitbrain_io", "splitbrain_loader")))
 """the packages whose code can affect a run"""
 CHECKER_OPTIONS = "checker_options"
 RELATIVE_FILE = re.compile(r"\w[\w.-]{0,99}(/\w[\w.-]{0,99}){0,9}")

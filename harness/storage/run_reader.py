@@ -18,7 +18,7 @@ from checkers.result import NOT_CHECKED, Result
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.history_cache import read_run
-from nemeses import strict_yaml
+from splitbrain_io import strict_yaml
 
 
 class Run(msgspec.Struct):

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from harness.errors import UsageError
 
+DEFAULT_STORE = "store"
 RUN_FILE = "run.yaml"
 RESULTS_FILE = "results.json"
 CAMPAIGN_FILE = "campaign.json"

@@ -11,9 +11,9 @@ import msgspec
 
 from checkers.history import NEMESIS, Op
 from checkers.record import TraceEvent
-from checkers.text_files import as_utf8
 from harness.errors import UsageError, refused_file
 from nodes.description import LED, Roles
+from splitbrain_io.text_files import as_utf8
 
 BLOCK_BYTES = 1 << 18
 

@@ -7,8 +7,8 @@ import json
 import msgspec
 import pytest
 
+from fleet.advice import Requirements, advise, campaign
 from harness.campaigns.campaign import Campaign, Overrides, plan
-from harness.campaigns.fleet_advice import Requirements, advise, campaign
 from harness.cli.run import check_plan
 from tests.command_line import Call, refused
 

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from fleet.cli.up import up
 from fleet.client import Refused, Unknown
 from fleet.home import data_directory
 from fleet.local import Local
-from harness.cli.fleet_up import up
 from nodes.daemon import end
 from tests.command_line import refused
 from tests.fleet.test_commands import until

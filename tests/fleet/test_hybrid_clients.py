@@ -7,10 +7,10 @@ import json
 import msgspec
 import pytest
 
+from fleet.cli.status import lines
 from fleet.client import Fleet, Refused, Unknown
 from fleet.overview import Overview, Topology
 from fleet.presence import Presence
-from harness.cli.fleet_status import lines
 from tests.fleet.mock import member
 from tests.fleet.test_commands import until
 

@@ -11,10 +11,11 @@ from pathlib import Path
 
 import pytest
 
+from fleet.cli import hybrid as fleet_hybrid
+from fleet.cli import up as fleet_up
 from fleet.client import Fleet, Refused
 from fleet.local import Local
 from fleet.ports import free_port
-from harness.cli import fleet_hybrid, fleet_up
 from tests.command_line import refused
 from tests.fleet.test_commands import until, worker
 from tests.fleet.test_directory import at  # noqa: F401

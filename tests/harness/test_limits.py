@@ -12,9 +12,9 @@ from rich.table import Table
 
 from checkers.formats import _plain
 from harness.campaigns import campaign
-from harness.cli.screen import Screen
-from nemeses import strict_yaml
 from nemeses.schedule import MalformedScheduleError, parse_yaml
+from splitbrain_io import strict_yaml
+from splitbrain_io.screen import Screen
 from tests.command_line import Call, refused
 
 TITLE = "k\x1b]0;title\x07\x9b\u202e"

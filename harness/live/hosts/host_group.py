@@ -35,7 +35,7 @@ from harness.live.remote.port import RemoteError
 from harness.live.settings import latency
 from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.subject import Subject
-from harness.printable import printable
+from splitbrain_io.printable import printable
 
 LOOK_S = 1.0
 

@@ -61,7 +61,7 @@ def sources() -> dict[str, Path]:
         for path in (roots[name] / name).rglob("*.py")
     )
     found = {name: roots[name.partition("/")[0]] / name for name in (*packages, *BESIDE)}
-    for name in ("splitbrain", "splitbrain_loader"):  # plug-ins import the first, which needs the second
+    for name in ("splitbrain", "splitbrain_io", "splitbrain_loader"):  # for plug-ins and ``nemeses``
         found |= {f"{name}/{path.name}": path for path in sorted((roots["nodes"] / name).glob("*.py"))}
     for point in _lies():
         spec = importlib.util.find_spec(point.module)

@@ -11,9 +11,9 @@ from fleet.errors import UNREACHABLE, Refused, Unknown
 from fleet.local import HYBRID, Local
 from fleet.overview import Topology
 from fleet.ports import free_port, host_port, is_free
-from harness.errors import UsageError
 from nodes.daemon import end
 from nodes.tcp.settings import address
+from splitbrain_io.errors import UsageError
 
 VOTERS = (3, 5)
 JOIN_S = 15.0

@@ -11,14 +11,14 @@ from typing import Any
 
 import msgspec
 
+from fleet.cli.status import summary
 from fleet.client import Fleet
 from fleet.errors import NOT_SUPPORTED, UNREACHABLE, Refused
 from fleet.requests import NewTask
 from fleet.settings import FIELDS, SETTINGS, Settings, as_list, new_task, with_seconds
-from harness.cli.common import say
-from harness.cli.fleet_status import summary
-from harness.errors import UsageError, one_line
-from harness.user_input import load_yaml
+from splitbrain_io.console import say
+from splitbrain_io.errors import UsageError, one_line
+from splitbrain_io.user_files import load_yaml
 
 MISTAKES_MAX = 20
 

@@ -1,4 +1,4 @@
-"""``splitbrain advise``: recommends a replication protocol and a cluster size for coordinating agents."""
+"""The board's commands: ``fleet``, which is in ``fleet/cli``, and ``advise``, whose ``--prove`` needs the harness."""
 
 from __future__ import annotations
 
@@ -8,14 +8,16 @@ from typing import Annotated
 import msgspec
 import typer
 
-from harness.campaigns.fleet_advice import Requirements, campaign
-from harness.campaigns.fleet_advice import advise as advised
+from fleet.advice import Requirements, campaign
+from fleet.advice import advise as advised
+from fleet.cli import commands
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.errors import UsageError
 from harness.storage.store import write_atomic
 
 
 def register(app: typer.Typer) -> None:
+    commands.register(app)
     app.command("advise", help="Recommend a strategy and size for a fleet of agents.")(advise)
 
 

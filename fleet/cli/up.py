@@ -11,6 +11,9 @@ from typing import Annotated, NamedTuple
 
 import typer
 
+from fleet.cli import hybrid
+from fleet.cli.status import show, usage_errors
+from fleet.cli.tasks import names
 from fleet.client import Fleet
 from fleet.errors import UNREACHABLE, Refused, Unknown
 from fleet.folder import find_project_dir
@@ -18,13 +21,10 @@ from fleet.home import HOME
 from fleet.local import STRATEGIES, Local, free_name, members
 from fleet.overview import Topology, fetch_overview, fetch_topology
 from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free
-from harness.cli import fleet_hybrid
-from harness.cli.common import say
-from harness.cli.fleet_status import show, usage_errors
-from harness.cli.fleet_tasks import names
-from harness.errors import OK, UsageError, one_line, refused_file
 from nodes.daemon import end
 from nodes.tcp.settings import address
+from splitbrain_io.console import say
+from splitbrain_io.errors import OK, UsageError, one_line, refused_file
 
 JOIN_PATIENCE_S = 3.0
 
@@ -93,7 +93,7 @@ def up(
         raise UsageError("fleet up: --key-file needs --join or --hosts")
     if machines and host:
         raise UsageError("fleet up: --host and --hosts are mutually exclusive")
-    settings = fleet_hybrid.settings(voters, replace_after)
+    settings = hybrid.settings(voters, replace_after)
     secret = _read_key(key_file) if key_file or join else ""
     local = Local(Path.cwd())
     with usage_errors("up"):
@@ -119,9 +119,7 @@ def up(
                     elif machines:
                         _create_gossip(local, machines.split(","), port or PORT, secret)
                     elif strategy == "hybrid":
-                        fleet_hybrid.create(
-                            local, fleet_hybrid.listening_address(host or LOOPBACK, port), settings
-                        )
+                        hybrid.create(local, hybrid.listening_address(host or LOOPBACK, port), settings)
                     else:
                         _create(local, size or 1, host or LOOPBACK, port)
             _show(local)
@@ -140,11 +138,11 @@ def _up_again(
     moved: bool,
 ) -> None:
     for process in local.processes.values():
-        fleet_hybrid.check_settings(settings, process.config)
+        hybrid.check_settings(settings, process.config)
     _take_possession(local, moved=moved)
     if local.strategy == "hybrid":
-        fleet_hybrid.check_log(local)
-        fleet_hybrid.move(local, host, port)
+        hybrid.check_log(local)
+        hybrid.move(local, host, port)
     else:
         _check_existing(local, host, port, size)
     _start_again(local, restart=restart)
@@ -339,8 +337,8 @@ def _join(local: Local, seed: Seed, secret: str, host: str, port: int, settings:
     """Add a node on this machine to a fleet elsewhere."""
     host = host or own_address(seed.client)
     if seed.topology is not None:
-        fleet_hybrid.check_settings(settings, seed.topology.settings)
-        fleet_hybrid.join(local, seed.topology, secret, fleet_hybrid.listening_address(host, port))
+        hybrid.check_settings(settings, seed.topology.settings)
+        hybrid.join(local, seed.topology, secret, hybrid.listening_address(host, port))
     elif seed.members:
         local.create(secret)
         local.save_members(seed.members)

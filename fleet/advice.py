@@ -15,7 +15,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from harness.errors import UsageError
+from splitbrain_io.errors import UsageError
 
 Strategy = Literal["raft", "gossip", "hybrid", "tendermint"]
 

@@ -10,13 +10,8 @@ from typing import Annotated, Any
 
 import typer
 
-from fleet.client import Claim, Fleet
-from fleet.errors import NO_SUCH_TASK, Refused
-from fleet.settings import STATES, STUCK, Settings, as_states
-from fleet.stuck import STOPPED, downstream
-from harness.cli.common import say
-from harness.cli.fleet_plan import add_plan, read_plan
-from harness.cli.fleet_status import (
+from fleet.cli.plan import add_plan, read_plan
+from fleet.cli.status import (
     LISTED_MAX,
     WHAT_MAX,
     as_text,
@@ -27,8 +22,13 @@ from harness.cli.fleet_status import (
     summary,
     usage_errors,
 )
-from harness.errors import INVALID, OK, UsageError
-from harness.printable import printable
+from fleet.client import Claim, Fleet
+from fleet.errors import NO_SUCH_TASK, Refused
+from fleet.settings import STATES, STUCK, Settings, as_states
+from fleet.stuck import STOPPED, downstream
+from splitbrain_io.console import say
+from splitbrain_io.errors import INVALID, OK, UsageError
+from splitbrain_io.printable import printable
 
 PAGE_SIZE = 1000
 

@@ -13,12 +13,12 @@ from typing import Annotated
 import typer
 
 from fleet.agent import AGENT_VARIABLE
+from fleet.cli.status import board
 from fleet.client import LEASE_S, Claim, Fleet
 from fleet.errors import Refused, Unknown
 from fleet.worker import KILL_AFTER_S
-from harness.cli.common import say
-from harness.cli.fleet_status import board
-from harness.errors import OK, UsageError
+from splitbrain_io.console import say
+from splitbrain_io.errors import OK, UsageError
 
 Name = Annotated[str, typer.Argument(help="The lock's name, such as a file or branch.", metavar="NAME")]
 SIGNALLED = 128

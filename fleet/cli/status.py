@@ -25,8 +25,8 @@ from fleet.overview import LISTED_MAX as FETCHED_MAX
 from fleet.overview import Overview, Topology, fetch_overview, follow, poll_overviews
 from fleet.stuck import STOPPED
 from fleet.worker import PATIENCE_S
-from harness.cli.common import console, say
-from harness.errors import INVALID, OK, UsageError, one_line
+from splitbrain_io.console import console, say
+from splitbrain_io.errors import INVALID, OK, UsageError, one_line
 
 ROWS_MAX = 20
 LISTED_MAX = 8

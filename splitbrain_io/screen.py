@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
 
-from harness.printable import printable
+from splitbrain_io.printable import printable
 
 
 class Screen(Console):

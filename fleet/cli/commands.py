@@ -14,28 +14,28 @@ from typing import Annotated, NoReturn
 import typer
 
 from fleet.agent import AGENT_VARIABLE
+from fleet.cli import tasks
+from fleet.cli.lock import lock, unlock
+from fleet.cli.status import as_text, show, similar, status, usage_errors
+from fleet.cli.up import up
 from fleet.client import Fleet
 from fleet.folder import FLEET_VARIABLE, FOLDER, KEY_VARIABLE, find_project_dir
 from fleet.local import LOOPBACK, Local, free_name
 from fleet.overview import fetch_overview
 from fleet.presence import Presence
 from fleet.worker import Worker
-from harness.cli import fleet_tasks
-from harness.cli.common import say
-from harness.cli.fleet_lock import lock, unlock
-from harness.cli.fleet_status import as_text, show, similar, status, usage_errors
-from harness.cli.fleet_up import up
-from harness.errors import INVALID, OK, UsageError, nearest
-from harness.printable import printable
 from nodes.daemon import end
 from nodes.tcp.settings import address
+from splitbrain_io.console import say
+from splitbrain_io.errors import INVALID, OK, UsageError, nearest
+from splitbrain_io.printable import printable
 
 
 def register(app: typer.Typer) -> None:
     group = typer.Typer(help="Share notes, locks and tasks among agents.", rich_markup_mode=None)
     group.command("up", help="Create, restart or join a fleet.")(up)
     group.command("down", help="Stop this directory's nodes and keep their data.")(down)
-    fleet_tasks.register(group)
+    tasks.register(group)
     group.command("note", help="List, read, write or remove shared notes.")(note)
     group.command("lock", help="Acquire a lock, or run a command while holding one.")(lock)
     group.command("unlock", help="Release a lock.")(unlock)

@@ -1,0 +1,75 @@
+"""Prints a verdict, and the results of the checkers that explain or limit it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from textwrap import indent
+
+from checkers.result import NOT_CHECKED, Result, Verdict
+from splitbrain_io.console import say
+
+EXPLANATIONS_MAX = 5
+_ABOUT_FAULTS = frozenset({"availability", "bite"})
+"""checkers whose only remark on a valid run is that it had no faults, which the run's summary already says"""
+
+STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unknown": "bold yellow"}
+
+
+def say_results(
+    verdict: Verdict, results: Sequence[Result], first: Sequence[str] = (), *, verbose: bool = False
+) -> None:
+    """Print the verdict, the lines in ``first``, and the results that explain or limit the verdict.
+
+    With ``verbose``, print the result of every checker.
+    """
+    for line, style in result_lines(verdict, results, first, verbose=verbose):
+        say(line, style)
+
+
+def result_lines(
+    verdict: Verdict, results: Sequence[Result], first: Sequence[str], *, verbose: bool = False
+) -> Iterator[tuple[str, str]]:
+    """Yield the lines of ``say_results``, each with its style."""
+    yield f"verdict: {verdict}", STYLES[verdict]
+    for line in first:
+        yield line.replace("\n", "\\n"), "bold"
+    if verbose:
+        yield from checker_lines(results)
+    elif verdict == "valid":
+        yield from ((line, "yellow") for line in _caveats(results, first))
+    else:
+        yield from checker_lines([result for result in results if result.verdict == verdict], first)
+
+
+def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:
+    """Yield what limits a valid verdict, unless it is already in the ``printed`` lines."""
+    if skipped := [result.checker for result in results if result.reason == NOT_CHECKED]:
+        yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
+    for result in results:
+        is_known = result.checker in _ABOUT_FAULTS or any(result.why in line for line in printed)
+        if result.why and result.reason != NOT_CHECKED and not is_known:
+            yield f"note: {result.checker}: {result.why}"
+
+
+def checker_lines(results: Sequence[Result], printed: Sequence[str] = ()) -> Iterator[tuple[str, str]]:
+    """Yield a line for each checker, followed by its first anomalies. Each line comes with its style.
+
+    An explanation that is already in the ``printed`` lines is not repeated.
+    """
+    above = "\n".join(printed).lower()
+    explained: set[str] = set()
+    for result in results:
+        shown = result.anomalies[:EXPLANATIONS_MAX]
+        is_repeated = any(result.why in (anomaly.explanation, anomaly.summary) for anomaly in shown)
+        why = f": {result.why}" if result.why and not is_repeated else ""
+        yield (f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold "))
+        for anomaly in shown:
+            text, background = anomaly.explanation, anomaly.explanation.removeprefix(anomaly.summary)
+            text = anomaly.summary if anomaly.summary and background in explained else text
+            explained.add(background)
+            text = "see above" if text and text.rstrip(".").lower() in above else text
+            yield f"    {anomaly.type}: {indent(text, '      ').lstrip()}", ""
+            for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():
+                yield f"      {frame}", ""
+        if len(result.anomalies) > EXPLANATIONS_MAX:
+            yield f"    and {len(result.anomalies) - EXPLANATIONS_MAX} more", ""

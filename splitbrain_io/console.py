@@ -1,0 +1,37 @@
+"""Prints lines for the user, with control characters escaped."""
+
+from __future__ import annotations
+
+import os
+import sys
+from typing import TYPE_CHECKING
+
+from splitbrain_io.printable import printable
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+
+def console() -> Console:
+    """Return a Rich console for standard output, with no line wrapping, and with colour only on a terminal."""
+    from splitbrain_io.screen import Screen  # noqa: PLC0415 (Rich is slow to import)
+
+    return Screen(soft_wrap=True, highlight=False, markup=False, emoji=False)
+
+
+def say(text: str = "", style: str | None = None) -> None:
+    """Print on standard output, with control characters escaped."""
+    text = printable(text)
+    if not (sys.stdout.isatty() or os.environ.get("FORCE_COLOR")):
+        sys.stdout.write(f"{text}\n")
+        sys.stdout.flush()  # otherwise a pipe or a CI log shows no progress until the command exits
+        return
+    from rich.text import Text  # noqa: PLC0415
+
+    console().print(Text(text, style=style or ""))
+
+
+def say_error(line: str) -> None:
+    """Print one line on standard error."""
+    sys.stderr.write(f"splitbrain: {printable(line)}\n")
+    sys.stderr.flush()

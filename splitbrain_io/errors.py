@@ -1,0 +1,38 @@
+"""Exit codes, the error for invalid arguments or input, and the parts of its one-line messages."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from difflib import get_close_matches
+from pathlib import Path
+
+OK, INVALID, UNKNOWN, USAGE, FAILED = 0, 1, 2, 254, 255
+"""exit codes, the same as Jepsen's"""
+INTERRUPTED = 130
+"""the exit code after ctrl-C, as shells have it: 128 and the signal's number"""
+
+_LINE_MAX = 300
+
+
+class UsageError(Exception):
+    """Bad arguments, a bad campaign or input file. ``str(e)`` is one line."""
+
+
+def refused_file(path: Path | str, error: OSError, expected: str) -> UsageError:
+    """Build the UsageError for a user-supplied file that cannot be opened."""
+    return UsageError(f"{path}: {(error.strerror or str(error)).lower()}; expected {expected}")
+
+
+def nearest(name: str, known: Iterable[str]) -> str:
+    """Return the suffix for an "unknown name" error: ``; did you mean 'x'?``, or the list of valid names."""
+    names = sorted(known)
+    close = get_close_matches(name, names, n=1, cutoff=0.6)
+    if close:
+        return f"; did you mean {close[0]!r}?"
+    return f"; available: {', '.join(names)}" if names else "; none are available"
+
+
+def one_line(text: str) -> str:
+    """Return ``text`` without line breaks and control characters, cut to 300 characters."""
+    flat = " ".join("".join(c if c.isprintable() else " " for c in text).split())
+    return flat if len(flat) <= _LINE_MAX else flat[: _LINE_MAX - 3] + "..."
