@@ -10,6 +10,7 @@
 | ``partition``, ``link``, ``kill``, ``power_loss``, ``pause``, ``clock`` | one family of faults in each |
 | ``disk``, ``resource``, ``byzantine``, ``membership`` | one family of faults in each |
 | ``step``, ``request`` | faults at single steps, and requests at critical moments; in simulation only |
+| ``variants`` | variants with a file of their own |
 | ``crash`` | what ``kill``, ``power_loss`` and ``pause`` share |
 | ``user_file`` | families that users write in files of their own |
 | ``registry`` | looks up built-in and plugin families by name |

@@ -1,10 +1,7 @@
 """Byzantine faults: members deviate from the protocol (Lamport, Shostak, Pease 1982).
 
-nodes/liar.py implements the behaviours. Byzantine members ("liars") collude: all deceive the same half of the other
-members. Each counts its lies, as evidence that the fault had an effect.
-
-The set of liars is fixed for the whole run, because a node that has lied once counts as faulty from then on. There
-are as many liars as the system tolerates, but at least one.
+nodes/liar.py implements the behaviours. The set of Byzantine members is fixed for the whole run, because a node that
+has misbehaved once counts as faulty from then on.
 """
 
 from __future__ import annotations
@@ -16,8 +13,8 @@ from typing import Any
 from nemeses.draws import Draws
 from nemeses.family import (
     HONESTY,
-    PERHAPS_LIFE,
-    SPOKEN_TO,
+    REACHABLE,
+    STABILITY,
     Effect,
     Family,
     Parameter,
@@ -116,12 +113,14 @@ def _observed(evidence: dict[str, Any]) -> str:
 
 
 def _shape(name: str, doc: str, weight: int, *parameters: Parameter, by_name: bool = False) -> Shape:
-    return Shape(name, doc, weight, parameters=parameters, nodes_min=2, by_name=by_name, bout=_by_all)
+    return Shape(name, doc, weight, parameters=parameters, nodes_min=2, by_name=by_name, series=_by_all)
 
 
-_SHARE = Parameter("share_ppm", 1, PPM, lambda s: s.between(50_000, PPM))
-_LATE = Parameter("span_ms", 1, SPAN_MS_MAX, lambda s: s.between(20, 500))
-_BACK = Parameter("span_ms", 1, SPAN_MS_MAX, lambda s: s.between(50, 400))
+_SHARE = Parameter(
+    "share_ppm", 1, PPM, lambda s: s.between(50_000, PPM), doc="the fraction of messages affected"
+)
+_LATE = Parameter("span_ms", 1, SPAN_MS_MAX, lambda s: s.between(20, 500), doc="the maximum delay")
+_BACK = Parameter("span_ms", 1, SPAN_MS_MAX, lambda s: s.between(50, 400), doc="the time between rollbacks")
 
 FAMILY = Family(
     "byzantine",
@@ -130,9 +129,11 @@ FAMILY = Family(
         _shape("equivocate", "a node sends conflicting values, proposals and votes to different nodes", 4),
         _shape("withhold", "a node withholds some or all messages from some nodes", 2, _SHARE),
         _shape("delay", "a node delays everything that it sends", 1, _LATE),
-        _shape("replay", "a node replays old messages and responses", 2, _SHARE),
+        _shape(
+            "replay", "a node resends old messages, and answers new requests with old responses", 2, _SHARE
+        ),
         _shape("corrupt", "a node corrupts a value in a message", 2, _SHARE),
-        _shape("censor", "a node ignores some clients' requests", 1),
+        _shape("censor", "a node ignores half of the clients, even when peers forward their requests", 1),
         _shape(
             "forge",
             "a node forges messages from other nodes; signature checks must reject them",
@@ -140,7 +141,7 @@ FAMILY = Family(
             _SHARE,
             by_name=True,
         ),
-        _shape("amnesia", "a node forgets which messages it has recently sent", 1, _BACK, by_name=True),
+        _shape("amnesia", "a node repeatedly rolls back to an earlier state", 1, _BACK, by_name=True),
         _shape("twin", "a node runs as two instances, each talking to different peers", 1, by_name=True),
         _shape(
             "improvise",
@@ -153,6 +154,9 @@ FAMILY = Family(
     applied,
     liars=True,
     takes=(HONESTY,),
-    needs=(*SPOKEN_TO, PERHAPS_LIFE, HONESTY),
+    needs=(*REACHABLE, STABILITY, HONESTY),
     words=Words(_phrase, _observed, rank=10),
+    details="The same nodes stay Byzantine for the whole run, and the run's `liars` field sets how many there "
+    "are. They collude to deceive the same half of the other nodes and clients. Maelstrom nodes support all "
+    "variants except `amnesia` and `twin`, and third-party systems support none.",
 )

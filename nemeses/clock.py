@@ -9,9 +9,9 @@ from typing import Any
 from nemeses.draws import Draws, magnitude
 from nemeses.family import (
     CLOCK,
+    EXECUTION,
     LIFE,
-    MOTION,
-    PERHAPS_LIFE,
+    STABILITY,
     Effect,
     Family,
     Parameter,
@@ -125,10 +125,13 @@ def _strobe(family: str, shape: Shape, slot: Slot) -> list[Fault]:
     ]
 
 
+_JUMP = "how far the wall clock is set ahead"
 # the range is Jepsen's: jumps of 4 ms to 262 s
-_OFFSET = Parameter("offset_ms", -OFFSET_MS_MAX, OFFSET_MS_MAX, lambda s: magnitude(s, 4, 262_000))
-_RATE = Parameter("rate_ppm", -RATE_PPM_MAX, RATE_PPM_MAX, _rate)
-_AHEAD = Parameter("offset_ms", HOUR_MS, 10 * YEAR_MS, lambda s: s.choice((HOUR_MS, 24 * HOUR_MS, YEAR_MS)))
+_OFFSET = Parameter("offset_ms", -OFFSET_MS_MAX, OFFSET_MS_MAX, lambda s: magnitude(s, 4, 262_000), doc=_JUMP)
+_RATE = Parameter("rate_ppm", -RATE_PPM_MAX, RATE_PPM_MAX, _rate, doc="how much faster the clocks run")
+_AHEAD = Parameter(
+    "offset_ms", HOUR_MS, 10 * YEAR_MS, lambda s: s.choice((HOUR_MS, 24 * HOUR_MS, YEAR_MS)), doc=_JUMP
+)
 _TARGETS = (("one", 2), ("leader", 3), ("minority", 2), ("majority", 1), ("random", 2), ("all", 1))
 
 FAMILY = Family(
@@ -144,13 +147,15 @@ FAMILY = Family(
             "one node's wall clock is ahead by hours, days or years",
             1,
             parameters=(_AHEAD,),
-            borne=True,
+            if_tolerated=True,
         ),
-        Shape("strobe", "the wall clock jumps back and forth", 1, parameters=(_OFFSET,), bout=_strobe),
+        Shape("strobe", "the wall clock jumps back and forth", 1, parameters=(_OFFSET,), series=_strobe),
     ),
     applied,
     takes=(CLOCK,),
-    needs=(LIFE, PERHAPS_LIFE, MOTION, CLOCK),
+    needs=(LIFE, STABILITY, EXECUTION, CLOCK),
     words=Words(_phrase, _observed, rank=70),
     shrinking=Shrinking(works=lambda _: True),
+    details="Third-party systems and Maelstrom nodes must work with libfaketime. In containers, a third-party "
+    "system also needs the `clock` hook.",
 )

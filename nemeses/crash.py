@@ -12,14 +12,14 @@ from functools import partial
 from typing import Any
 
 from nemeses.draws import Draws, weighted
-from nemeses.family import BRIEF, LIFE, PAIR, PERHAPS_LIFE, Effect, Shape, Slot, each, linger, on_new_leader
+from nemeses.family import BRIEF, LIFE, PAIR, STABILITY, Effect, Shape, Slot, each, linger, on_new_leader
 from nemeses.fault import Fault, Target
 from nemeses.phrases import of_nodes
 from nemeses.port import FaultPort, NodeState
 from nemeses.targets import resolve
 
 Strike = Callable[[FaultPort, str], Awaitable[None]]
-NEEDS = (LIFE, PERHAPS_LIFE)
+NEEDS = (LIFE, STABILITY)
 """a kill has an observable effect only on a node that no other fault has brought down (``Family.needs``)"""
 
 
@@ -177,16 +177,18 @@ def shapes(weights: dict[str, int], family: str, percent: tuple[int, int]) -> tu
     ]
     if "rolling" in weights:
         text = "one node after another"
-        made.append(Shape("rolling", text, weights["rolling"], bout=rolling, weight_of_two=ROLLING_OF_TWO))
+        made.append(Shape("rolling", text, weights["rolling"], series=rolling, weight_of_two=ROLLING_OF_TWO))
     if "new-leader" in weights:
-        bout = on_new_leader(_kill_leader(family))
+        series = on_new_leader(_kill_leader(family))
         text = "a leader just after its election"
         made.append(
-            Shape("new-leader", text, weights["new-leader"], (("leader", 1),), succession=True, bout=bout)
+            Shape("new-leader", text, weights["new-leader"], (("leader", 1),), succession=True, series=series)
         )
     if "crash-loop" in weights:
-        text = "the same nodes go down repeatedly and restart immediately each time"
+        text = "the same nodes crash six times in quick succession, which exposes state loss during recovery"
         targets = (("one", 2), ("minority", 2), ("majority", 1))
-        made.append(Shape("crash-loop", text, weights["crash-loop"], targets, by_name=True, bout=_crash_loop))
+        made.append(
+            Shape("crash-loop", text, weights["crash-loop"], targets, by_name=True, series=_crash_loop)
+        )
     made.append(Shape("explicit", "the named nodes", 0))
     return tuple(made)

@@ -1,21 +1,6 @@
 """Disk faults: slow syncs, I/O errors, data corruption and disk loss.
 
-| variant | effect | evidence recorded |
-|---|---|---|
-| slow | each sync takes ``delay_us`` longer | sync latency before and during the fault |
-| full, read-only, failed-sync | I/O fails with ENOSPC, EROFS or EIO | the failed calls |
-| bit-flip, lost-sector, truncated | flips a bit, zeroes 512 bytes, or truncates a file | the bytes changed |
-| lost | all data is erased | the bytes lost |
-| lost-snapshots | the snapshots of a protocol's write-ahead log are erased | the bytes lost |
-
-Nodes that exit on an I/O error are restarted when the fault ends.
-
-A corruption fault kills the node, modifies its largest file at the relative offset ``position_ppm``, and restarts the
-node. If the node refuses to start, the file is restored when the fault ends. Generated schedules corrupt at most a
-minority of the nodes, so that an intact replica remains.
-
-Raft and Tendermint are unsafe if a node forgets its votes. ``lost`` is therefore scheduled only if the system claims
-to tolerate it or the user requests it.
+Raft and Tendermint are unsafe if a node forgets its votes, so ``lost`` is opt-in.
 """
 
 from __future__ import annotations
@@ -26,8 +11,8 @@ from typing import Any
 
 from nemeses.draws import Draws
 from nemeses.family import (
-    PERHAPS_LIFE,
-    SPOKEN_TO,
+    REACHABLE,
+    STABILITY,
     Effect,
     Family,
     Parameter,
@@ -200,8 +185,12 @@ def _observed(evidence: dict[str, Any]) -> str:
 
 
 _FEW = (("one", 2), ("leader", 3), ("minority", 2))
-_POSITION = Parameter("position_ppm", 0, PPM - 1, lambda s: s.below(PPM))
-_DELAY = Parameter("delay_us", 1, DELAY_US_MAX, lambda s: s.between(20_000, 250_000))
+_POSITION = Parameter(
+    "position_ppm", 0, PPM - 1, lambda s: s.below(PPM), doc="the offset of the damage in the file"
+)
+_DELAY = Parameter(
+    "delay_us", 1, DELAY_US_MAX, lambda s: s.between(20_000, 250_000), doc="the extra time of each sync"
+)
 
 
 def _refusing(name: str, doc: str, weight: int) -> Shape:
@@ -217,11 +206,11 @@ FAMILY = Family(
     "disks are slow, reject writes or corrupt data",
     (
         Shape("slow", "syncs take longer", 4, (*_FEW, ("majority", 1), ("all", 1)), (_DELAY,)),
-        _refusing("full", "writes fail because the disk is full", 3),
-        _refusing("read-only", "writes fail because the file system is read-only", 1),
-        _refusing("failed-sync", "syncs fail with an I/O error", 2),
+        _refusing("full", "writes fail because the disk is full (ENOSPC)", 3),
+        _refusing("read-only", "writes fail because the file system is read-only (EROFS)", 1),
+        _refusing("failed-sync", "syncs fail with an I/O error (EIO)", 2),
         _damaging("bit-flip", "one bit of the data is flipped", 2),
-        _damaging("lost-sector", "one sector of the data is zeroed", 1),
+        _damaging("lost-sector", "512 bytes of the data are zeroed", 1),
         _damaging("truncated", "the data is truncated", 1),
         Shape(
             LOST,
@@ -230,12 +219,17 @@ FAMILY = Family(
             (("one", 3), ("minority", 1)),
             nodes_min=3,
             percent=(20, 70),
-            borne=True,
+            if_tolerated=True,
         ),
         Shape(LOST_SNAPSHOTS, "all snapshots are lost, but the log is intact", 0, nodes_min=2),
     ),
     applied,
-    takes=(PERHAPS_LIFE,),
-    needs=SPOKEN_TO,
+    takes=(STABILITY,),
+    needs=REACHABLE,
     words=Words(_phrase, _observed, rank=30),
+    details="A node that exits on an I/O error is restarted when the fault ends. A corruption fault kills the "
+    "node, modifies its largest file and restarts the node. If the node refuses to start, the file is restored "
+    "when the fault ends. Generated schedules corrupt at most a minority of the nodes. Third-party systems "
+    "support only `bit-flip`, `lost-sector`, `truncated` and `lost`, and Maelstrom nodes support no disk "
+    "faults.",
 )

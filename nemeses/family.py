@@ -12,11 +12,13 @@ from functools import partial
 from typing import Any, TypeAlias
 
 import msgspec
+from msgspec.structs import replace
 
 from nemeses.draws import Draws, weighted
 from nemeses.fault import Fault, Trigger
 from nemeses.phrases import Phrase
 from nemeses.port import FaultPort
+from splitbrain_loader.renamed import alias_fields
 
 LENGTH_MS_MIN = 200
 """the minimum duration of a planned fault, except within a rapid series such as a crash loop"""
@@ -28,16 +30,16 @@ NEW_LEADER = {"role": "leader"}
 """fields of the trace event ``role`` that a node writes when it becomes leader"""
 
 # Node abilities, used to detect when one fault masks another. A fault removes some abilities (``Family.takes``) and
-# needs others to have a visible effect (``Family.needs``). A kill removes LIFE, a pause removes MOTION, and a
-# partition removes MESSAGES. PERHAPS_LIFE marks faults that may crash the node, such as a full disk. Plugins may
-# define more.
-LIFE, PERHAPS_LIFE = "life", "perhaps life"
-MOTION = "motion"
+# needs others to have a visible effect (``Family.needs``). A kill removes LIFE, a pause removes EXECUTION, and a
+# partition removes MESSAGES. A fault that may crash the node, such as a full disk, removes STABILITY. Plugins may
+# define more. Histories store the values (docs/formats.md).
+LIFE, STABILITY, EXECUTION = "life", "perhaps life", "motion"
 MESSAGES, TIMELY_MESSAGES = "messages", "timely messages"
 CLOCK = "the clock"
 HONESTY = "honesty"
-SPOKEN_TO = (LIFE, MOTION, MESSAGES)
+REACHABLE = (LIFE, EXECUTION, MESSAGES)
 """``Family.needs`` of a fault whose effect shows in how a node handles messages"""
+PERHAPS_LIFE, MOTION, SPOKEN_TO = STABILITY, EXECUTION, REACHABLE  # the names up to 0.4.0
 
 
 class Effect(msgspec.Struct):
@@ -55,7 +57,7 @@ class Parameter(msgspec.Struct, frozen=True):
     """A parameter of a fault variant, such as a delay or a loss rate.
 
     Its value is an integer from ``low`` to ``high``, one of ``choices`` or, if ``names`` is set, a space-separated
-    list of nodes. ``draw`` generates a random value.
+    list of nodes. ``draw`` generates a random value. ``doc`` is its meaning, for the reference.
     """
 
     name: str
@@ -64,6 +66,7 @@ class Parameter(msgspec.Struct, frozen=True):
     draw: Callable[[Draws], int | str]
     choices: tuple[str, ...] = ()
     names: bool = False
+    doc: str = ""
 
     def wrong(self, value: object) -> str:
         """Return a one-line error message if ``value`` is invalid for this parameter, else ""."""
@@ -76,9 +79,12 @@ class Parameter(msgspec.Struct, frozen=True):
         return f"{value!r}, expected an integer from {self.low} to {self.high}"
 
 
+DIRECTION = "`in` affects messages to the targets, and `out` affects messages from them"
 BETWEEN = (
-    Parameter("others", 0, 0, lambda _: "n0", names=True),
-    Parameter("direction", 0, 0, lambda s: s.choice(("both", "in", "out")), ("both", "in", "out")),
+    Parameter("others", 0, 0, lambda _: "n0", names=True, doc="the nodes at the other end of the links"),
+    Parameter(
+        "direction", 0, 0, lambda s: s.choice(("both", "in", "out")), ("both", "in", "out"), doc=DIRECTION
+    ),
 )
 """parameters of a fault that acts only between its target and some other nodes (nemeses/links.py)"""
 
@@ -97,8 +103,11 @@ class Slot(msgspec.Struct, frozen=True):
     recovery_ms: int = 600
 
 
-Bout: TypeAlias = Callable[[str, "Shape", Slot], list[Fault]]
+Series: TypeAlias = Callable[[str, "Shape", Slot], list[Fault]]
 """(family, shape, slot) -> the faults planned together for one slot, in order, without overlap"""
+Bout = Series  # the name up to 0.4.0
+Applied: TypeAlias = Callable[[Fault, FaultPort, Draws], AbstractAsyncContextManager[Effect]]
+"""a context manager that injects a fault and heals it on exit"""
 
 
 def single(family: str, shape: Shape, slot: Slot) -> list[Fault]:
@@ -123,9 +132,12 @@ class Shape(msgspec.Struct, frozen=True):
     - ``targets``: (target, weight) pairs to choose from.
     - ``percent``: its (min, max) duration, as a percentage of the interval between faults.
     - ``by_name``: if true, it is scheduled only when the user requests it by name.
-    - ``borne``: if true, it is scheduled only when requested by name or when the system claims to tolerate it.
+    - ``if_tolerated``: if true, it is scheduled only when requested by name or when the system claims to tolerate it.
     - ``succession``: if true, it is triggered by an election, so the system must have a leader.
     - ``fewest``: maps the cluster's size to its minimum size during the fault, for faults that remove members.
+    - ``series``: plans its faults for one time window; by default, one fault that lasts for the whole window.
+
+    ``borne`` and ``bout`` are the names of ``if_tolerated`` and ``series`` up to 0.4.0.
     """
 
     name: str
@@ -139,8 +151,14 @@ class Shape(msgspec.Struct, frozen=True):
     borne: bool = False
     succession: bool = False
     fewest: Callable[[int], int] = lambda n: n
-    bout: Bout = single
+    bout: Series = single
     weight_of_two: int = 0
+    if_tolerated: bool = False
+    series: Series = single
+    _aliased: tuple[Any, ...] = ()
+
+    def __post_init__(self) -> None:
+        alias_fields(self, if_tolerated="borne", series="bout")
 
     def likelihood(self, nodes: int) -> int:
         """Return this variant's weight for random selection in a cluster of ``nodes`` nodes."""
@@ -184,7 +202,7 @@ class Family(msgspec.Struct, frozen=True):
     name: str
     doc: str
     shapes: tuple[Shape, ...]
-    applied: Callable[[Fault, FaultPort, Draws], AbstractAsyncContextManager[Effect]]
+    applied: Applied
     liars: bool = False
     """whether its faults always hit the same few members of a run: those that may lie"""
     takes: tuple[str, ...] = ()
@@ -197,19 +215,47 @@ class Family(msgspec.Struct, frozen=True):
     """whether its faults call nodes as clients do (``FaultPort.visit``); only third-party systems support that"""
     words: Words = Words()
     shrinking: Shrinking = Shrinking()
+    details: str = ""
+    """for the reference: how its faults work, and where they are unavailable"""
 
     def shape(self, name: str) -> Shape | None:
         return next((s for s in self.shapes if s.name == name), None)
 
 
-def on_new_leader(prelude: Callable[[Slot], Fault]) -> Bout:
+class Variant(msgspec.Struct, frozen=True):
+    """A variant that is defined in a file of its own (nemeses/variants/).
+
+    ``applied`` and ``phrase``, if given, replace the family's ``applied`` and ``words.phrase`` for this variant.
+    """
+
+    shape: Shape
+    applied: Applied | None = None
+    phrase: Callable[[list[str], dict[str, Any]], Phrase] | None = None
+
+    def added_to(self, family: Family) -> Family:
+        """Return ``family`` with this variant after its other variants."""
+        name, general = self.shape.name, family.words.phrase
+        assert general is not None
+        inject, describe = self.applied or family.applied, self.phrase or general
+
+        def applied(fault: Fault, port: FaultPort, stream: Draws) -> AbstractAsyncContextManager[Effect]:
+            return (inject if fault.shape == name else family.applied)(fault, port, stream)
+
+        def phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
+            return (describe if detail.get("shape") == name else general)(targets, detail)
+
+        words = replace(family.words, phrase=phrase)
+        return replace(family, shapes=(*family.shapes, self.shape), applied=applied, words=words)
+
+
+def on_new_leader(prelude: Callable[[Slot], Fault]) -> Series:
     """Return a function that plans two faults: ``prelude`` deposes the leader, then a second fault hits the new
     leader.
 
     The second fault lasts long enough for the old leader to return and for another election to finish.
     """
 
-    def bout(family: str, shape: Shape, slot: Slot) -> list[Fault]:
+    def series(family: str, shape: Shape, slot: Slot) -> list[Fault]:
         first = prelude(slot)
         trigger = Trigger(
             kind="role",
@@ -222,7 +268,7 @@ def on_new_leader(prelude: Callable[[Slot], Fault]) -> Bout:
             on_trigger(family, shape, slot, trigger, slot.start_ms, slot.start_ms + 2 * slot.recovery_ms),
         ]
 
-    return bout
+    return series
 
 
 def on_trigger(family: str, shape: Shape, slot: Slot, trigger: Trigger, start_ms: int, stop_ms: int) -> Fault:

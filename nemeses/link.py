@@ -11,7 +11,7 @@ import msgspec
 from nemeses.draws import Draws
 from nemeses.family import (
     BETWEEN,
-    SPOKEN_TO,
+    REACHABLE,
     TIMELY_MESSAGES,
     Effect,
     Family,
@@ -33,14 +33,23 @@ US_MAX = 60_000_000
 PPM = 1_000_000
 FELT_US = 1_000
 """messages that are delayed by less than this do not count as delayed"""
+_MEANINGS = {
+    "delay_us": "the extra delay of each message",
+    "jitter_us": "the maximum random delay that is added to `delay_us`",
+    "loss_ppm": "the fraction of messages that are lost",
+    "duplicate_ppm": "the fraction of messages that are duplicated",
+    "reorder_ppm": "the fraction of messages that are held back",
+    "reorder_us_max": "the maximum time for which a message is held back",
+    "corrupt_ppm": "the fraction of messages that are corrupted",
+}
 
 
 def _us(name: str, low: int, high: int) -> Parameter:
-    return Parameter(name, 0, US_MAX, lambda s: s.between(low, high))
+    return Parameter(name, 0, US_MAX, lambda s: s.between(low, high), doc=_MEANINGS[name])
 
 
 def _ppm(name: str, low: int, high: int) -> Parameter:
-    return Parameter(name, 0, PPM, lambda s: s.between(low, high))
+    return Parameter(name, 0, PPM, lambda s: s.between(low, high), doc=_MEANINGS[name])
 
 
 @asynccontextmanager
@@ -59,8 +68,8 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         await port.refresh()
         after = frames(port, links, "altered")
         altered = {name: after[name] - before[name] for name in after}
-        bit = any(n > 0 for n in altered.values())
-        effect.evidence = {"altered": altered, "bit": bit, **({} if bit else {"idle": IDLE})}
+        effective = any(n > 0 for n in altered.values())
+        effect.evidence = {"altered": altered, "bit": effective, **({} if effective else {"idle": IDLE})}
     finally:
         await port.release(handle)
 
@@ -116,6 +125,7 @@ def _works(parameters: Mapping[str, int | str]) -> bool:
     return any(numbers.values()) or max(delays_us) >= FELT_US
 
 
+_RATE = Parameter("rate_bytes_s", 1, 1 << 30, lambda s: s.between(2_000, 50_000), doc="bytes per second")
 _TARGETS = (("all", 3), ("leader", 2), ("minority", 1), ("one", 1))
 
 FAMILY = Family(
@@ -179,7 +189,7 @@ FAMILY = Family(
             "bandwidth is limited, and excess traffic is queued",
             1,
             _TARGETS,
-            (Parameter("rate_bytes_s", 1, 1 << 30, lambda s: s.between(2_000, 50_000)),),
+            (_RATE,),
             2,
             by_name=True,
         ),
@@ -193,7 +203,9 @@ FAMILY = Family(
     ),
     applied,
     takes=(TIMELY_MESSAGES,),
-    needs=SPOKEN_TO,
+    needs=REACHABLE,
     words=Words(_phrase, counted("altered", "affected"), "delayed, lost and corrupted messages", rank=80),
     shrinking=Shrinking(parts=_on_one_link, works=_works),
+    details="The fault affects all links to and from its targets, and overlapping faults add up. For a "
+    "third-party system, link faults require root and `/dev/net/tun`.",
 )

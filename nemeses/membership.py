@@ -1,11 +1,4 @@
-"""Membership faults: nodes are added to and removed from the running cluster through the system's admin API.
-
-Changes are made one at a time, and every attempt is recorded, even if it is rejected or unanswered. The fault had an
-effect if any member reports a changed membership. Healing restores the cluster's original size, though not
-necessarily its original members.
-
-A membership fault starts only after the previous one has healed, and is skipped if its time has passed by then.
-"""
+"""Membership faults: nodes are added to and removed from the running cluster through the system's admin API."""
 
 from __future__ import annotations
 
@@ -16,7 +9,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from nemeses.draws import Draws
-from nemeses.family import LIFE, MESSAGES, MOTION, Effect, Family, Shape, Shrinking, Words, linger
+from nemeses.family import EXECUTION, LIFE, MESSAGES, Effect, Family, Shape, Shrinking, Words, linger
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, listing, mapping, were
 from nemeses.port import FaultPort
@@ -145,7 +138,10 @@ FAMILY = Family(
     ),
     applied,
     in_turn=True,
-    needs=(LIFE, MOTION, MESSAGES),
+    needs=(LIFE, EXECUTION, MESSAGES),
     words=Words(_phrase, _observed, rank=60),
     shrinking=Shrinking(pinned=_pinned),
+    details="Nodes are added and removed one at a time, and every attempt is recorded. Healing restores the "
+    "cluster's size, but not necessarily its original members. A fault starts only after the previous one has "
+    "healed, and is skipped if its time has passed by then. The system must define membership requests.",
 )

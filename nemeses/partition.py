@@ -15,9 +15,10 @@ import msgspec
 from nemeses.draws import Draws
 from nemeses.family import (
     BETWEEN,
+    DIRECTION,
     MESSAGES,
     NEW_LEADER,
-    SPOKEN_TO,
+    REACHABLE,
     Effect,
     Family,
     Parameter,
@@ -48,6 +49,8 @@ from nemeses.targets import resolve
 
 Cut: TypeAlias = tuple[Links, dict[str, Any]]
 """(links to cut, details of the cut for the run's record)"""
+Choose: TypeAlias = Callable[[Sequence[str], Sequence[str], Fault, Draws], Cut]
+"""(all nodes, the side, fault, stream) -> the cut"""
 DIRECTIONS = ("in", "out")
 EXPELLED = "expelled"
 IDLE = "no messages were sent over the links that were cut"
@@ -105,7 +108,7 @@ def _ring(nodes: Sequence[str], _side: Sequence[str], _fault: Fault, stream: Dra
     return Distant(ring, reach), {"ring": ring, "reach": reach}
 
 
-CUTS: dict[str, Callable[[Sequence[str], Sequence[str], Fault, Draws], Cut]] = {
+CUTS: dict[str, Choose] = {
     "one-way": _one_way,
     "bridge": _bridge,
     "partial": _partial,
@@ -116,9 +119,12 @@ CUTS: dict[str, Callable[[Sequence[str], Sequence[str], Fault, Draws], Cut]] = {
 
 
 @asynccontextmanager
-async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(
+    fault: Fault, port: FaultPort, stream: Draws, cut: Choose = _split
+) -> AsyncIterator[Effect]:
+    """Cut the links that ``cut`` chooses, unless the variant is in ``CUTS``."""
     side = await resolve(fault.target, port, stream)
-    links, detail = CUTS.get(fault.shape, _split)(port.nodes, side.nodes, fault, stream)
+    links, detail = CUTS.get(fault.shape, cut)(port.nodes, side.nodes, fault, stream)
     effect = Effect(list(side.nodes), {"shape": fault.shape, **side.detail, **detail})
     before = frames(port, links, "refused")
     since = port.now()
@@ -131,8 +137,8 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         await port.refresh()
         after = frames(port, links, "refused")
         refused = {name: after[name] - before[name] for name in after}
-        bit = any(n > 0 for n in refused.values())
-        effect.evidence = {"refused": refused, "bit": bit, **({} if bit else {"idle": IDLE})}
+        effective = any(n > 0 for n in refused.values())
+        effect.evidence = {"refused": refused, "bit": effective, **({} if effective else {"idle": IDLE})}
     finally:
         await port.release(handle)
 
@@ -287,7 +293,7 @@ def _pinned(fault: Fault, detail: dict[str, Any]) -> list[Fault]:
     return [only_between(fault, side, rest, detail.get("direction", "both"))]
 
 
-_DIRECTION = Parameter("direction", 0, 0, lambda s: s.choice(DIRECTIONS), DIRECTIONS)
+_DIRECTION = Parameter("direction", 0, 0, lambda s: s.choice(DIRECTIONS), DIRECTIONS, doc=DIRECTION)
 # In many systems followers talk only to the leader, so a cut between two followers has no effect. Partitions
 # therefore favour the leader's links.
 _SIDES = (("one", 1), ("leader", 2), ("minority", 1))
@@ -313,7 +319,7 @@ FAMILY = Family(
             "one node is cut off, and the others remove it from the cluster while it is still running",
             2,
             nodes_min=3,
-            borne=True,
+            if_tolerated=True,
         ),
         Shape("isolated-leader", "the leader is cut off", 4, (("leader", 1),), nodes_min=2),
         Shape("one-way", "one side can receive but not send, or the reverse", 2, _SIDES, (_DIRECTION,), 2),
@@ -331,7 +337,7 @@ FAMILY = Family(
             (("leader", 1),),
             nodes_min=2,
             succession=True,
-            bout=on_new_leader(_prelude),
+            series=on_new_leader(_prelude),
         ),
         Shape(
             "successive-leaders",
@@ -341,17 +347,17 @@ FAMILY = Family(
             (("leader", 1),),
             nodes_min=3,
             succession=True,
-            bout=_successive_leaders,
+            series=_successive_leaders,
         ),
         Shape(
             "every-leader",
-            "each new leader is cut off, and the previous one is reconnected",
+            "seven leaders in a row are cut off briefly, which exposes stale state in a re-elected leader",
             8,
             (("leader", 1),),
             nodes_min=3,
             by_name=True,
             succession=True,
-            bout=_every_leader,
+            series=_every_leader,
         ),
         Shape("explicit", "the named nodes are cut off from the rest", 0, nodes_min=2),
         Shape(
@@ -364,7 +370,9 @@ FAMILY = Family(
     ),
     applied,
     takes=(MESSAGES,),
-    needs=SPOKEN_TO,
+    needs=REACHABLE,
     words=Words(_phrase, counted("refused", "blocked"), "partitions", rank=40),
     shrinking=Shrinking(pinned=_pinned, parts=on_one_link),
+    details="The targets form one side of the partition. A partition takes effect if it drops a message. For a "
+    "third-party system, partitions require root.",
 )

@@ -1,8 +1,4 @@
-"""Pause faults: a process is suspended (SIGSTOP) and later resumed.
-
-A pause counts as effective if the process was observed to be suspended and either messages to it were delayed or it
-lost leadership.
-"""
+"""Pause faults: a process is suspended (SIGSTOP) and later resumed."""
 
 from __future__ import annotations
 
@@ -12,14 +8,11 @@ from typing import Any
 
 from nemeses.crash import shapes
 from nemeses.draws import Draws
-from nemeses.family import MOTION, SPOKEN_TO, Effect, Family, Shape, Slot, Words, each, linger
+from nemeses.family import EXECUTION, REACHABLE, Effect, Family, Words, each, linger
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, count, listing, of_nodes, unasked, were
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
-
-BETWEEN_MS = (1, 2, 5, 20)
-"""how long a node that stutters runs between two pauses"""
 
 
 @asynccontextmanager
@@ -46,12 +39,12 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         paused = [name for name, node in nodes.items() if node["paused"]]
         successor = port.leader() if leader in paused else None
         replaced = successor is not None and successor not in chosen.nodes
-        bit = replaced or any(nodes[name]["stalled"] > 0 for name in paused)
+        effective = replaced or any(nodes[name]["stalled"] > 0 for name in paused)
         effect.evidence = {
             "nodes": nodes,
-            "bit": bit,
+            "bit": effective,
             **({"successor": successor} if replaced else {}),
-            **({"idle": unasked(paused, "paused")} if paused and not bit else {}),
+            **({"idle": unasked(paused, "paused")} if paused and not effective else {}),
         }
         # Do not resume nodes that restarted after being paused: the new process may be paused by another fault.
         # ``during`` identifies the process that was paused; ``before`` may describe an earlier one.
@@ -70,42 +63,20 @@ def _observed(evidence: dict[str, Any]) -> str:
     return "; ".join([*seen, f"{successor} became leader"] if successor else seen)
 
 
-def _stutter(family: str, shape: Shape, slot: Slot) -> list[Fault]:
-    """Plan four pauses of one node, doubling in length, so that one is likely to just exceed a timeout.
-
-    Between pauses the node runs for only a few milliseconds, usually too few for a round trip.
-    """
-    target = (slot.stream.choice(slot.nodes),)
-    between_ms = slot.stream.choice(BETWEEN_MS)
-    start, pauses = slot.start_ms, []
-    for part in (8, 4, 2, 1):
-        stop = start + max(1, slot.length_ms // part)
-        pauses.append(Fault(start_ms=start, stop_ms=stop, family=family, shape=shape.name, target=target))
-        start = stop + between_ms
-    return pauses
-
-
 FAMILY = Family(
     "pause",
     "processes are paused for a while",
-    (
-        *shapes(
-            {"one": 2, "minority": 2, "majority": 1, "all": 1, "leader": 5, "followers": 1, "random": 1},
-            "pause",
-            (30, 70),
-        ),
-        Shape(
-            "stutter",
-            "one node is paused repeatedly, and barely runs between pauses",
-            4,
-            percent=(60, 120),
-            bout=_stutter,
-        ),
+    shapes(
+        {"one": 2, "minority": 2, "majority": 1, "all": 1, "leader": 5, "followers": 1, "random": 1},
+        "pause",
+        (30, 70),
     ),
     applied,
-    takes=(MOTION,),
-    needs=SPOKEN_TO,
+    takes=(EXECUTION,),
+    needs=REACHABLE,
     words=Words(
         lambda targets, _: Phrase(listing(targets) or "a node", were(targets), "paused"), _observed, rank=60
     ),
+    details="Nodes get SIGSTOP, and are resumed when the fault ends. A pause takes effect if it delays "
+    "messages to the node, or if another node becomes leader.",
 )

@@ -1,8 +1,4 @@
-"""Power-loss faults: nodes crash, lose their unsynced writes, and restart when the fault ends.
-
-The faults often target a majority or all of the nodes, because a missing fsync loses acknowledged data only when
-several replicas lose power together.
-"""
+"""Power-loss faults: nodes crash, lose their unsynced writes, and restart when the fault ends."""
 
 from __future__ import annotations
 
@@ -33,4 +29,7 @@ FAMILY = Family(
     takes=(LIFE,),
     needs=NEEDS,
     words=Words(lambda targets, _: Phrase(listing(targets) or "a node", "", "lost power"), observed, rank=20),
+    details="The fault often targets most or all nodes, because a missing fsync loses acknowledged data only "
+    "when several replicas lose power together. A third-party system needs FUSE and the `process` environment. "
+    "Maelstrom nodes do not support power loss.",
 )

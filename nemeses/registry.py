@@ -29,8 +29,24 @@ from nemeses import (
 from nemeses.family import Family, Shape
 
 GROUP = "splitbrain.nemeses"
+VARIANTS = (
+    "kill:leave",
+    "pause:stutter",
+)
+"""variants with a file of their own: ``kill:leave`` is the ``VARIANT`` of nemeses/variants/kill_leave.py. Add new
+ones at the end, because the order decides which variant a seed selects"""
+
+
+def _with_variants(family: Family) -> Family:
+    for name in VARIANTS:
+        if name.startswith(f"{family.name}:"):
+            module = import_module(f"nemeses.variants.{name.replace(':', '_').replace('-', '_')}")
+            family = module.VARIANT.added_to(family)
+    return family
+
+
 FAMILIES: dict[str, Family] = {
-    f.name: f
+    f.name: _with_variants(f)
     for f in (
         partition.FAMILY,
         link.FAMILY,
@@ -45,7 +61,7 @@ FAMILIES: dict[str, Family] = {
     )
 }
 
-SIMULATED: dict[str, Family] = {f.name: f for f in (step.FAMILY, request.FAMILY)}
+SIMULATED: dict[str, Family] = {f.name: _with_variants(f) for f in (step.FAMILY, request.FAMILY)}
 """built-in families that only the simulator injects. A plug-in with the same name takes precedence"""
 
 

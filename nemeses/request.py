@@ -1,14 +1,10 @@
-"""Requests at the moments when they reveal most. They disturb no node, and only the simulator can time them.
-
-Like the faults of nemeses/step.py, each is a trap that is armed from ``start_ms`` to ``stop_ms``. The operations that
-it causes come from the workload and are part of the history.
-"""
+"""Requests at the moments when they reveal most. Like the faults of nemeses/step.py, each is a trap."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from nemeses.family import SPOKEN_TO, Family, Shape, Words
+from nemeses.family import REACHABLE, Family, Shape, Words
 from nemeses.phrases import Phrase
 from nemeses.step import observed, trapped
 
@@ -42,10 +38,25 @@ FAMILY = Family(
             _ALL,
             succession=True,
         ),
-        Shape(RETRY, "a request that timed out arrives again later, at any node", 2, _ALL, borne=True),
-        Shape(HAND_OVER, "the leader is asked to transfer leadership", 2, _ALL, succession=True, borne=True),
+        Shape(
+            RETRY,
+            "a request that timed out arrives again later, at any node; needs `sessions=True`",
+            2,
+            _ALL,
+            if_tolerated=True,
+        ),
+        Shape(
+            HAND_OVER,
+            "the leader is asked to transfer leadership; needs `hand_over`",
+            2,
+            _ALL,
+            succession=True,
+            if_tolerated=True,
+        ),
     ),
     trapped,
-    needs=SPOKEN_TO,
+    needs=REACHABLE,
     words=Words(_phrase, observed, rank=95),
+    details="The fault disturbs no node. It sends up to six requests of the workload, which become part of the "
+    "history.",
 )

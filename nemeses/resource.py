@@ -1,10 +1,4 @@
-"""Resource faults: CPU throttling and memory limits.
-
-A throttled node runs for ``percent`` of every 100 ms. The fault had an effect if that delayed messages.
-
-A memory limit allows ``headroom_kb`` beyond what the node uses when the fault begins or the node starts. The fault
-had an effect if the node exits or is killed; it is restarted when the fault ends.
-"""
+"""Resource faults: CPU throttling and memory limits."""
 
 from __future__ import annotations
 
@@ -17,8 +11,8 @@ from nemeses.crash import evidence as death
 from nemeses.crash import observed as deaths
 from nemeses.draws import Draws
 from nemeses.family import (
-    PERHAPS_LIFE,
-    SPOKEN_TO,
+    REACHABLE,
+    STABILITY,
     Effect,
     Family,
     Parameter,
@@ -56,12 +50,12 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         yield effect
         await linger(fault, port, since)
         after = await port.observe()
-        tell, starved = (_throttling, _waited_for) if slow else (death, died)
-        nodes = {n: tell(before[n], after[n]) for n in chosen.nodes}
-        bit = any(map(starved, nodes.values()))
+        measure, starved = (_throttling, _waited_for) if slow else (death, died)
+        nodes = {n: measure(before[n], after[n]) for n in chosen.nodes}
+        effective = any(map(starved, nodes.values()))
         stood = [name for name, node in nodes.items() if node.get("throttled_ns")]
-        idle = {"idle": unasked(stood, "starved of CPU")} if stood and not bit else {}
-        effect.evidence = {"nodes": nodes, "bit": bit, **idle}
+        idle = {"idle": unasked(stood, "starved of CPU")} if stood and not effective else {}
+        effect.evidence = {"nodes": nodes, "bit": effective, **idle}
     finally:
         await each(port, chosen.nodes, lambda node: _heal(port, node, slow=slow))
 
@@ -105,6 +99,8 @@ def _observed(evidence: dict[str, Any]) -> str:
     )
 
 
+_PERCENT = "the share of every 100 ms in which the node runs"
+_HEADROOM = "the memory allowed beyond what the node uses when the fault begins or the node starts"
 _TARGETS = (("one", 2), ("leader", 3), ("minority", 1), ("majority", 1), ("all", 1))
 
 FAMILY = Family(
@@ -116,19 +112,21 @@ FAMILY = Family(
             "a node gets only a fraction of a CPU",
             3,
             _TARGETS,
-            (Parameter("percent", 1, NO_LIMIT - 1, lambda s: s.between(5, 60)),),
+            (Parameter("percent", 1, NO_LIMIT - 1, lambda s: s.between(5, 60), doc=_PERCENT),),
         ),
         Shape(
             "memory",
             "the memory limit is set just above current usage",
             1,
             (("one", 2), ("leader", 3), ("minority", 2)),
-            (Parameter("headroom_kb", 0, HEADROOM_KB_MAX, lambda s: s.between(0, 4)),),
+            (Parameter("headroom_kb", 0, HEADROOM_KB_MAX, lambda s: s.between(0, 4), doc=_HEADROOM),),
             by_name=True,
         ),
     ),
     applied,
-    takes=(PERHAPS_LIFE,),
-    needs=SPOKEN_TO,
+    takes=(STABILITY,),
+    needs=REACHABLE,
     words=Words(_phrase, _observed, rank=90),
+    details="A node that exits or is killed for lack of memory is restarted when the fault ends. Third-party "
+    "systems do not support resource faults.",
 )

@@ -19,7 +19,7 @@ import msgspec
 import yaml
 
 from nemeses.draws import Draws, weighted
-from nemeses.family import LENGTH_MS_MIN, LIFE, MESSAGES, MOTION, Family, Shape, Slot
+from nemeses.family import EXECUTION, LENGTH_MS_MIN, LIFE, MESSAGES, Family, Shape, Slot
 from nemeses.fault import Fault
 from nemeses.kill import NEVER_STARTS
 from nemeses.registry import parse
@@ -94,8 +94,9 @@ def plan(
     led: bool = True,
     scale_ms: int | None = None,
     may_fail: int | None = None,
-    bears: Collection[str] = (),
+    tolerates: Collection[str] = (),
     outlast: bool = False,
+    bears: Collection[str] = (),
 ) -> Schedule:
     """Generate a random schedule of the faults named in ``nemesis``, such as ``kill`` or ``partition:halves``.
 
@@ -105,7 +106,7 @@ def plan(
     | ``led`` | whether the system has a leader |
     | ``scale_ms`` | how long the system takes to recover; if known, it replaces ``interval_ms`` |
     | ``may_fail`` | how many members may fail while the rest still serves; None: a minority |
-    | ``bears`` | optional fault variants, such as ``disk:lost``, that this system tolerates |
+    | ``tolerates`` | optional fault variants, such as ``disk:lost``, that this system tolerates; formerly ``bears`` |
     | ``outlast`` | whether faults that may hit the leader last through a failover of ``scale_ms`` |
 
     If a name has no variant, variants are chosen at random. Raises ValueError if a name is unknown, or if a variant
@@ -120,7 +121,7 @@ def plan(
         shapes.extend(
             [_plannable(name, shape, len(nodes), led=led)]
             if shape
-            else _drawable(family, len(nodes), led=succession, bears=bears)
+            else _drawable(family, len(nodes), led=succession, tolerates=tolerates or bears)
         )
     families = list(wanted.values())
     tracks = [[rank] for rank in range(len(families))]
@@ -159,12 +160,12 @@ def _plannable(name: str, shape: Shape, nodes: int, *, led: bool) -> Shape:
     return shape
 
 
-def _drawable(family: Family, nodes: int, *, led: bool, bears: Collection[str]) -> list[Shape]:
+def _drawable(family: Family, nodes: int, *, led: bool, tolerates: Collection[str]) -> list[Shape]:
     shapes = [
         s
         for s in family.shapes
         if s.weight and not s.by_name and s.nodes_min <= nodes and (led or not s.succession)
-        if not s.borne or f"{family.name}:{s.name}" in bears
+        if not s.if_tolerated or f"{family.name}:{s.name}" in tolerates
     ]
     if not shapes:
         fewest = min(s.nodes_min for s in family.shapes)
@@ -203,16 +204,21 @@ def _plan_track(
     while start + LENGTH_MS_MIN <= time_limit_ms:
         interval_ms = spans[0] if len(spans) == 1 else stream.choice(spans)
         least_ms = hold_ms if hold_ms and (not out or stream.chance(OUTLAST_PPM)) else 0
-        bouts = _bouts(track, start, interval_ms, time_limit_ms, stream, scale_ms, least_ms)
-        out.extend((planned.rank, f) for planned, bout in bouts for f in bout if f.end_ms <= time_limit_ms)
+        planned_series = _next_series(track, start, interval_ms, time_limit_ms, stream, scale_ms, least_ms)
+        out.extend(
+            (planned.rank, f)
+            for planned, series in planned_series
+            for f in series
+            if f.end_ms <= time_limit_ms
+        )
         # Leave a fault-free gap, so that the effects of successive faults can be distinguished.
-        end_ms = max(bout[-1].end_ms for _, bout in bouts)
+        end_ms = max(series[-1].end_ms for _, series in planned_series)
         healthy = end_ms + stream.between(20, max(20, interval_ms // 4, scale_ms))
         start = max(healthy, start + interval_ms * stream.between(70, 130) // 100)
     return out
 
 
-def _bouts(
+def _next_series(
     track: Sequence[_PlannedFamily],
     start: int,
     interval_ms: int,
@@ -238,10 +244,10 @@ def _bouts(
         if length < LENGTH_MS_MIN:
             break
         slot = Slot(start, length, planned.nodes, stream, *([scale_ms] if scale_ms else []))
-        found.append((planned, shape.bout(planned.family.name, shape, slot)))
+        found.append((planned, shape.series(planned.family.name, shape, slot)))
         if len(track) > 1 and stream.below(3) == 0:
             start = found[-1][1][-1].end_ms + stream.between(1, SOON_MS)
-    if len(found) > 1 and all(len(bout) == 1 and bout[0].trigger is None for _, bout in found):
+    if len(found) > 1 and all(len(series) == 1 and series[0].trigger is None for _, series in found):
         (one, [first]), (two, [second]) = found
         first, second = aimed((one.family, first), (two.family, second), two.nodes, stream)
         found = [
@@ -253,7 +259,7 @@ def _bouts(
 
 def _may_depose(family: Family, shape: Shape) -> bool:
     """Return whether such a fault may take the leader away from a quorum that can replace it."""
-    removes = not {LIFE, MOTION, MESSAGES}.isdisjoint(family.takes)
+    removes = not {LIFE, EXECUTION, MESSAGES}.isdisjoint(family.takes)
     return removes and any(way not in NO_SUCCESSOR for way, _ in shape.targets)
 
 

@@ -1,8 +1,6 @@
 """Faults at single steps: one message, one file operation or one sync. Only the simulator can inject them.
 
-Such a fault is a *trap*. It is armed on its target nodes from ``start_ms`` to ``stop_ms``, and strikes once, at the
-``nth`` matching step. Whatever it holds back is released by ``stop_ms``, and a node that it crashes is restarted by
-then. A trap whose step never came had no effect.
+Such a fault is a *trap*, which is armed on its target nodes from ``start_ms`` to ``stop_ms``.
 """
 
 from __future__ import annotations
@@ -16,8 +14,8 @@ import msgspec
 from nemeses import crash
 from nemeses.draws import Draws, weighted
 from nemeses.family import (
-    PERHAPS_LIFE,
-    SPOKEN_TO,
+    REACHABLE,
+    STABILITY,
     TIMELY_MESSAGES,
     Effect,
     Family,
@@ -132,15 +130,31 @@ def _ms(stream: Draws) -> int:
     return 1 << stream.below(11)
 
 
-_MESSAGE = Parameter("message", 0, 0, lambda _: ANY, names=True)
-_NTH = Parameter("nth", 1, 1_000_000, lambda s: 1 + s.below(1 << s.below(4)))
-_DELAY = Parameter("delay_ms", 0, MS_MAX, _ms)
-_DOWN = Parameter("down_ms", 0, MS_MAX, _ms)
-_HOW = Parameter("how", 0, 0, lambda s: s.choice((KILL, POWER_LOSS, POWER_LOSS)), (KILL, POWER_LOSS))
-_DURING = Parameter(
-    "during", 0, 0, lambda s: weighted(s, ((ANY, 2), (SNAPSHOT, 4), (RECOVERY, 1))), (ANY, SNAPSHOT, RECOVERY)
+_MESSAGE = Parameter(
+    "message", 0, 0, lambda _: ANY, names=True, doc="a message tag, `any`, or `reply` for client responses"
 )
-_NTH_WRITE = Parameter("nth", 1, 1_000_000, lambda s: 1 + s.below(4 << s.below(4)))
+_NTH = Parameter(
+    "nth", 1, 1_000_000, lambda s: 1 + s.below(1 << s.below(4)), doc="which matching step, counted from 1"
+)
+_DELAY = Parameter("delay_ms", 0, MS_MAX, _ms, doc="how long the message or sync is delayed")
+_DOWN = Parameter("down_ms", 0, MS_MAX, _ms, doc="how long the node stays down")
+_HOW = Parameter(
+    "how",
+    0,
+    0,
+    lambda s: s.choice((KILL, POWER_LOSS, POWER_LOSS)),
+    (KILL, POWER_LOSS),
+    doc="how the node crashes",
+)
+_DURING = Parameter(
+    "during",
+    0,
+    0,
+    lambda s: weighted(s, ((ANY, 2), (SNAPSHOT, 4), (RECOVERY, 1))),
+    (ANY, SNAPSHOT, RECOVERY),
+    doc="which file operations count",
+)
+_NTH_WRITE = Parameter("nth", 1, 1_000_000, lambda s: 1 + s.below(4 << s.below(4)), doc=_NTH.doc)
 _WHO = (("all", 3), ("one", 1))
 
 FAMILY = Family(
@@ -166,16 +180,20 @@ FAMILY = Family(
         ),
         Shape(
             CRASH_ON_WRITE,
-            "a node crashes during one file operation",
+            "a node crashes just before one file operation",
             3,
             _WHO,
             (_DURING, _NTH_WRITE, _HOW, _DOWN),
         ),
         Shape(STALL, "one sync stalls for a long time", 2, _WHO, (_NTH, _DELAY)),
-        Shape(SHUTDOWN, "a node shuts down gracefully", 1, (("leader", 3), ("one", 1))),
+        Shape(
+            SHUTDOWN, "a node shuts down gracefully, as it would on SIGTERM", 1, (("leader", 3), ("one", 1))
+        ),
     ),
     applied,
-    takes=(PERHAPS_LIFE, TIMELY_MESSAGES),
-    needs=SPOKEN_TO,
+    takes=(STABILITY, TIMELY_MESSAGES),
+    needs=REACHABLE,
     words=Words(_phrase, observed, rank=65),
+    details="The fault fires once, when a target takes its `nth` matching step between `start_ms` and "
+    "`stop_ms`. By `stop_ms`, whatever it holds back is released, and a node that it crashed is restarted.",
 )

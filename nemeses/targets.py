@@ -1,19 +1,5 @@
 """Resolves a fault's symbolic target to concrete nodes at injection time.
 
-| target | nodes |
-|---|---|
-| ``one`` | a random node |
-| ``leader`` | the leader, or a random node if the leader is unknown, down or paused |
-| ``follower`` | a random node other than the leader |
-| ``followers`` | all nodes except the leader |
-| ``minority`` | a random minority, as large as the system can tolerate losing |
-| ``leader-minority`` | like ``minority``, but including the leader |
-| ``half`` | a random half of the nodes, rounded down |
-| ``first-half`` | the first half of the nodes, rounded down |
-| ``majority`` | a random bare majority |
-| ``all`` | all nodes |
-| ``random`` | a random non-empty subset |
-
 Random choices include only current cluster members and prefer running ones, since a fault on a dead node tests
 nothing.
 """
@@ -63,7 +49,20 @@ WAYS: dict[str, Pick] = {
 }
 LEADERS = ("leader", "follower", "followers", "leader-minority")
 """targets whose nodes depend on who is the leader"""
-NAMES = (*WAYS, "first-half", "random")
+NAMES = {
+    "one": "a random node",
+    "leader": "the leader, or a random node if the leader is unknown, down or paused",
+    "follower": "a random node other than the leader",
+    "followers": "all nodes except the leader",
+    "minority": "a random minority, as large as the system can tolerate losing",
+    "leader-minority": "like `minority`, but including the leader",
+    "half": "a random half of the nodes, rounded down",
+    "first-half": "the first half of the nodes, rounded down",
+    "majority": "a random bare majority",
+    "all": "all nodes",
+    "random": "a random non-empty subset",
+}
+"""target -> the nodes that it selects"""
 NAMED_MAX = 20
 """if there are more nodes than this, an error message names only the first and the last one"""
 

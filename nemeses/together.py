@@ -18,7 +18,7 @@ from collections.abc import Sequence
 import msgspec
 
 from nemeses.draws import Draws
-from nemeses.family import LENGTH_MS_MIN, LIFE, MESSAGES, MOTION, PERHAPS_LIFE, Family
+from nemeses.family import EXECUTION, LENGTH_MS_MIN, LIFE, MESSAGES, STABILITY, Family
 from nemeses.fault import Fault, Target
 from nemeses.targets import WAYS
 
@@ -31,7 +31,7 @@ CERTAIN = ("leader", "followers", "all", "first-half")
 DRAWN = ("one", "minority", "half", "majority")
 LEADING = "leader-minority"
 """the target that consists of the leader and some random members. A fault on ``leader`` hits one of these"""
-DISABLING = frozenset({LIFE, PERHAPS_LIFE, MOTION, MESSAGES})
+DISABLING = frozenset({LIFE, STABILITY, EXECUTION, MESSAGES})
 """abilities (``Family.takes``) without which a member cannot serve"""
 
 
@@ -141,7 +141,7 @@ class Together:
             # Postpone a fault that disables every node if it would mask another fault that starts later.
             hides = lost == self._nodes and any(other.start_ms > start for other, _, _ in others)
             gone = [disabled for _, disabled, _ in others]
-            if not others or (not hides and self._bearable(lost, gone, members, crowded=crowded)):
+            if not others or (not hides and self._tolerable(lost, gone, members, crowded=crowded)):
                 break
             start = min(other.end_ms for other, _, _ in others) + RESTART_MS
         if start > fault.start_ms:
@@ -152,7 +152,7 @@ class Together:
         self._placed.append((family, fault, lost, fewest))
         return fault
 
-    def _bearable(self, lost: int, gone: Sequence[int], members: int, *, crowded: bool) -> bool:
+    def _tolerable(self, lost: int, gone: Sequence[int], members: int, *, crowded: bool) -> bool:
         """Return whether a new fault may overlap with the active ones.
 
         ``lost`` is the number of nodes that the new fault disables; ``gone`` has that number for each active fault.
@@ -176,4 +176,4 @@ class Together:
         else:
             hit = len(fault.target)
         # In a partition the larger side keeps serving, so only the smaller side counts as disabled.
-        return hit if LIFE in family.takes or MOTION in family.takes else min(hit, self._nodes - hit)
+        return hit if LIFE in family.takes or EXECUTION in family.takes else min(hit, self._nodes - hit)

@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from nemeses.draws import Draws
-from nemeses.family import LIFE, MOTION, Effect, Family, Shape, Words, each, linger
+from nemeses.family import EXECUTION, LIFE, Effect, Family, Shape, Words, each, linger
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, listing, of_nodes
 from nemeses.port import FaultPort
@@ -53,7 +53,7 @@ def from_file(name: str) -> Family:
         summary,
         SHAPES,
         partial(_applied, name, namespace["begin"], namespace.get("end")),
-        needs=(LIFE, MOTION),
+        needs=(LIFE, EXECUTION),
         visits=True,
         words=Words(partial(_phrase, file.path.stem), _observed),
     )

@@ -4,7 +4,18 @@ from splitbrain_loader.names import own_packages
 
 with own_packages():
     from nemeses.draws import Draws
-    from nemeses.family import HONESTY, SPOKEN_TO, Effect, Family, Shape, Words, each, linger
+    from nemeses.family import (
+        HONESTY,
+        REACHABLE,
+        SPOKEN_TO,
+        Effect,
+        Family,
+        Parameter,
+        Shape,
+        Words,
+        each,
+        linger,
+    )
     from nemeses.fault import Fault, Trigger
     from nemeses.phrases import Phrase, count, listing, of_nodes
     from nemeses.port import FaultPort, Lie
@@ -13,6 +24,7 @@ with own_packages():
 
 __all__ = [
     "HONESTY",
+    "REACHABLE",
     "SPOKEN_TO",
     "Draws",
     "Effect",
@@ -20,6 +32,7 @@ __all__ = [
     "Fault",
     "FaultPort",
     "Lie",
+    "Parameter",
     "Phrase",
     "Shape",
     "Trigger",

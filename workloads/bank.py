@@ -72,6 +72,10 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="bank",
+    doc="Transfers between eight accounts, each of which starts with a balance of 10. Finds wrong totals and "
+    "lost transfers.",
+    protocol="`write` (key, value) sets a balance during setup. `transfer` (from, to, amount) must reject "
+    "overdrafts. `txn` (txn) reads all accounts, as in `txn-rw-register`.",
     client=BankClient,
     generator=generator,
     final=final,
@@ -80,6 +84,6 @@ WORKLOAD = Workload(
     requests=("write", "txn", "transfer"),
     setup=setup,
     is_set_up=is_set_up,
-    judging={"accounts": list(ACCOUNTS), "total": BALANCE * len(ACCOUNTS), "balance": BALANCE},
+    checker_options={"accounts": list(ACCOUNTS), "total": BALANCE * len(ACCOUNTS), "balance": BALANCE},
     options=OPTIONS,
 )

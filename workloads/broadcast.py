@@ -55,6 +55,9 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="broadcast",
+    doc="Messages that must reach every node. Finds lost writes and replicas that never converge.",
+    protocol="`broadcast` (message) sends a message, and `read` returns a list in `messages`. Setup sends "
+    "`topology` (topology), which nodes may ignore.",
     client=BroadcastClient,
     generator=generator,
     final=final,

@@ -56,6 +56,8 @@ def _workload(name: str, low: int) -> Workload:
     made: Callable[[dict[str, Any]], Gen] = partial(generator, name, low)
     return Workload(
         name=name,
+        doc=f"A counter that {'grows and shrinks' if low else 'only grows'}. Finds lost and repeated updates.",
+        protocol="`add` (delta) changes the sum, and `read` returns it in `value`. Setup adds 0 through each node.",
         client=CounterClient,
         generator=made,
         final=partial(final, name),

@@ -33,6 +33,8 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="echo",
+    doc="A first test for a new node. Finds mismatched responses.",
+    protocol="The response to `echo` (echo) repeats `echo`.",
     client=EchoClient,
     generator=generator,
     final=final,

@@ -37,6 +37,8 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="g-set",
+    doc="A set that only grows. Finds lost writes and replicas that never converge.",
+    protocol="`add` (element) adds to the set, and `read` returns a list in `value`.",
     client=GSetClient,
     generator=generator,
     final=final,

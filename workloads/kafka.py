@@ -139,6 +139,10 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="kafka",
+    doc="Logs with committed offsets. Finds lost, duplicated and reordered messages, and reused offsets.",
+    protocol='`send` (key, msg) returns `offset`. `poll` (offsets) returns `msgs` as `{"0": [[offset, msg]]}`. '
+    "`list_committed_offsets` (keys) returns the `offsets` that `commit_offsets` (offsets) stored. Keys are "
+    'strings, and `offsets` looks like `{"0": 17}`.',
     client=KafkaClient,
     generator=generator,
     final=final,

@@ -67,6 +67,10 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="lease",
+    doc="Leases that expire unless they are renewed. Finds simultaneous holders and the acceptance of expired "
+    "leases.",
+    protocol="`grant` (key, owner, ttl_ms) returns an id in `lease`, plus `ttl_ms` if a different duration was "
+    "granted. `renew`, `use` and `release` (key, owner, lease) must reject an expired lease.",
     client=LeaseClient,
     generator=generator,
     final=final,

@@ -84,6 +84,9 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="txn-list-append",
+    doc="Transactions that read and append to lists. Finds violations of transaction isolation.",
+    protocol='`txn` (txn) carries a list of `["r", key, null]` and `["append", key, value]`. The response '
+    "repeats `txn` with the read values filled in.",
     client=TransactionClient,
     generator=generator,
     final=final,

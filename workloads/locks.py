@@ -125,24 +125,38 @@ def final(names: RequestNames, options: dict[str, Any]) -> Gen:
     return on_private_keys(partial(holder, o["use_percent"]))
 
 
-def workload(names: RequestNames, judging: dict[str, Any]) -> Workload:
+def workload(names: RequestNames, checker_options: dict[str, Any], doc: str, protocol: str) -> Workload:
     return Workload(
         name=names.name,
+        doc=doc,
+        protocol=protocol,
         client=partial(LockClient, names),
         generator=partial(generator, names),
         final=partial(final, names),
         reads=frozenset(),
         checkers=("lock", "stats", "availability", "progress"),
         requests=(names.acquire, names.release, names.use),
-        judging=judging,
+        checker_options=checker_options,
         options=names.options,
         spare={names.use: {"use_percent": 0}},
     )
 
 
 WORKLOADS = (
-    workload(LOCK, {}),
+    workload(
+        LOCK,
+        {},
+        "Locks with fencing tokens. Finds simultaneous holders and the acceptance of stale tokens.",
+        "`acquire` (key, owner) fails while the lock is held, and may return an increasing `token`. Only the "
+        "holder may `release` or `use` (key, owner, token) the lock.",
+    ),
     # A partitioned leader may not know that it was replaced. With the option ``leases`` the checker allows such
     # overlapping leaders, and checks only their terms.
-    workload(ELECTION, {"leases": True}),
+    workload(
+        ELECTION,
+        {"leases": True},
+        "Leader election as a service. Finds reused terms and the acceptance of stale ones.",
+        "`campaign` (key, owner) returns an increasing `term`, or fails while there is a leader. `resign` and "
+        "`lead` (key, owner, term) must reject older terms.",
+    ),
 )

@@ -104,6 +104,9 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="long-fork",
+    doc="Single writes, and reads of a group of keys. Finds reads that see two writes in opposite orders.",
+    protocol='`txn` (txn) carries a list of `["r", key, null]` and `["w", key, value]`. The response repeats '
+    "`txn` with the read values filled in.",
     client=LongForkClient,
     generator=generator,
     final=final,

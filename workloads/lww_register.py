@@ -43,12 +43,14 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="lww-register",
+    doc="Last-write-wins registers. Finds updates that are lost, undone or applied twice.",
+    protocol="`write` (key, value) sets a register, and `read` (key) returns `value`.",
     client=LwwClient,
     generator=generator,
     final=final,
     reads=frozenset({"read"}),
     checkers=("sessions", "crdt", "convergence", "stats", "availability", "progress"),
     requests=("read", "write"),
-    judging={"crdt": "lww-register"},
+    checker_options={"crdt": "lww-register"},
     options=OPTIONS,
 )

@@ -72,6 +72,10 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="membership",
+    doc="Asks each node for its view of the cluster. Finds live nodes that are considered dead, and the "
+    "reverse.",
+    protocol='`members` returns `{"n1": {"state": "alive", "incarnation": 1}}`. `force_leave` (member) evicts '
+    "a running node, which should then rejoin.",
     client=MembershipClient,
     generator=generator,
     final=final,

@@ -38,12 +38,16 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name=CRDT,
+    doc="Registers that keep all concurrent writes. Finds updates that are lost, undone or applied twice.",
+    protocol='`write` (key, value) and `read` (key) also carry `"crdt": "mv-register"`. A read lists all '
+    "concurrent writes in `value`. `mv-register` is not a request, but a protocol must list it to declare its "
+    "support.",
     client=MvClient,
     generator=lww_register.generator,
     final=final,
     reads=frozenset({"read"}),
     checkers=("crdt", "convergence", "stats", "availability", "progress"),
     requests=("read", "write", CRDT),
-    judging={"crdt": CRDT},
+    checker_options={"crdt": CRDT},
     options=OPTIONS,
 )

@@ -74,13 +74,15 @@ SEES: dict[str, Callable[[Op], bool]] = {
 }
 WORKLOAD = Workload(
     name=NAME,
+    doc="Combines `lww-register`, `tasks` and `lock`, and finds the same bugs. Hunts use it only for the "
+    "hybrid system.",
     client=MixedClient,
     generator=lambda options: any_of(*_each(lambda part: part.generator, options)),
     final=lambda options: phases(*_each(lambda part: part.final, options)),
     reads=NOTES.reads | TASKS.reads,
     checkers=(*SEES, *SHARED),
     requests=tuple(dict.fromkeys(request for part in PARTS for request in part.requests)),
-    judging=NOTES.judging,
+    checker_options=NOTES.checker_options,
     options=OPTIONS,
     spare={**LOCKS.spare, **TASKS.spare},
     extras=TASKS.extras,

@@ -166,13 +166,16 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="or-set",
+    doc="A set in which an add wins over a concurrent remove. Finds updates that are lost, undone or applied "
+    "twice.",
+    protocol="`add` (element) and `remove` (element) change the set, and `read` returns a list in `value`.",
     client=OrSetClient,
     generator=generator,
     final=final,
     reads=frozenset({"read"}),
     checkers=("crdt", "convergence", "stats", "availability", "progress"),
     requests=("add", "remove", "read"),
-    judging={"crdt": "or-set"},
+    checker_options={"crdt": "or-set"},
     options=OPTIONS,
 )
 
@@ -191,12 +194,15 @@ def named_final(options: dict[str, Any]) -> Gen:
 
 NAMED_WORKLOAD = Workload(
     name=NAMED,
+    doc="Like `or-set`, with several small sets. Finds updates that are lost, undone or applied twice.",
+    protocol="As in `or-set`, but `add`, `remove` and `read` also carry `key`. Reading an absent set may "
+    "return error 20. `or-sets` is not a request, but a protocol must list it to declare its support.",
     client=OrSetsClient,
     generator=named_generator,
     final=named_final,
     reads=frozenset({"read"}),
     checkers=WORKLOAD.checkers,
     requests=(*WORKLOAD.requests, NAMED),
-    judging={"crdt": "or-set", "null_is_empty": False},
+    checker_options={"crdt": "or-set", "null_is_empty": False},
     options=NAMED_OPTIONS,
 )

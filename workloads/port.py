@@ -8,6 +8,7 @@ from typing import Any, Protocol
 import msgspec
 
 from checkers.history import Op
+from splitbrain_loader.renamed import alias_fields
 from workloads.options import Option
 
 FINAL_REQUESTS = 3
@@ -66,7 +67,7 @@ class Workload(msgspec.Struct):
     setup: Callable[[tuple[str, ...]], list[tuple[str, dict[str, Any]]]] | None = None
     """``(nodes)``: returns requests to send before the run, as (node, body), such as Maelstrom's topology message"""
     judging: dict[str, Any] = {}
-    """options for the checkers; the run's own options take precedence"""
+    """the name of ``checker_options`` up to 0.4.0"""
     options: tuple[Option, ...] = ()
     """the options that ``generator`` and ``final`` take; they raise OptionError for any other"""
     spare: dict[str, dict[str, Any]] = {}
@@ -77,3 +78,17 @@ class Workload(msgspec.Struct):
     """Maps further request types to the workload options that turn them on, for systems that declare them all."""
     sees: dict[str, Callable[[Op], bool]] = {}
     """For a combination of workloads: checker -> whether it is given an op. The other checkers get all ops."""
+    checker_options: dict[str, Any] = {}
+    """options for the checkers; the run's own options take precedence"""
+    doc: str = ""
+    """for the reference: what clients do, and which bugs that finds"""
+    protocol: str = ""
+    """for the reference: the fields of the requests and responses"""
+    _aliased: tuple[Any, ...] = ()
+
+    def __post_init__(self) -> None:
+        alias_fields(self, checker_options="judging")
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        msgspec.structs.force_setattr(self, name, value)
+        self.__post_init__()

@@ -87,6 +87,9 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="queue",
+    doc="A queue of unique messages, which is drained at the end. Finds lost and duplicated messages.",
+    protocol="`enqueue` (value) adds a message. `dequeue` returns `value` (null if the queue is empty) and "
+    "optionally `redelivered`.",
     client=QueueClient,
     generator=generator,
     final=final,

@@ -104,6 +104,9 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="register",
+    doc="Reads, writes and compare-and-sets of a few keys. Finds stale reads, lost updates and split brain.",
+    protocol="`read` (key) returns `value`, or null if the key is absent. `write` (key, value) and `cas` (key, "
+    "from, to) change it.",
     client=RegisterClient,
     generator=generator,
     final=final,

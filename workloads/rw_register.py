@@ -43,6 +43,9 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="txn-rw-register",
+    doc="Transactions that read and write registers. Finds violations of transaction isolation.",
+    protocol='`txn` (txn) carries a list of `["r", key, null]` and `["w", key, value]`. The response repeats '
+    "`txn` with the read values filled in.",
     client=TransactionClient,
     generator=generator,
     final=final,

@@ -83,13 +83,16 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="store",
+    doc="Like `register`, but keys are also deleted. Finds stale reads, lost updates and split brain.",
+    protocol="`read` (key) returns `value`, or null if the key is absent. `write` (key, value) and `cas` (key, "
+    "from, to) change it. `delete` (key) fails with error 20 if the key is absent.",
     client=StoreClient,
     generator=generator,
     final=final,
     reads=frozenset({"get"}),
     checkers=("linearizability", "stats", "availability", "progress"),
     requests=("read", "write", "cas", "delete"),
-    judging={"model": "kv"},
+    checker_options={"model": "kv"},
     options=OPTIONS,
     spare={"cas": {"cas_percent": 0}},
 )

@@ -347,6 +347,12 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="tasks",
+    doc="Workers that claim tasks under leases. Finds tasks that are lost, finished twice or started before "
+    "their dependencies.",
+    protocol="`add` (name, after) adds a task. `claim` (holder, lease_ms, wait_ms) returns a string `name` and "
+    "an increasing `token`, or error 20 after `wait_ms`. The holder sends `renew` (name, token, lease_ms), and "
+    "`done`, `fail` or `release` (name, token). `tasks` (state, limit) returns each task's `name` and `state` "
+    "(`waiting`, `ready`, `claimed` or `done`), plus `holder` and `token` if it is claimed.",
     client=TaskClient,
     generator=generator,
     final=final,

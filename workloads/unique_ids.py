@@ -31,6 +31,8 @@ def final(options: dict[str, Any]) -> Gen:
 
 WORKLOAD = Workload(
     name="unique-ids",
+    doc="Requests for ids. Finds duplicates.",
+    protocol="`generate` returns an `id` of any type.",
     client=UniqueIdsClient,
     generator=generator,
     final=final,

@@ -83,6 +83,7 @@ def from_file(name: str) -> Workload:
     first = tuple(namespace.get("setup", ()))
     return Workload(
         name=Path(name).stem,
+        doc=load(name).module.__doc__ or "",
         client=UserClient,
         generator=partial(_generator, name, namespace["request"]),
         final=partial(_final, name, namespace["request"], tuple(namespace.get("final", ()))),

@@ -150,11 +150,15 @@ def load(path: Path) -> Campaign:
         raise UsageError(f"{path}: expected a mapping with the keys `name`, `matrix`, `seeds` and `gate`")
     if "name" not in data:
         raise UsageError(f"{path}: `name` is missing; every campaign needs a name")
+    if isinstance(gate := data.get("gate"), dict) and "min_bite" in gate:  # its name up to 0.4.0
+        if "min_effective" in gate:
+            raise UsageError(f"{path}: gate: `min_bite` is the old name of `min_effective`; give only one")
+        gate["min_effective"] = gate.pop("min_bite")
     content = decode(data, Campaign, str(path), _known)
-    for family in content.gate.min_bite if isinstance(content.gate.min_bite, dict) else ():
+    for family in content.gate.min_effective if isinstance(content.gate.min_effective, dict) else ():
         if family not in nemeses.names() and not family.endswith(".py"):
             raise UsageError(
-                f"{path}: gate.min_bite: unknown nemesis {family!r}{nearest(family, nemeses.names())}"
+                f"{path}: gate.min_effective: unknown nemesis {family!r}{nearest(family, nemeses.names())}"
             )
     return content
 

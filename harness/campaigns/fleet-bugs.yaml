@@ -24,4 +24,4 @@ runs:
   - {name: sound-partitions, defaults: *partitions, matrix: {}, seeds: *few}
   - {name: sound-clocks, defaults: *clocks, matrix: {}, seeds: *few}
   - {name: sound-doubled, defaults: *doubled, matrix: {}, seeds: *few}
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_bite: 0.5}
+gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.3, min_effective: 0.5}

@@ -23,7 +23,7 @@ class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     """The pass criteria of a campaign.
 
     - ``min_ok_fraction``: fraction of client operations that must succeed.
-    - ``min_bite``: fraction of injected faults that must have an observable effect; may be set per fault family.
+    - ``min_effective``: fraction of injected faults that must have an observable effect; may be set per fault family.
     - ``max_recovery_s``: time allowed from the end of a fault to the next successful operation.
     - ``max_convergence_s``: replication lag allowed while no fault is active.
     - ``invalid``, ``unknown``: number of runs allowed to have that verdict.
@@ -35,7 +35,7 @@ class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     min_ok_fraction: Share | None = None
     max_recovery_s: Annotated[float, msgspec.Meta(ge=0)] | None = None
     max_convergence_s: Annotated[float, msgspec.Meta(ge=0)] | None = None
-    min_bite: Share | dict[str, Share] = {}
+    min_effective: Share | dict[str, Share] = {}
     min_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
     max_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
 
@@ -172,7 +172,11 @@ def _check_totals(gate: Gate, total: Figures, demand: Callable[[bool, str, str, 
             f"longest recovery: {total.max_recovery_s:.3f} s (maximum {gate.max_recovery_s:g} s)",
             INVALID,
         )
-    wanted = gate.min_bite if isinstance(gate.min_bite, dict) else dict.fromkeys(total.bite, gate.min_bite)
+    wanted = (
+        gate.min_effective
+        if isinstance(gate.min_effective, dict)
+        else dict.fromkeys(total.bite, gate.min_effective)
+    )
     for family in sorted(wanted):
         rate = total.bite_rate(family)
         demand(

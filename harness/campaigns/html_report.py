@@ -318,11 +318,11 @@ def _coverage(found: Any) -> dict[str, Any] | None:
         return sorted(counts.items(), key=lambda row: (row[1], row[0])) if isinstance(counts, dict) else []
 
     workloads, shapes = rows("workloads"), rows("shapes")
-    judged, bit = (sum(count > 0 for _, count in counted) for counted in (workloads, shapes))
+    judged, effective = (sum(count > 0 for _, count in counted) for counted in (workloads, shapes))
     changes = _int(found.get("leader_changes"))
     done = (
         f"{judged} of {prose.count(len(workloads), 'workload')} got a definite verdict in at least one run",
-        f"{bit} of {prose.count(len(shapes), 'fault variant')} took effect",
+        f"{effective} of {prose.count(len(shapes), 'fault variant')} took effect",
         *([f"the leader changed {prose.count(changes, 'time')}"] if changes else []),
     )
     return {

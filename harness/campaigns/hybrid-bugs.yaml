@@ -31,4 +31,4 @@ runs:
   - {name: sound-partitions, defaults: *partitions, matrix: {}, seeds: &few {start: 1, count: 10}}
   - {name: sound-rumours, defaults: *rumours, matrix: {}, seeds: *few}
   - {name: sound-deaths, defaults: *deaths, matrix: {}, seeds: *few}
-gate: {invalid: 0, unknown: 0, min_bite: 0.5}
+gate: {invalid: 0, unknown: 0, min_effective: 0.5}

@@ -21,12 +21,10 @@ BRIEF_MAX = 200
 
 
 class Bite(msgspec.Struct):
-    """Numbers of faults by outcome: observable effect (``bit``), no effect (``did_not_bite``), or never triggered
-    (``unfired``).
-    """
+    """Numbers of faults by outcome: with an observable effect, without one, or never triggered."""
 
-    bit: int = 0
-    did_not_bite: int = 0
+    effective: int = msgspec.field(default=0, name="bit")
+    ineffective: int = msgspec.field(default=0, name="did_not_bite")
     unfired: int = 0
 
 
@@ -140,8 +138,8 @@ class Figures(msgspec.Struct, kw_only=True):
         injected.
         """
         counts = self.bite.get(family, Bite())
-        applied = counts.bit + counts.did_not_bite
-        return counts.bit / applied if applied else None
+        applied = counts.effective + counts.ineffective
+        return counts.effective / applied if applied else None
 
 
 def figures(entries: Iterable[Entry], started: str = "") -> Figures:
@@ -160,8 +158,8 @@ def figures(entries: Iterable[Entry], started: str = "") -> Figures:
             total.max_convergence_s = max(total.max_convergence_s or 0.0, entry.max_convergence_s)
         for family, counts in entry.bite.items():
             into = bite.setdefault(family, Bite())
-            into.bit += counts.bit
-            into.did_not_bite += counts.did_not_bite
+            into.effective += counts.effective
+            into.ineffective += counts.ineffective
             into.unfired += counts.unfired
     total.bite = {family: bite[family] for family in sorted(bite)}
     total.ok_fraction = round(total.ok / total.operations, 6) if total.operations else 0.0

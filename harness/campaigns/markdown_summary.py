@@ -42,7 +42,7 @@ def bite_text(total: Figures) -> str:
     parts = []
     for family, counts in total.bite.items():
         rate = total.bite_rate(family)
-        applied = counts.bit + counts.did_not_bite
+        applied = counts.effective + counts.ineffective
         parts.append(
             f"{family} {100 * rate:.0f} % of {applied}" if rate is not None else f"{family}: none injected"
         )

@@ -127,7 +127,7 @@ def _verdict_without_trace(history: Path, workload: str) -> str:
     from workloads import registry as workloads  # noqa: PLC0415
 
     _, ops = load_history(history)
-    record = Record(ops, options=workloads.get(workload).judging)
+    record = Record(ops, options=workloads.get(workload).checker_options)
     return merge([create(name).check(record) for name in checkers_of(workload, ops)])
 
 

@@ -45,7 +45,7 @@ def options_of(folder: Path, given: Iterable[str] = ()) -> dict[str, Any]:
         derived = {name: value for name, value in derived.items() if name not in TIME_LIMITS}
     return {
         **derived,
-        **(workload.judging if workload is not None else {}),
+        **(workload.checker_options if workload is not None else {}),
         **spec.options.get("checker", {}),
     }
 

@@ -68,9 +68,11 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
         return f"{head}."
     if not faults:
         return f"{head}. No faults were planned, so this run did not test fault tolerance."
-    bit = [fault for fault in faults if fault.bite == "bit"]
-    kinds = Counter(fault.family for fault in bit)
-    named = f" ({prose.listing([f'{kinds[family]} {family}' for family in sorted(kinds)])})" if bit else ""
+    effective = [fault for fault in faults if fault.bite == "bit"]
+    kinds = Counter(fault.family for fault in effective)
+    named = (
+        f" ({prose.listing([f'{kinds[family]} {family}' for family in sorted(kinds)])})" if effective else ""
+    )
     hidden = sum(fault.bite == "hidden" for fault in faults)
     behind = f"; {hidden} {'was' if hidden == 1 else 'were'} hidden by other faults" if hidden else ""
-    return f"{head}. {len(bit)} of {prose.count(len(faults), 'fault')} took effect{named}{behind}."
+    return f"{head}. {len(effective)} of {prose.count(len(faults), 'fault')} took effect{named}{behind}."

@@ -15,7 +15,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from nemeses import registry as nemeses
 from nemeses.draws import weighted
-from nemeses.family import LIFE, MESSAGES, MOTION
+from nemeses.family import EXECUTION, LIFE, MESSAGES
 from nodes.description import minority
 from workloads import registry as workloads
 
@@ -39,7 +39,7 @@ ROUNDS = 3
 """Clients of such a protocol wait this many recovery times, as a request may need several rounds that time out."""
 OPERATOR = ("request:hand-over", "step:shutdown")
 """the operator's requests, besides those that change the members"""
-ABSENCE = frozenset({LIFE, MOTION, MESSAGES})
+ABSENCE = frozenset({LIFE, EXECUTION, MESSAGES})
 """the fault effects that make a node unavailable: crash, pause and partition"""
 
 

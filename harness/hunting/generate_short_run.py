@@ -264,7 +264,7 @@ class _Schedule:
         draws = self._draws
         start = draws.between(self._recovery_ms // 2, self._recovery_ms)
         shape = weighted(draws, self._shapes[MEMBERSHIP])
-        [fault] = shape.bout(MEMBERSHIP, shape, Slot(start, self._span() // 4 + 1, self._nodes, draws))
+        [fault] = shape.series(MEMBERSHIP, shape, Slot(start, self._span() // 4 + 1, self._nodes, draws))
         if draws.below(3):
             return [fault]
         # Any set of nodes may become the cluster.
@@ -300,7 +300,7 @@ class _Schedule:
         assert shape is not None
         start = self._draws.between(self._limit_ms // 2, self._limit_ms - 1)
         return list(
-            shape.bout(family.name, shape, Slot(start, self._limit_ms - start, self._nodes, self._draws))
+            shape.series(family.name, shape, Slot(start, self._limit_ms - start, self._nodes, self._draws))
         )
 
     def _lost_snapshots(self) -> list[Fault]:
@@ -362,13 +362,13 @@ class _Schedule:
                 continue
             if family.liars and family.name not in free and draws.below(2):
                 # Lies need several rounds to do harm, or another fault at the same time.
-                yield from shape.bout(family.name, shape, Slot(0, self._limit_ms, self._liars, draws))
+                yield from shape.series(family.name, shape, Slot(0, self._limit_ms, self._liars, draws))
                 free[family.name] = self._limit_ms
                 continue
             nodes = self._liars if family.liars else self._nodes
-            bout = shape.bout(family.name, shape, Slot(begin, length, nodes, draws, self._recovery_ms))
-            yield from (self._tolerated(fault) for fault in bout if fault.start_ms < self._limit_ms)
-            free[family.name] = 1 + max((fault.end_ms for fault in bout), default=begin)
+            series = shape.series(family.name, shape, Slot(begin, length, nodes, draws, self._recovery_ms))
+            yield from (self._tolerated(fault) for fault in series if fault.start_ms < self._limit_ms)
+            free[family.name] = 1 + max((fault.end_ms for fault in series), default=begin)
             soon = begin + length + draws.below(1 + self._recovery_ms // 8)
             start = draws.choice((begin, draws.between(begin, begin + length), soon))
             if start >= self._limit_ms:
@@ -416,7 +416,7 @@ class _Schedule:
             start = draws.below(self._limit_ms) if shape.name == step.SHUTDOWN or draws.below(2) else 0
             length = self._limit_ms - start
             length = min(length, self._span()) if shape.name == step.SHUTDOWN else length
-            [fault] = shape.bout(step.FAMILY.name, shape, Slot(start, length, self._nodes, draws))
+            [fault] = shape.series(step.FAMILY.name, shape, Slot(start, length, self._nodes, draws))
             replies = (step.REPLY, step.REPLY) if shape.name == step.CRASH_ON_SEND else ()
             scaled: dict[str, int | str] = {
                 "message": draws.choice((*kinds, *replies)),
@@ -436,7 +436,7 @@ class _Schedule:
             if draws.chance(150_000 if once else 500_000):
                 start = draws.below(self._limit_ms) if once else 0
                 length = min(self._limit_ms - start, self._recovery_ms) if once else self._limit_ms
-                yield from shape.bout(request.FAMILY.name, shape, Slot(start, length, self._nodes, draws))
+                yield from shape.series(request.FAMILY.name, shape, Slot(start, length, self._nodes, draws))
 
 
 @cache

@@ -358,6 +358,6 @@ class _At:
         """Return a fault of the variant ``name`` with random targets and parameters."""
         family, shape = nemeses.parse(name)
         assert shape is not None
-        return shape.bout(
+        return shape.series(
             family.name, shape, Slot(start_ms, self._span(3), self._nodes, self._draws, self.recovery_ms)
         )

@@ -87,7 +87,7 @@ def _faults(one: RunSpec) -> dict[str, list[str]]:
         if name == "disk" and system is None and not any(shape.startswith("disk:") for shape in bears):
             continue  # the system does not claim to tolerate disk faults
         shapes = {f"{name}:{shape.name}": shape for shape in family.shapes if shape.weight}
-        fair = [shape for shape, about in shapes.items() if not about.borne or shape in bears]
+        fair = [shape for shape, about in shapes.items() if not about.if_tolerated or shape in bears]
         possible = [shape for shape in fair if runnable(one, nemesis=[shape])]
         if possible:
             faults[name] = possible
@@ -143,22 +143,22 @@ def runnable(spec: RunSpec, **fields: object) -> bool:
 def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None = None) -> Tried:
     """Count how many runs tested each workload and fault, and list those that remain untested."""
     judged = dict.fromkeys(space.workloads, 0)
-    bit = {shape: 0 for shapes in space.faults.values() for shape in shapes}
+    effective = {shape: 0 for shapes in space.faults.values() for shape in shapes}
     changes: list[int] = []
     if short is not None and short.runs:
         add_counts(judged, short.workloads)
-        add_counts(bit, {shape: faults for shape, faults in short.shapes.items() if shape in bit})
+        add_counts(effective, {shape: faults for shape, faults in short.shapes.items() if shape in effective})
         changes += [short.leader_changes] if short.leader_changes else []
     for entry in (entry for entry in entries if entry.group != SHORT):
         judged[entry.workload] = judged.get(entry.workload, 0) + (entry.verdict != "unknown")
         changes += [] if entry.leader_changes is None else [entry.leader_changes]
         for shape, counts in entry.shapes.items():
-            if shape in bit:
-                bit[shape] += counts.bit
+            if shape in effective:
+                effective[shape] += counts.effective
     unjudged = [name for name, runs in judged.items() if not runs]
     unreached = [f"workloads: {', '.join(unjudged)}"] if unjudged else []
     for family, shapes in space.faults.items():
-        missed = [shape.partition(":")[2] for shape in shapes if not bit[shape]]
+        missed = [shape.partition(":")[2] for shape in shapes if not effective[shape]]
         if len(missed) == len(shapes):
             unreached.append(f"{family}: all variants")
         elif missed:
@@ -166,4 +166,6 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
     if changes and not any(changes):
         unreached.append("a leader change")
     short = short if short is not None and short.runs else None
-    return Tried(workloads=judged, shapes=bit, leader_changes=sum(changes), unreached=unreached, short=short)
+    return Tried(
+        workloads=judged, shapes=effective, leader_changes=sum(changes), unreached=unreached, short=short
+    )

@@ -161,6 +161,6 @@ def _check_checkers(spec: RunSpec, workload: Workload) -> None:
         if "engine" in given:
             engine_named(given["engine"])
         for name in names:
-            checkers.create(name).check(Record([], options={**workload.judging, **given}))
+            checkers.create(name).check(Record([], options={**workload.checker_options, **given}))
     except ValueError as e:
         raise UsageError(f"options.checker: {one_line(str(e))}") from e

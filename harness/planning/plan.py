@@ -261,7 +261,7 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         liars=liars,
         led=subject.roles.leader is not None,
         may_fail=system.may_fail(spec.nodes) if system is not None else None,
-        bears=subject.bears,
+        tolerates=subject.bears,
         outlast=not spec.simulated,
     )
     # Faults of one family can crowd out all those of another, and the run would then be unknown for certain.

@@ -22,7 +22,7 @@ from harness.diagnosis.roles import LOOKS, Roles, Span
 from harness.diagnosis.suspected_faults import relevance_key
 from harness.diagnosis.suspicion import Suspicion
 from harness.report.evidence_rows import operation_row
-from nemeses.family import LIFE, MESSAGES, MOTION
+from nemeses.family import EXECUTION, LIFE, MESSAGES
 
 WIDTH, LEFT, RIGHT = 1180, 60, 204
 """width of the picture, and of its margins for the nodes' names and for their logs"""
@@ -388,7 +388,7 @@ def cut_off(fault: Fault) -> list[str]:
 
 def _rows_of(fault: Fault, blamed: Sequence[Fault]) -> list[str]:
     """Return the nodes on whose diagram rows the fault should be drawn."""
-    if MOTION in fault.takes or (LIFE in fault.takes and fault not in blamed):
+    if EXECUTION in fault.takes or (LIFE in fault.takes and fault not in blamed):
         return []  # the node's row already shows it as "paused" or "down"
     return cut_off(fault) or fault.targets
 

@@ -41,7 +41,11 @@ OWN_CATCH_UP_S = 2.0
 
 def options_of(planned: Plan) -> dict[str, Any]:
     """Build the options of this run's checkers."""
-    return {**derived_options(planned), **planned.workload.judging, **planned.spec.options.get("checker", {})}
+    return {
+        **derived_options(planned),
+        **planned.workload.checker_options,
+        **planned.spec.options.get("checker", {}),
+    }
 
 
 def derived_options(planned: Plan) -> dict[str, Any]:

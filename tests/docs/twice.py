@@ -12,7 +12,7 @@ from typing import Any
 from splitbrain import Reply
 from splitbrain.faults import (
     HONESTY,
-    SPOKEN_TO,
+    REACHABLE,
     Draws,
     Effect,
     Family,
@@ -67,6 +67,6 @@ FAMILY = Family(
     (Shape("one", "one node", 1),),
     applied,
     takes=(HONESTY,),
-    needs=SPOKEN_TO,
+    needs=REACHABLE,
     words=Words(phrase, observed),
 )

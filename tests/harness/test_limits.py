@@ -56,7 +56,7 @@ def test_a_text_may_have_any_space() -> None:
 
 def test_numbers_may_be_quoted(tmp_path: Path) -> None:
     text = 'name: "7"\nseeds: [N1N, N2N]\ndefaults: {nodes: N5N, time_limit: N2.5N}\n'
-    text += "gate: {min_bite: {kill: N0.5N}}\n"
+    text += "gate: {min_effective: {kill: N0.5N}}\n"
     found = []
     for quote in ('"', ""):
         (tmp_path / "c.yaml").write_text(text.replace("N", quote))

@@ -41,7 +41,7 @@ from harness.systems.port import Adapter, Client, Place, RefusedError
 from harness.systems.streams import Connections
 from harness.twin import write_twin
 from nemeses.draws import Draws
-from nemeses.family import HONESTY, SPOKEN_TO, Effect, Family, Shape, Words, each, linger
+from nemeses.family import HONESTY, REACHABLE, Effect, Family, Shape, Words, each, linger
 from nemeses.fault import Fault
 from nemeses.port import FaultPort, Lie
 from nemeses.targets import resolve

@@ -12,7 +12,7 @@ from harness.planning.random_streams import Streams
 from nemeses import disk
 from nemeses.family import Effect, Shape, Slot
 from nemeses.fault import Fault, Trigger
-from nemeses.registry import FAMILIES, get
+from nemeses.registry import FAMILIES, VARIANTS, get
 from tests.nemeses.fake import FakePort, run
 
 SHAPES = [(f.name, s) for f in FAMILIES.values() for s in f.shapes]
@@ -24,7 +24,7 @@ def stream(seed: int = 1) -> Any:
 
 
 def fault_of(family: str, shape: Shape, seed: int = 1) -> Fault:
-    """Return the last fault of a bout, which is the one that the shape is about."""
+    """Return the last fault of a series, which is the one that the shape is about."""
     nodes = tuple(f"n{i}" for i in range(5))
     if shape.weight == 0:
         return Fault(
@@ -35,7 +35,7 @@ def fault_of(family: str, shape: Shape, seed: int = 1) -> Fault:
             target=("n1", "n3"),
             parameters=shape.draw(stream(seed)),
         )
-    return shape.bout(family, shape, Slot(1000, 500, nodes, stream(seed)))[-1]
+    return shape.series(family, shape, Slot(1000, 500, nodes, stream(seed)))[-1]
 
 
 def cluster(family: str, *, works: bool = True) -> FakePort:
@@ -61,13 +61,13 @@ def judged(fault: Fault, effect: Effect) -> str:
 
 
 @pytest.mark.parametrize(("family", "shape"), SHAPES, ids=IDS)
-def test_each_shape_bites_and_heals(family: str, shape: Shape) -> None:
+def test_each_shape_takes_effect_and_heals(family: str, shape: Shape) -> None:
     for seed in range(5):
         port = cluster(family)
         fault = fault_of(family, shape, seed)
         effect = run(play(fault, port, seed))
         assert judged(fault, effect) == "bit"
-        if family != "membership":  # earlier records have none
+        if family != "membership" and f"{family}:{shape.name}" not in VARIANTS:  # not in earlier records
             assert earlier.bit(family, effect.evidence, effect.detail), "earlier records are read alike"
         assert effect.detail["shape"] == shape.name
         assert effect.targets
@@ -203,7 +203,7 @@ def test_pause_that_a_crash_ends_still_was_one() -> None:
     assert port.healed()
 
 
-def test_pause_without_messages_does_not_bite() -> None:
+def test_pause_without_messages_has_no_effect() -> None:
     port = FakePort()
     fault = Fault(start_ms=0, stop_ms=300, family="pause", shape="one", target=("n1",))
 
@@ -217,8 +217,8 @@ def test_pause_without_messages_does_not_bite() -> None:
     assert effect.evidence["idle"].startswith("no message reached n1 while it was paused; more clients")
 
 
-@pytest.mark.parametrize(("paused", "bit"), [("n0", True), ("n1", False)])
-def test_who_loses_the_lead_was_paused_though_nobody_asked_it(paused: str, bit: bool) -> None:
+@pytest.mark.parametrize(("paused", "effective"), [("n0", True), ("n1", False)])
+def test_who_loses_the_lead_was_paused_though_nobody_asked_it(paused: str, effective: bool) -> None:
     port = FakePort(leader="n0")
     fault = Fault(start_ms=0, stop_ms=300, family="pause", shape="one", target=(paused,))
 
@@ -227,7 +227,7 @@ def test_who_loses_the_lead_was_paused_though_nobody_asked_it(paused: str, bit: 
             port.known_leader = "n2"
         return effect
 
-    assert judged(fault, run(succession())) == ("bit" if bit else "did_not_bite")
+    assert judged(fault, run(succession())) == ("bit" if effective else "did_not_bite")
 
 
 def cut_of(shape: str, target: Any, n: int = 5, seed: int = 1, **parameters: Any) -> tuple[set[Any], Effect]:

@@ -44,7 +44,7 @@ def test_invariants_of_plans(names: list[str], seed: int, limit: int, interval: 
         own = [f for f in schedule.faults if f.family == family]
         for fault in own:
             assert min(500, limit // 4) <= fault.start_ms < fault.stop_ms <= fault.end_ms <= limit
-        # what is triggered may act beside the rest of its bout
+        # what is triggered may act beside the rest of its series
         timed = [f for f in own if f.trigger is None]
         for first, second in pairwise(timed):
             assert first.end_ms <= second.start_ms
@@ -63,13 +63,15 @@ def test_each_name_plans_faults_of_itself(name: str) -> None:
 @pytest.mark.parametrize("family", FAMILIES)
 def test_a_family_draws_all_its_shapes(family: str) -> None:
     drawn = {f.shape for seed in range(60) for f in planned([family], seed).faults}
-    assert drawn == {s.name for s in FAMILIES[family].shapes if s.weight and not s.by_name and not s.borne}
+    assert drawn == {
+        s.name for s in FAMILIES[family].shapes if s.weight and not s.by_name and not s.if_tolerated
+    }
 
 
-def test_what_few_systems_bear_is_drawn_for_those_and_where_it_is_named() -> None:
-    def drawn(name: str, bears: frozenset[str]) -> set[str]:
+def test_an_opt_in_variant_is_planned_only_if_tolerated_or_named() -> None:
+    def drawn(name: str, tolerates: frozenset[str]) -> set[str]:
         schedules = (
-            plan([name], NODES, 10_000, 1000, Streams(seed).stream("schedule"), bears=bears)
+            plan([name], NODES, 10_000, 1000, Streams(seed).stream("schedule"), tolerates=tolerates)
             for seed in range(60)
         )
         return {fault.shape for schedule in schedules for fault in schedule.faults}

@@ -1,11 +1,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any
 
 import pytest
 from msgspec import structs
+from msgspec.structs import replace
 
 from checkers import create
 from checkers.history import NEMESIS, Op
@@ -248,17 +248,24 @@ def test_a_correct_node_answers_everything(name: str) -> None:
         for judge in workload.checkers[:1] if name != "membership" else ():  # that one looks at the trace
             seen = filter(workload.sees.get(judge), whole)
             ops = [structs.replace(op, index=i) for i, op in enumerate(seen)]
-            result = create(judge).check(Record(ops, options=workload.judging))
+            result = create(judge).check(Record(ops, options=workload.checker_options))
             assert (result.verdict, result.why) == ("valid", "")
 
 
-def test_the_page_on_workloads_has_every_request() -> None:
-    page = (Path(__file__).parents[2] / "docs" / "workloads.md").read_text()
-    rows = [row.split(" | ") for row in page.partition("## Requests")[2].splitlines()]
-    for name in (name for name, workload in registry.WORKLOADS.items() if not workload.sees):
-        told = "".join(row[1] for row in rows if f"`{name}`" in row[0] and len(row) > 2)
-        missing = [request for request in registry.get(name).requests if f"`{request}`" not in told]
-        assert not missing, name
+def test_every_workload_describes_its_requests() -> None:
+    for workload in registry.WORKLOADS.values():
+        assert workload.doc
+        missing = [request for request in workload.requests if f"`{request}`" not in workload.protocol]
+        assert workload.sees or not missing, workload.name
+
+
+def test_checker_options_keep_their_released_name() -> None:
+    old = replace(registry.get("bank"), judging={"total": 1})
+    assert old.checker_options == {"total": 1}
+    new = replace(old, checker_options={"total": 2})
+    assert new.judging == {"total": 2}
+    new.judging = {"total": 3}
+    assert new.checker_options == {"total": 3}
 
 
 @pytest.mark.parametrize("name", ["echo", "unique-ids"])

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 import msgspec
 import pytest
 
+from harness.campaigns.campaign import load
 from harness.campaigns.display import run_line
 from harness.campaigns.expected_bugs import hunts
 from harness.campaigns.gate import Gate, judge
 from harness.campaigns.journal_entry import Entry
+from harness.errors import UsageError
 from tests.harness.campaigns.entries import entry
 
 NO_ORDER = "linearizability:nonlinearizable"
@@ -32,10 +35,10 @@ DEMANDS: list[tuple[dict[str, Any], list[dict[str, Any]], list[dict[str, Any]], 
     ({"min_leader_changes": 1}, [{"leader_changes": 1}], [{"leader_changes": 5}, {"leader_changes": 0}], 2),
     ({"min_leader_changes": 1}, [{"leader_changes": 1}], [{"leader_changes": None}], 2),
     ({"max_leader_changes": 2}, [{"leader_changes": 2}], [{"leader_changes": 0}, {"leader_changes": 3}], 1),
-    ({"min_bite": 0.75}, [{}], [{}, {"bite": {"kill": {"bit": 0, "did_not_bite": 1}}}], 2),
-    ({"min_bite": {"kill": 0.75}}, [{}], [{"bite": {}}], 2),
+    ({"min_effective": 0.75}, [{}], [{}, {"bite": {"kill": {"bit": 0, "did_not_bite": 1}}}], 2),
+    ({"min_effective": {"kill": 0.75}}, [{}], [{"bite": {}}], 2),
     (
-        {"min_bite": {"pause": 0.5}},
+        {"min_effective": {"pause": 0.5}},
         [{"bite": {"pause": {"bit": 1}}}],
         [{"bite": {"pause": {"unfired": 1}}}],
         2,
@@ -135,3 +138,12 @@ def test_unknown_runs_on_the_way_to_a_catch_do_not_count() -> None:
     on_the_way = entry(0, expect="invalid", verdict="unknown")
     caught = entry(1, expect="invalid", verdict="invalid", caught=True)
     assert judge(Gate(), [on_the_way, caught], [], 0).code == 0
+
+
+def test_a_campaign_file_may_use_the_released_name_min_bite(tmp_path: Path) -> None:
+    path = tmp_path / "c.yaml"
+    path.write_text("name: c\ngate: {min_bite: {kill: 0.5}}\n")
+    assert load(path).gate.min_effective == {"kill": 0.5}
+    path.write_text("name: c\ngate: {min_bite: 0.5, min_effective: 0.9}\n")
+    with pytest.raises(UsageError, match="min_bite"):
+        load(path)

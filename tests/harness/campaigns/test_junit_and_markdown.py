@@ -42,7 +42,7 @@ def test_junit_counts_what_failed() -> None:
 def test_cases_have_names_of_their_own_that_stay_whatever_is_measured() -> None:
     def names(**measured: Any) -> list[tuple[str | None, str | None]]:
         entries = [entry(i, seed=i % 2, cell=i // 2, **measured) for i in range(4)]
-        text = junit("c", entries, judge(Gate(max_recovery_s=2, min_bite=0.5), entries, [], 0))
+        text = junit("c", entries, judge(Gate(max_recovery_s=2, min_effective=0.5), entries, [], 0))
         return [(case.get("classname"), case.get("name")) for case in ET.fromstring(text).iter("testcase")]
 
     one = names()

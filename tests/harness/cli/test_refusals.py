@@ -143,8 +143,11 @@ FILES = [
     ("name: c\ngate: {invalid: none}\n", ["gate.invalid", "an integer"]),
     ("name: c\ngate: {invlid: 0}\n", ["gate", "'invlid'", "'invalid'"]),
     ("name: c\ngate: {min_ok_fraction: 2}\n", ["gate.min_ok_fraction"]),
-    ("name: c\ngate: {min_bite: {partition: high}}\n", ["gate.min_bite"]),
-    ("name: c\ngate: {min_bite: {partitoin: 0.5}}\n", ["gate.min_bite", "'partitoin'", "'partition'"]),
+    ("name: c\ngate: {min_effective: {partition: high}}\n", ["gate.min_effective"]),
+    (
+        "name: c\ngate: {min_effective: {partitoin: 0.5}}\n",
+        ["gate.min_effective", "'partitoin'", "'partition'"],
+    ),
     ("name: c\nruns: 3\n", ["runs: expected a list, got an integer"]),
     ("name: c\nexpect: vlid\n", ["expect", "'vlid'", "'valid'"]),
     ("name: c\nkeep: some\n", ["keep", "'some'"]),

@@ -15,7 +15,7 @@ from nemeses.partition import FAMILY as PARTITION
 from nemeses.schedule import Schedule
 from nodes.bft.keys import derived
 
-SHAPES = [s for s in PARTITION.shapes if s.bout.__name__ == "single" and s.weight]
+SHAPES = [s for s in PARTITION.shapes if s.series.__name__ == "single" and s.weight]
 
 PLACES: dict[str, dict[str, Any]] = {
     "tcp": {"env": "process", "transport": "tcp"},

@@ -1,0 +1,47 @@
+"""Variants with a file of their own, and the released names of a variant's fields."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from nemeses import partition, registry, variants
+from nemeses.family import Shape, Variant, single
+from nemeses.fault import Fault
+from nemeses.links import Between
+from nemeses.phrases import Phrase
+from tests.nemeses.fake import FakePort, run
+from tests.nemeses.test_families import stream
+
+
+def test_every_variant_file_is_registered() -> None:
+    files = {path.stem for path in Path(variants.__file__).parent.glob("[!_]*.py")}
+    assert files == {name.replace(":", "_").replace("-", "_") for name in registry.VARIANTS}
+    assert all(registry.parse(name)[1] for name in registry.VARIANTS)
+
+
+def test_a_variant_replaces_the_familys_hooks_only_for_itself() -> None:
+    one_link = partial(partition.applied, cut=lambda *_: (Between(["n0"], ["n1"]), {}))
+    family = Variant(Shape("new", "", 1), one_link, lambda *_: Phrase("new", "", "")).added_to(
+        partition.FAMILY
+    )
+
+    async def links(shape: str) -> int:
+        port = FakePort()
+        fault = Fault(start_ms=0, stop_ms=1, family="partition", shape=shape, target=("n0",))
+        async with family.applied(fault, port, stream()):
+            return sum(len(list(cut)) for cut in port.cuts.values())
+
+    assert (run(links("new")), run(links("explicit"))) == (2, 8)
+    assert family.words.phrase is not None
+    assert [family.words.phrase(["n0"], {"shape": s}).subject for s in ("new", "explicit")] == ["new", "n0"]
+
+
+def test_released_field_names_still_work() -> None:
+    old = Shape("one", "one node", 1, borne=True, bout=lambda *_: [])
+    assert (old.if_tolerated, old.series) == (True, old.bout)
+    assert old.series is not single
+    new = replace(old, if_tolerated=False, series=single)
+    assert (new.borne, new.bout) == (False, single)
