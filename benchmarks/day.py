@@ -53,7 +53,7 @@ def faults(spec: RunSpec) -> Schedule:
             Streams(spec.seed).stream("day", str(number)),
             led=system.roles.leader is not None,
             may_fail=system.may_fail(spec.nodes),
-            tolerates=system.bears,
+            tolerates=system.tolerates,
         )
         begin = (number * EVERY_S + EVERY_S // 2) * 1000
         found += [

@@ -25,7 +25,7 @@ port = 27017
 programs = ["mongod"]
 requests = {"read", "write", "cas", "add", "txn", "transfer"}
 settings = {"safe": "true (default): w=majority and linearizable reads; false: w=1 and local reads"}
-unsure = (PyMongoError,)
+__splitbrain__ = {"unknown_errors": (PyMongoError,)}
 
 # NotWritablePrimary, NotPrimaryNoSecondaryOk, NotPrimaryOrSecondary. The driver raises NotPrimaryError for
 # a step-down in the middle of a write too, with other codes: such a write may survive.

@@ -33,7 +33,7 @@ requests = {"read", "write", "cas", "add", "txn", "transfer"}
 settings = {
     "safe": "true (default): strict synchronous replication, of reads too; false: asynchronous replication"
 }
-unsure = (psycopg.OperationalError,)
+__splitbrain__ = {"unknown_errors": (psycopg.OperationalError,)}
 
 API_PORT = 8008
 # The transaction was rolled back: it met a conflict, or a standby (which has no serializable transactions).

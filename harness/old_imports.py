@@ -117,6 +117,8 @@ MOVED = {
     "harness.requests": "harness.running.requests",
     "harness.roster": "harness.running.membership_changes",
     "harness.run": "harness.running.run",
+    "harness.running.checking:derived_options": "harness.planning.checker_options",
+    "harness.running.checking:options_of": "harness.planning.checker_options",
     "harness.search": "harness.shrinking.search",
     "harness.shrinking.shrunk": "harness.storage.shrunk",
     "harness.sim.pace": "harness.sim.storm_limit",

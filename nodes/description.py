@@ -14,6 +14,7 @@ import msgspec
 from nodes.kernel import Core
 from nodes.liar import Way
 from nodes.wal import Wal
+from splitbrain_loader.renamed import alias_fields
 
 Build = Callable[[str, tuple[str, ...], str | None, dict[str, Any]], Core]
 """``(node_id, node_ids, bug, config)``: makes one member's core. Raises ValueError on a bad config or unknown bug"""
@@ -124,6 +125,12 @@ def no_settings(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     return {}
 
 
+def no_options(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
+    """Return no options. The default of ``System.checker_options``."""
+    del n, config
+    return {}
+
+
 def no_tuning(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     """Return no settings, for a protocol without settings worth varying. The default of ``System.tuned``."""
     del draws, trip_ms, sync_ms
@@ -184,7 +191,7 @@ class System(msgspec.Struct, frozen=True):
     unpromised: tuple[str, ...] = ()
     """names of checkers to leave out, because the protocol does not guarantee what they check"""
     bears: frozenset[str] = frozenset()
-    """faults that this protocol tolerates and some others do not, such as ``disk:lost``"""
+    """the released name of ``tolerates``"""
     bugs: Mapping[str, Bug] = {}
     """planted bugs by name"""
     roles: Roles = LED
@@ -279,10 +286,20 @@ class System(msgspec.Struct, frozen=True):
     """``(config)``: how long an idle session lasts; None: for ever. Short runs do not retry if that is brief"""
     nodes_min: int = 1
     """the fewest nodes with which the whole protocol is in use; hunts draw no smaller clusters"""
-    judging: Callable[[int, Mapping[str, Any]], dict[str, Any]] = lambda _n, _config: {}
-    """``(n, config)``: options for the checkers in ``monitors``"""
+    judging: Callable[[int, Mapping[str, Any]], dict[str, Any]] = no_options
+    """the released name of ``checker_options``"""
     usual: Mapping[str, Any] = {}
+    """the released name of ``defaults``"""
+    tolerates: frozenset[str] = frozenset()
+    """faults that this protocol tolerates and some others do not, such as ``disk:lost``"""
+    checker_options: Callable[[int, Mapping[str, Any]], dict[str, Any]] = no_options
+    """``(n, config)``: options for the checkers in ``monitors``"""
+    defaults: Mapping[str, Any] = {}
     """defaults of ``splitbrain test``: a ``workload``, a ``config``, and the ``faults`` of a run that sets none"""
+    _aliased: tuple[Any, ...] = ()
+
+    def __post_init__(self) -> None:
+        alias_fields(self, tolerates="bears", checker_options="judging", defaults="usual")
 
     def core(
         self,

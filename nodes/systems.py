@@ -43,7 +43,7 @@ def completed(system: System, known: Iterable[System] = OWN) -> System:
     said = {
         name: getattr(system, name)
         for name in System.__struct_fields__
-        if getattr(system, name) != getattr(silent, name)
+        if name != "_aliased" and getattr(system, name) != getattr(silent, name)
     }
     if "tuned" in said:  # its settings may be of another type
         said = {"small": system.small, "drift_ppm": system.drift_ppm, **said}

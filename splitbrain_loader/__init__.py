@@ -37,7 +37,7 @@ BARE_NAMES = frozenset(
 )
 """The settings that a file may define as top-level names. Never add one: existing files may use it for themselves."""
 
-SETTINGS = BARE_NAMES | {"max_clusters"}
+SETTINGS = BARE_NAMES | {"max_clusters", "unknown_errors"}
 """All settings. Add new ones here."""
 
 

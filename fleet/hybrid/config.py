@@ -139,11 +139,11 @@ def detection_s(n: int, config: Mapping[str, Any]) -> float:
     return gossip.detection_s(n, _part(config, "gossip"))
 
 
-def judging(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
+def checker_options(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
     """Return options for the checkers. ``contact_s`` includes a poll's way, which is shorter than an election."""
     settings = parse(config)
     return {
-        **gossip.judging(n, _part(config, "gossip")),
+        **gossip.checker_options(n, _part(config, "gossip")),
         "local_operations": ["read", "write", "add"],  # of the workloads that use notes
         "may_fail": [0, *map(minority, range(1, n + 1))],  # of the voters
         "monotonic_replicas": True,

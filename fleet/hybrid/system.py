@@ -16,7 +16,7 @@ from nodes.description import System, minority, planted
 from nodes.gossip.system import SYSTEM as GOSSIP
 from nodes.raft.system import SYSTEM as RAFT
 
-USUAL = {
+DEFAULTS = {
     "workload": "notes-tasks-locks",
     "config": {
         "replace_after_ms": 1000,
@@ -62,11 +62,11 @@ SYSTEM = System(
         "startup",
         "catch-up",
     ),
-    judging=config.judging,
+    checker_options=config.checker_options,
     unpromised=("linearizability", "membership", "pn-counter"),
     bugs=BUGS,
     step_invariants=(PartsState, CoreChanges, Contact),
-    usual=USUAL,
+    defaults=DEFAULTS,
     nodes_min=4,
     may_fail=lambda n: min(1, minority(n)),  # at the same time; the core may have only three voters
     tuned=config.tuned,

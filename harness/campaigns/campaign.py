@@ -21,7 +21,7 @@ from harness.campaigns.side_by_side import CLUSTERS_MAX
 from harness.errors import UsageError, nearest
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
-from harness.planning.system_registry import protocol
+from harness.planning.system_registry import under_test
 from harness.user_input import decode, load_yaml
 from nemeses import registry as nemeses
 from nemeses.fault import Fault, Trigger
@@ -301,8 +301,7 @@ def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[st
 
 
 def _signs_of(spec: RunSpec) -> list[str]:
-    system = protocol(spec.system) if spec.bug else None
-    bug = system.bugs.get(spec.bug) if system is not None and spec.bug is not None else None
+    bug = under_test(spec).bugs.get(spec.bug) if spec.bug else None
     return [":".join(sign) for sign in bug.caught_by] if bug is not None else []
 
 

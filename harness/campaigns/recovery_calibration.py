@@ -77,7 +77,7 @@ def _leases(spec: RunSpec) -> bool:
     """
     subject = looked_up(spec)
     given = spec.options.get("workload", {})
-    return subject.system is None and any(
+    return "settle_s" not in subject.sut.stated and any(
         o.recoveries and o.name not in given for o in subject.workload.options
     )
 
@@ -87,11 +87,7 @@ def recovery_s(subject: Subject) -> float | None:
 
     Return None if the measurement fails.
     """
-    if subject.system is not None:
-        return subject.system.recovery_s(subject.config) if subject.system.recovery_s else None
-    if subject.adapter is not None and subject.adapter.recovery_s is not None:
-        return subject.adapter.recovery_s
-    return measured_s(subject)
+    return subject.stated_recovery_s if "recovery_s" in subject.sut.stated else measured_s(subject)
 
 
 def measured_s(subject: Subject) -> float | None:

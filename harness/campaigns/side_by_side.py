@@ -13,7 +13,7 @@ from statistics import fmean
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.resource_use import Use, cores, free_memory_mb
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import adapter
+from harness.planning.system_registry import under_test
 
 CLUSTERS_MAX = 64
 CPU_SHARE, MEMORY_SHARE = 0.75, 0.5
@@ -37,8 +37,7 @@ TIMING = frozenset(
 
 def most_clusters(spec: RunSpec) -> int:
     """Return how many clusters of this system can run at once. Runs over SSH would share the hosts."""
-    system = adapter(spec)
-    return 1 if spec.env == "ssh" else (system and system.max_clusters) or CLUSTERS_MAX
+    return 1 if spec.env == "ssh" else under_test(spec).max_clusters or CLUSTERS_MAX
 
 
 def is_doubtful(entry: Entry) -> bool:

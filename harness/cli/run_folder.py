@@ -10,6 +10,7 @@ from harness.errors import UsageError
 from harness.storage.store import RUN_FILE
 
 if TYPE_CHECKING:
+    from harness.planning.spec import RunSpec
     from workloads.port import Workload
 
 TIME_LIMITS = frozenset({"allowance_s", "catch_up_s", "failover_s", "patience_s", "settle_s"})
@@ -40,7 +41,7 @@ def options_of(folder: Path, given: Iterable[str] = ()) -> dict[str, Any]:
     workload = workload_of(folder)
     derived = recorded_options(made_by, folder / RUN_FILE)
     if not derived:  # an earlier release stored this run
-        derived = {"nodes": spec.member_names(), **_roles(spec.system if spec.bin is None else "", made_by)}
+        derived = {"nodes": spec.member_names(), **_roles(spec, made_by)}
     if not TIME_LIMITS.isdisjoint(given):
         derived = {name: value for name, value in derived.items() if name not in TIME_LIMITS}
     return {
@@ -65,13 +66,12 @@ def other_failures(folder: Path, checked: Container[str]) -> list[str]:
     ]
 
 
-def _roles(system: str, made_by: dict[str, Any]) -> dict[str, str]:
+def _roles(spec: RunSpec, made_by: dict[str, Any]) -> dict[str, str]:
     """Return checker options giving the system's names for "leader" and "term". The default is Raft's terminology."""
     try:
         from harness.planning.subject import role_options  # noqa: PLC0415
-        from nodes.systems import SYSTEMS  # noqa: PLC0415
+        from harness.storage.provenance import recorded_system  # noqa: PLC0415
+
+        return role_options(recorded_system({"system": spec.system, "bin": spec.bin}, made_by).roles)
     except ImportError:  # a plug-in whose driver is not installed
         return {}
-    from harness.storage.provenance import recorded_roles  # noqa: PLC0415
-
-    return role_options(SYSTEMS[system].roles if system in SYSTEMS else recorded_roles(made_by))

@@ -186,7 +186,7 @@ def one_run(
     ):
         if idle:
             raise UsageError(f"test: {flag} requires {partner}")
-    usual = usual_of(system, binary)
+    usual = defaults_of(system, binary)
     workload = usual.get("workload", "register") if workload is None else workload
     shown = Path(binary).name if binary else system
     fields = {
@@ -244,7 +244,7 @@ def plan_of(spec: RunSpec) -> Plan:
 def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     from harness.diagnosis.console import run_headline  # noqa: PLC0415 (imported lazily)
-    from harness.running.phases import quiet_s  # noqa: PLC0415
+    from harness.planning.timeouts import quiet_s  # noqa: PLC0415
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     planned = plan_of(spec)
@@ -337,19 +337,18 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
     return decode(fields, RunSpec, command, known)
 
 
-def usual_of(system: str, binary: str | None) -> Mapping[str, Any]:
-    """Return a protocol's own defaults for a run (``System.usual``)."""
-    from harness.planning.system_registry import described  # noqa: PLC0415
+def defaults_of(system: str, binary: str | None) -> Mapping[str, Any]:
+    """Return the system's own defaults for a run (``System.defaults``)."""
+    from harness.planning.system_registry import under_test  # noqa: PLC0415
 
-    found = described(RunSpec(system=system, bin=binary))
-    return found.usual if found is not None else {}
+    return under_test(RunSpec(system=system, bin=binary)).defaults
 
 
 def default_env(system: str, binary: str | None) -> str:
-    """Return the simulator for a protocol, and processes for any other system."""
-    from harness.planning.system_registry import protocol  # noqa: PLC0415
+    """Return the simulator for a system that runs in it, and processes for any other."""
+    from harness.planning.system_registry import under_test  # noqa: PLC0415
 
-    return "sim" if binary is None and protocol(system) is not None else "process"
+    return "sim" if under_test(RunSpec(system=system, bin=binary)).can_simulate else "process"
 
 
 def one_of_envs(name: str, where: str) -> EnvName:

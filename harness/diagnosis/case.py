@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -12,15 +12,12 @@ from checkers.columns import NIL, History
 from checkers.result import Result, merge
 from harness.diagnosis import prose, untimed
 from harness.diagnosis.operations import Operations, last_time
-from harness.planning.spec import RunSpec
 from harness.storage import run_reader
-from harness.storage.provenance import recorded_roles
+from harness.storage.provenance import recorded_system
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER, read_shrunk
 from nemeses.phrases import mapping
 from nodes.description import LED, Roles
-from nodes.system_file import loaded
-from nodes.systems import SYSTEMS, System
 
 
 class Case(msgspec.Struct, kw_only=True):
@@ -94,9 +91,8 @@ class Case(msgspec.Struct, kw_only=True):
 def of_run(run: Run) -> Case:
     """Return the case of a stored run, including the result of shrinking it."""
     shrunk, smallest = read_shrunk(run.folder), run.folder / FOLDER
-    system = system_of(run.spec)
-    bug = None if system is None else system.bugs.get(str(run.spec.get("bug")))
-    roles = recorded_roles(run.made_by) if system is None else system.roles
+    system = recorded_system(run.spec, run.made_by)
+    bug = system.bugs.get(str(run.spec.get("bug")))
     means = mapping(mapping(run.summary.get("world")).get("means"))
     return Case(
         operations=Operations(run.history),
@@ -105,19 +101,19 @@ def of_run(run: Run) -> Case:
         nodes=run.nodes(),
         spares=spares if isinstance(spares := run.spec.get("spares"), int) else 0,
         trace=run.folder / "trace.jsonl",
-        roles=roles,
+        roles=system.roles,
         schedule=run.schedule,
         means={str(family): str(how) for family, how in means.items()},
         is_shrunk=shrunk is not None,
         is_smallest=shrunk is not None and shrunk.complete and shrunk.repeats == 1,
         without=[] if shrunk is None else shrunk.without,
-        has_own_log=system is not None or "roles" in run.made_by,
-        is_uncalibrated=system is None
+        has_own_log=system.has_wal,
+        is_uncalibrated="recovery_s" not in system.stated
         and run.spec.get("env", "sim") != "sim"
         and not run.spec.get("recovery_s"),
         smallest=None if read_shrunk(smallest) is None else of_run(run_reader.read(smallest)),
         defect="" if bug is None else f"{bug.defect} ({bug.name})",
-        is_led=(system is not None or "roles" in run.made_by) and roles.leader is not None,
+        is_led=system.forwards,
     )
 
 
@@ -135,9 +131,3 @@ def of_history(history: History, results: Sequence[Result], trace: Path | None =
         is_run=False,
         is_timed=is_timed,
     )
-
-
-def system_of(spec: Mapping[str, Any]) -> System | None:
-    """Return the definition of the tested system, or None if it is an external program or is not installed."""
-    name = str(spec.get("system", RunSpec().system))
-    return None if spec.get("bin") else SYSTEMS.get(name) or loaded(name)

@@ -12,7 +12,7 @@ from coverage import Coverage
 
 from harness.campaigns.hunt_coverage import CodeCoverage, Unreached
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 
 Arcs = dict[str, set[tuple[int, int]]]
 """file, relative to the root of its package -> the (from, to) pairs of lines that were executed"""
@@ -27,9 +27,8 @@ def sources(spec: RunSpec) -> dict[str, Path]:
     """
     if Coverage.current() is not None:  # a second measurement would suspend the first, such as pytest's --cov
         return {}
-    system = described(spec)
-    assert system is not None
-    core = system.core("n0", spec.member_names(), (), None, spec.options.get("config", {}))
+    system = under_test(spec)
+    core = system.core(spec.member_names()[0], spec.member_names(), (), None, spec.options.get("config", {}))
     # A module that holds only invariants is no part of the protocol.
     checks = {make.__module__ for make in system.step_invariants} - {k.__module__ for k in type(core).__mro__}
     found = {}

@@ -96,8 +96,7 @@ def batch(
 def _explored(spec: RunSpec, new_ms: int, made: Made, draws: Stream) -> str | None:
     """Execute a short run, and add what it reached from ``new_ms`` on to the frontier. Return its worst anomaly."""
     planned = make_plan(spec)
-    assert planned.system is not None
-    situations, recording = Situations(planned.system), Recording(planned, None)
+    situations, recording = Situations(planned.sut), Recording(planned, None)
     planned.on_message = situations.sent
     sign = _counted(planned, recording, situations, made.totals)
     if sign is None and sum(fault.family != request.FAMILY.name for fault in spec.faults) <= FAULTS_MAX:
@@ -118,9 +117,8 @@ def _early_acknowledgements(
     planned: Plan, history: Iterable[Op], situations: Situations
 ) -> Iterator[tuple[Op, tuple[str, ...]]]:
     """Yield each write during which a majority of a quorum system synced nothing, with these nodes."""
-    assert planned.system is not None
     nodes, syncs = planned.spec.member_names(), situations.syncs()
-    if not syncs or planned.spec.spares or 2 * planned.system.may_fail(len(nodes)) >= len(nodes):
+    if not syncs or planned.spec.spares or 2 * planned.sut.may_fail(len(nodes)) >= len(nodes):
         return
     invoked: dict[object, int] = {}
     for op in history:

@@ -12,7 +12,7 @@ from harness.hunting.space import LIVE_NODES, SearchSpace, runnable
 from harness.planning.random_settings import varied
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 from nemeses import registry as nemeses
 from nemeses.draws import weighted
 from nemeses.family import EXECUTION, LIFE, MESSAGES
@@ -65,21 +65,15 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
     spec = varied(spec, stated)
     if opening and "nodes" not in stated:
         spec.nodes = LIVE_NODES
-    system = described(spec) if spec.simulated and spec.recovery_s is not None else None
-    if system is not None and system.timeouts_grow and "op_timeout" not in stated:
+    system, is_timed = under_test(spec), spec.simulated and spec.recovery_s is not None
+    if is_timed and system.timeouts_grow and "op_timeout" not in stated:
         spec.op_timeout = min(600.0, max(spec.op_timeout, ROUNDS * (spec.recovery_s or 0.0)))
-    any_rate = "rate" not in stated  # the special runs below choose their own
-    if any_rate and system is not None and system.serves is None and draws.chance(FLOOD_PPM):
+    any_rate = is_timed and "rate" not in stated  # the special runs below choose their own
+    if any_rate and system.serves is None and draws.chance(FLOOD_PPM):
         return _flooded(spec, stated)
-    if any_rate and system is not None and system.monotonic_replicas and draws.chance(WRITES_PPM):
+    if any_rate and system.monotonic_replicas and draws.chance(WRITES_PPM):
         return _flooded_with_writes(space, spec, stated, draws)
-    if (
-        any_rate
-        and system is not None
-        and system.timeouts_grow
-        and "latency" not in space.base.options
-        and not draws.below(6)
-    ):
+    if any_rate and system.timeouts_grow and "latency" not in space.base.options and not draws.below(6):
         times = draws.choice(SLOWER)
         if system.snapshot_entries and (spec.recovery_s or 0.0) <= LATE_RECOVERY_S and draws.below(3):
             return _always_late(spec, system.snapshot_entries(spec.options["config"]), stated)

@@ -17,7 +17,7 @@ from harness.planning.random_settings import tuned_config
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from harness.planning.subject import MEMBERSHIP
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 from nemeses import registry as nemeses
 from nemeses import request, step
 from nemeses.disk import LOST_SNAPSHOTS
@@ -81,8 +81,7 @@ KEY_OPTIONS = ("keys", "key_count")
 def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> RunSpec:
     """Generate the short run of ``seed``. The user's options and the fields in ``stated`` keep their values."""
     draws, base = Streams(seed).stream("short"), space.base
-    system = described(base)
-    assert system is not None
+    system = under_test(base)
     changing = MEMBERSHIP in space.faults and draws.chance(CHANGING_PPM)
     lagging = draws.chance(LAGGING_PPM << changing)
     nodes = base.nodes if "nodes" in stated else _size(draws, system, changing=changing)
@@ -224,7 +223,7 @@ class _Schedule:
         self._shapes = _shapes(tuple(name for names in space.faults.values() for name in names), nodes)
         self._loses_disks = LOST_DISK in space.faults.get("disk", ()) and nodes >= NODES_MIN
         self._loses_snapshots = (
-            f"disk:{LOST_SNAPSHOTS}" in system.bears
+            f"disk:{LOST_SNAPSHOTS}" in system.tolerates
             and "disk" in self._shapes
             and nodes >= NODES_MIN
             and system.snapshot_entries is not None

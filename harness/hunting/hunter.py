@@ -37,7 +37,7 @@ from harness.hunting.preparation import Prepared, trial_lines
 from harness.hunting.space import SearchSpace, tried
 from harness.hunting.trials import Trials, try_pending
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 from harness.storage.store import Store
 from workloads import registry as workloads
 
@@ -104,7 +104,7 @@ class Hunter(CampaignRunner):
         self._first_space = space
         self._overheads_s: deque[float] = deque(maxlen=RECENT)
         """the time that recent runs on real clusters spent outside their main phases"""
-        self._unproven = set(AT_START) if described(space.base) is None else set()
+        self._unproven = set() if under_test(space.base).has_wal else set(AT_START)
         """the families of ``AT_START`` under which the system has not started yet"""
         self._on_trial: dict[int, set[str]] = {}
         """number of a run in progress -> its unproven family"""

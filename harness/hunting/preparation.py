@@ -24,7 +24,7 @@ from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.leftovers import scratch_prefix
 from harness.planning.plan import Plan, make_plan
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 from harness.running.run import Recording
 from nemeses import registry as nemeses
 from nodes.systems import SYSTEMS
@@ -59,9 +59,10 @@ def prepare(
     ``on_step`` receives the current step, and ``say`` the findings.
     """
     on_step("detecting which workloads and faults the system supports")
-    space, protocol = search_space(base), described(base)
+    space, sut = search_space(base), under_test(base)
+    must_try = "requests" not in sut.stated
     if base.simulated:
-        space = measured(space) if protocol is not None and protocol.recovery_s is None else space
+        space = measured(space) if sut.recovery_s is None else space
         skipped = _inconclusive(space) if base.system not in SYSTEMS else {}
         kept = [name for name in space.workloads if name not in skipped]
         return Prepared(msgspec.structs.replace(space, workloads=kept), skipped=skipped)
@@ -71,13 +72,13 @@ def prepare(
         Meter(scratch_prefix()) as meter,
         cut_off_when(lambda: time.monotonic() > until),
     ):
-        if protocol is None:  # built-in systems declare their workloads
+        if must_try:
             space, trials = _tried(space, say, on_step)
         on_step(MEASURING)
         space = measured(space, say)
     if time.monotonic() > until:
         raise UsageError("hunt: --minutes: time ran out during preparation; allow more minutes")
-    has_run = protocol is None or base.recovery_s is None
+    has_run = must_try or base.recovery_s is None
     return Prepared(space, trials, meter.use if has_run else None)
 
 
@@ -101,7 +102,7 @@ def _one_node_serves(base: RunSpec, workload: str) -> bool:
         base,
         workload=workload,
         nemesis=[],
-        nodes=min(base.nodes, max(LIVE_NODES, getattr(described(base), "nodes_min", 1))),
+        nodes=min(base.nodes, max(LIVE_NODES, under_test(base).nodes_min)),
         time_limit=1.0,
         rate=20.0,
     )
@@ -141,7 +142,7 @@ def _tried(
     async def finish(planned: Plan, cluster: LiveCluster) -> bool:
         if not is_enough():
             return False
-        if not (base.recovery_s or (planned.adapter and planned.adapter.recovery_s)):
+        if not (base.recovery_s or planned.sut.recovery_s):
             on_step(MEASURING)
             with suppress(UsageError, UserFileError):  # it is then measured on a new cluster
                 measurement = FailoverTrial(trial_plan(planned))

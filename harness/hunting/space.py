@@ -14,7 +14,7 @@ from harness.errors import UsageError
 from harness.planning.plan import checked, looked_up
 from harness.planning.random_settings import NODES_MAX
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 from nemeses import registry as nemeses
 from workloads import registry as workloads
 
@@ -56,9 +56,9 @@ class SearchSpace(msgspec.Struct, frozen=True):
 
 def search_space(base: RunSpec) -> SearchSpace:
     """Find all workloads and faults for a system. Raises UsageError if no workload fits."""
-    system = described(base)
-    unpromised = frozenset(system.unpromised if system is not None else ())
-    usual = system.usual.get("workload") if system is not None else None
+    system = under_test(base)
+    unpromised = frozenset(system.unpromised)
+    usual = system.defaults.get("workload")
     served = [
         name
         for name in sorted(workloads.names(), key=lambda name: name != usual)
@@ -70,24 +70,24 @@ def search_space(base: RunSpec) -> SearchSpace:
         checked(base)
         raise UsageError(f"hunt: system {base.system!r} supports none of the workloads")
     one = msgspec.structs.replace(base, workload=served[0])
-    foreign = looked_up(one).adapter
-    is_stated = system is not None or (foreign is not None and foreign.may_fail is not None)
-    return SearchSpace(base, served, _faults(one), None if is_stated else 0)
+    return SearchSpace(base, served, _faults(one), None if "may_fail" in system.stated else 0)
 
 
 def _faults(one: RunSpec) -> dict[str, list[str]]:
     """Return the faults that the environment offers, without those that the system does not claim to tolerate."""
-    subject = looked_up(one)
-    system, bears = subject.system, subject.bears
+    system = under_test(one)
+    has_disk_faults = system.has_wal or any(shape.startswith("disk:") for shape in system.tolerates)
     faults: dict[str, list[str]] = {}
     for name in nemeses.names():
         family = nemeses.get(name)
-        if family.liars and not (system is not None and system.may_lie(NODES_MAX)):
+        if family.liars and not system.may_lie(NODES_MAX):
             continue  # the system does not claim Byzantine fault tolerance
-        if name == "disk" and system is None and not any(shape.startswith("disk:") for shape in bears):
+        if name == "disk" and not has_disk_faults:
             continue  # the system does not claim to tolerate disk faults
         shapes = {f"{name}:{shape.name}": shape for shape in family.shapes if shape.weight}
-        fair = [shape for shape, about in shapes.items() if not about.if_tolerated or shape in bears]
+        fair = [
+            shape for shape, about in shapes.items() if not about.if_tolerated or shape in system.tolerates
+        ]
         possible = [shape for shape in fair if runnable(one, nemesis=[shape])]
         if possible:
             faults[name] = possible
@@ -110,7 +110,7 @@ def measured(space: SearchSpace, say: Callable[[str], None] = lambda _: None) ->
             rate=50.0,
         )
     )
-    if subject.adapter is not None and subject.adapter.recovery_s is not None:
+    if "restart" in subject.sut.stated:
         found_s = recovery_s(subject)
     elif subject.spec.simulated:
         found_s = measured_s(subject)

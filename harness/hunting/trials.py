@@ -25,11 +25,12 @@ from harness.live.cluster import LiveCluster
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.drive import either
 from harness.live.leftovers import run_scratch
+from harness.planning.checker_options import options_of
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan, make_plan
 from harness.planning.spec import RunSpec
 from harness.running import phases
-from harness.running.checking import judge, options_of
+from harness.running.checking import judge
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch

@@ -40,7 +40,7 @@ from harness.storage.messages_file import REPLY, REQUEST
 from harness.systems.port import UNANSWERED, UNSERVED
 from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
-from nodes.description import minority, nobody
+from nodes.description import minority
 from nodes.panics import EXCEPTION
 from workloads.port import CallTimeoutError
 
@@ -75,8 +75,8 @@ class LiveCluster(LiveRuntime):
         self.nodes = spec.node_names()
         self.capabilities = able
         self.size = spec.nodes
-        self._bears = system.may_fail if system is not None else minority
-        self.may_lie = (system.may_lie if system is not None else nobody)(spec.nodes)
+        self._may_fail = system.may_fail if system is not None else minority
+        self.may_lie = subject.sut.may_lie(spec.nodes)
         self._roster = Roster(self, spec, subject.membership)
         self.own = system is not None
         self.traced = self.own
@@ -374,7 +374,7 @@ class LiveCluster(LiveRuntime):
 
     @property
     def may_fail(self) -> int:
-        return self._bears(len(self.members))
+        return self._may_fail(len(self.members))
 
     async def regroup(self, members: Sequence[str], deadline_ns: int) -> list[str]:
         return await self._roster.regroup(members, deadline_ns)

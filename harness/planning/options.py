@@ -131,10 +131,8 @@ def check_read(runs: Iterable[Subject], besides: Container[str] = ()) -> None:
             *run.checkers,
             *run.spec.histories.values(),
             "bite",
-            *(run.system.monitors if run.system else ()),
+            *run.sut.monitors,
         )
-        if run.system is not None:
-            read.add("panics_max")  # every protocol is watched for exceptions
         for name in run.spec.options.get("checker", {}):
             try:
                 of_checkers.check_read((name,), names)

@@ -15,15 +15,15 @@ from harness.planning.options import check_options
 from harness.planning.random_streams import Streams
 from harness.planning.spec import INTERVAL_S, RunSpec
 from harness.planning.subject import MEMBERSHIP, Subject
-from harness.planning.system_registry import adapter, adapters, described
-from harness.systems.port import Adapter
+from harness.planning.system_registry import under_test
+from harness.planning.system_under_test import SystemUnderTest
 from nemeses import registry as nemeses
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
 from nemeses.permanent import permanent_faults
 from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
-from nodes.systems import SYSTEMS, System
+from nodes.systems import SYSTEMS
 from splitbrain_loader.references import is_local
 from workloads import registry as workloads
 from workloads.options import outlasting
@@ -95,25 +95,15 @@ def looked_up(spec: RunSpec) -> Plan:
         workload = workloads.get(spec.workload)
     except ValueError as e:
         raise UsageError(f"workload: {e}") from e
-    system, foreign = described(spec), adapter(spec)
-    if spec.bin is None and system is None and foreign is None:
-        if spec.system == "mcp":
-            raise UsageError(
-                "system: testing an MCP server needs a Python file that starts the server and maps "
-                "requests to tool calls. Use --system ./FILE.py --env process (docs/mcp.md)"
-            )
-        known = (*SYSTEMS, *adapters())
-        raise UsageError(f"system: unknown system {spec.system!r}{nearest(spec.system, known)}")
-    served_by = system or foreign
-    if served_by is not None and served_by.membership is not None:
+    sut = under_test(spec)
+    if sut.membership is not None:
         spec = _with_spares(spec)
     subject = Subject(
         spec=spec,
         streams=Streams(spec.seed, spec.overrides),
         workload=workload,
-        workload_options=_workload_options(spec, workload, served_by),
-        system=system,
-        adapter=foreign,
+        workload_options=_workload_options(spec, workload, sut),
+        sut=sut,
     )
     return Plan(environment=environment_of(subject), **msgspec.structs.asdict(subject))
 
@@ -142,7 +132,7 @@ def _check_spares(planned: Plan) -> None:
 def _check_system(subject: Subject) -> None:
     """Raise UsageError if the system does not support the requested bug, workload or configuration."""
     spec, system = subject.spec, subject.system
-    bugs = system.bugs if system is not None else {}
+    bugs = subject.sut.bugs
     if spec.bug is not None and spec.bug not in bugs:
         raise UsageError(f"bug: unknown bug {spec.bug!r}{nearest(spec.bug, bugs)}")
     if spec.invariants and not spec.simulated:
@@ -165,11 +155,11 @@ def _check_system(subject: Subject) -> None:
         return
     asked = subject.workload_options
     spared = {request for request, less in subject.workload.spare.items() if less.items() <= asked.items()}
-    missing = sorted(set(subject.workload.requests) - _served(subject) - spared)
+    missing = sorted(set(subject.workload.requests) - subject.sut.requests - spared)
     if missing:
         raise UsageError(
             f"workload: {spec.workload!r} sends {', '.join(missing)}, which system {spec.system!r} does not "
-            f"support; supported requests: {', '.join(sorted(_served(subject)))}"
+            f"support; supported requests: {', '.join(sorted(subject.sut.requests))}"
         )
     if system is None:
         return
@@ -185,16 +175,7 @@ def _check_system(subject: Subject) -> None:
         raise UsageError(f"options.config: {e}") from e
 
 
-def _served(subject: Subject) -> frozenset[str]:
-    """Return the request types that the system under test supports."""
-    described_by = subject.adapter or subject.system
-    assert described_by is not None
-    return frozenset(described_by.requests)
-
-
-def _workload_options(
-    spec: RunSpec, workload: Workload, served_by: System | Adapter | None
-) -> dict[str, Any]:
+def _workload_options(spec: RunSpec, workload: Workload, sut: SystemUnderTest) -> dict[str, Any]:
     """Return the workload options, with defaults adapted to the system.
 
     Optional requests that the system does not support are disabled, and leases are made to outlast the system's
@@ -203,13 +184,13 @@ def _workload_options(
     given = spec.options.get("workload", {})
     if not isinstance(given, dict):
         return {}  # ``check_options`` reports the error
-    stated_s = served_by.recovery_s if isinstance(served_by, Adapter) else None
+    stated_s = sut.adapter.recovery_s if sut.adapter is not None else None
     less: dict[str, Any] = {**outlasting(workload.options, spec.recovery_s or stated_s or 0.0)}
     for request, options in workload.spare.items():
-        if served_by is not None and request not in served_by.requests:
+        if spec.bin is None and request not in sut.requests:
             less |= options
     for requests, options in workload.extras.items():
-        if served_by is not None and all(request in served_by.requests for request in requests):
+        if sut.requests.issuperset(requests):
             less |= options
     return {**less, **given}
 
@@ -246,7 +227,7 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
     if swarm:
         draws = streams.stream("swarm")
         nemesis = draws.shuffle(nemesis)[: 1 + draws.below(swarm)]
-    liars = spec.liars or max(1, system.may_lie(spec.nodes) if system is not None else 0)
+    liars = spec.liars or max(1, subject.sut.may_lie(spec.nodes))
     limit_ms = int(spec.time_limit * 1000)
     if spec.heal == "quorum":
         limit_ms = limit_ms * FAULTY_PERCENT // 100
@@ -261,7 +242,7 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         liars=liars,
         led=subject.roles.leader is not None,
         may_fail=system.may_fail(spec.nodes) if system is not None else None,
-        tolerates=subject.bears,
+        tolerates=subject.sut.tolerates,
         outlast=not spec.simulated,
     )
     # Faults of one family can crowd out all those of another, and the run would then be unknown for certain.
@@ -300,7 +281,7 @@ def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int) -> li
         limit_ms,
         planned.roles.leader is not None,
         families=families,
-        half_connected=planned.half_connected,
+        half_connected=planned.sut.half_connected,
         never_starts=planned.adapter is None,
     )
 

@@ -14,12 +14,13 @@ import msgspec
 from harness.errors import UsageError, one_line
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import adapter, described
+from harness.planning.system_registry import under_test
+from harness.planning.system_under_test import SystemUnderTest
 from nemeses import registry as nemeses
 from nemeses.clock import RATE_PPM_MAX
 from nemeses.draws import weighted
 from nemeses.schedule import SUCCESSION, outlasting_ms
-from nodes.description import System, minority, no_tuning
+from nodes.description import System, no_tuning
 
 NODES = ((3, 10), (5, 5), (4, 5), (6, 1), (7, 2), (8, 1), (9, 1))
 """pairs: a number of members, and the weight with which it is drawn. Small clusters are cheap to simulate, and each
@@ -75,13 +76,13 @@ TUNINGS_MAX = 20
 def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
     """Return ``spec`` with settings randomized from its seed, except the fields and options named in ``stated``."""
     draws = Streams(spec.seed).stream("vary")
-    system, foreign = described(spec), adapter(spec)
+    system = under_test(spec)
     options, latest_us = _machines(draws, simulated=spec.simulated)
-    if system is not None and system.tuned is no_tuning:
+    if system.can_simulate and system.tuned is no_tuning:
         # Its timeouts are fixed, so it gets the default network and disks, which are fast.
         options, latest_us = {name: options[name] for name in ("wake", "batch_us") if name in options}, 0
     recovery_s, served, answer_s = spec.recovery_s, math.inf, 0.0
-    if system is not None:
+    if system.can_simulate:
         disk = options.get("disk", {"max_us": SYNC_LIVE_US})
         sync_us = disk["max_us"] + disk.get("slow_us", 0)
         config = tuned_config(spec, system, draws, latest_us, sync_us)
@@ -96,13 +97,13 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
             elected_s = system.recovery_s(config)
             # Recovery takes as long as an election or a node restart, whichever is slower.
             recovery_s = max(elected_s, recovery_s or 0.0)
-    elif foreign is not None:
-        recovery_s = recovery_s or foreign.recovery_s
+    elif system.recovery_s is not None:
+        recovery_s = recovery_s or system.recovery_s({})
     drawn: dict[str, Any] = {"nodes": weighted(draws, _sizes(spec, system))}
     if recovery_s is not None:
         least_s = 0.0 if spec.simulated else room_s(spec.nemesis, recovery_s)
         clients = _clients(draws, recovery_s, served, drawn["nodes"], least_s, simulated=spec.simulated)
-        if foreign is not None:
+        if system.is_probed:
             # One client stays at each node, so only a second one can follow the leader.
             clients["concurrency"] = draws.choice(("2n", "3n", "4n"))
             clients["op_timeout"] = min(clients["op_timeout"], max(PATIENCE_LIVE_S, round(recovery_s / 6, 3)))
@@ -131,10 +132,9 @@ def room_s(nemesis: Sequence[str], recovery_s: float) -> float:
 
 def drawn_settings(spec: RunSpec) -> set[str]:
     """Return the names of the node settings that ``tuned_config`` may draw for this run's system."""
-    system, names = described(spec), set[str]()
+    system, names = under_test(spec), set[str]()
     draws = Streams(0).stream("vary")
-    for _ in range(TUNINGS_MAX if system is not None else 0):
-        assert system is not None
+    for _ in range(TUNINGS_MAX):
         drawn = system.tuned(draws, 1, 1)
         names.update(drawn, system.small(draws, drawn))
     return names
@@ -177,7 +177,7 @@ def _config(spec: RunSpec, system: System, drawn: dict[str, Any]) -> dict[str, A
     raise UsageError(f"options.config: {refusal}")
 
 
-def _sizes(spec: RunSpec, system: System | None) -> list[tuple[int, int]]:
+def _sizes(spec: RunSpec, system: SystemUnderTest) -> list[tuple[int, int]]:
     """Return (cluster size, weight) pairs for choosing a random size.
 
     Only sizes large enough to inject and tolerate the requested faults are included.
@@ -187,9 +187,9 @@ def _sizes(spec: RunSpec, system: System | None) -> list[tuple[int, int]]:
     except ValueError:
         return [(spec.nodes, 1)]  # unknown fault name; reported later, when the plan is validated
     fewest = max((shape.nodes_min for _, shape in parsed if shape is not None), default=1)
-    fewest = max(fewest, system.nodes_min if system is not None else 1)
+    fewest = max(fewest, system.nodes_min)
     has_liars = any(family.liars for family, _ in parsed)
-    may = minority if system is None else system.may_lie if has_liars else system.may_fail
+    may = system.may_lie if has_liars and system.can_simulate else system.may_fail
     sizes = NODES if spec.simulated else NODES_LIVE
     large = [(n, weight) for n, weight in sizes if n >= fewest] or [(fewest, 1)]
     # A system that tolerates no faulty node at any size is still a cluster.

@@ -6,13 +6,22 @@ an ``ADAPTER`` object or a protocol's ``System`` (nodes/system_file.py).
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cache
 from importlib.metadata import entry_points
+from typing import Any
 
 from msgspec.structs import replace
 
-from harness.errors import UsageError, one_line
+from harness.errors import UsageError, nearest, one_line
 from harness.planning.spec import RunSpec
+from harness.planning.system_under_test import (
+    SystemUnderTest,
+    of_absent_protocol,
+    of_adapter,
+    of_program,
+    of_protocol,
+)
 from harness.systems.etcd import ADAPTER as ETCD
 from harness.systems.nats import ADAPTER as NATS
 from harness.systems.port import Adapter
@@ -20,8 +29,8 @@ from harness.systems.pysyncobj import ADAPTER as PYSYNCOBJ
 from harness.systems.redis import ADAPTER as REDIS
 from harness.systems.user_file import adapter_of
 from harness.systems.zookeeper import ADAPTER as ZOOKEEPER
-from nodes.description import Invariant
-from nodes.system_file import system_in
+from nodes.description import Invariant, Roles
+from nodes.system_file import loaded, system_in
 from nodes.systems import GROUP, SYSTEMS, System
 from splitbrain_loader import UserFile, UserFileError, load
 from splitbrain_loader.references import resolve
@@ -31,10 +40,40 @@ from splitbrain_loader.references import resolve
 def adapters() -> dict[str, Adapter]:
     found: dict[str, Adapter] = {a.name: a for a in (ETCD, REDIS, PYSYNCOBJ, ZOOKEEPER, NATS)}
     for point in sorted(entry_points(group=GROUP), key=lambda p: p.name):
-        loaded = point.load()
-        if isinstance(loaded, Adapter):
-            found[point.name] = loaded
+        if isinstance(installed := point.load(), Adapter):
+            found[point.name] = installed
     return found
+
+
+def under_test(spec: RunSpec) -> SystemUnderTest:
+    """Resolve the run's system. Raises UsageError for an unknown name or a bad file."""
+    if spec.bin is not None:
+        return of_program(spec.bin)
+    if (system := described(spec)) is not None:
+        return of_protocol(system)
+    if (found := adapter(spec)) is not None:
+        return of_adapter(found)
+    if spec.system == "mcp":
+        raise UsageError(
+            "system: testing an MCP server needs a Python file that starts the server and maps "
+            "requests to tool calls. Use --system ./FILE.py --env process (docs/mcp.md)"
+        )
+    raise UsageError(f"system: unknown system {spec.system!r}{nearest(spec.system, (*SYSTEMS, *adapters()))}")
+
+
+def of_stored_run(spec: Mapping[str, Any], roles: Roles | None) -> SystemUnderTest:
+    """Describe the system of a stored run, which may have recorded a protocol's ``roles``. No user's file is run."""
+    name = str(spec.get("system", RunSpec().system))
+    system = None if spec.get("bin") else SYSTEMS.get(name) or loaded(name)
+    if system is not None:
+        return of_protocol(system)
+    return of_program(name) if roles is None else of_absent_protocol(name, roles)
+
+
+def roles_to_record(spec: RunSpec) -> Roles | None:
+    """Return the roles of a protocol from a file, with which ``of_stored_run`` does without that file."""
+    system = loaded(spec.system)
+    return None if system is None else system.roles
 
 
 def adapter(spec: RunSpec) -> Adapter | None:

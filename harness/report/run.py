@@ -14,12 +14,13 @@ import numpy as np
 from checkers.columns import NEMESIS
 from harness import old_imports
 from harness.diagnosis import prose
-from harness.diagnosis.case import of_run, system_of
+from harness.diagnosis.case import of_run
 from harness.diagnosis.faults import family_words
 from harness.diagnosis.operations import Operations, last_time
 from harness.planning.spec import RunSpec
 from harness.report import assets, render
 from harness.storage import run_reader
+from harness.storage.provenance import recorded_system
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER
 from nemeses.phrases import mapping
@@ -152,8 +153,7 @@ def _scheduled_kinds(faults: object) -> list[str]:
 
 def _cut_vertices(run: Run, config: Mapping[str, Any]) -> list[str]:
     """Return the cut vertices of the cluster's topology: the members whose loss would disconnect the others."""
-    system = system_of(run.spec)
-    return [] if system is None else list(system.cuts(tuple(run.nodes()), config))
+    return list(recorded_system(run.spec, run.made_by).cuts(tuple(run.nodes()), config))
 
 
 def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tuple[str, str]]:

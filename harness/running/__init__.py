@@ -13,7 +13,7 @@
 | `membership_changes` | adds and removes nodes as an operator would |
 | `history_recorder` | writes the history |
 | `online_checking` | checks operations during the run, and ends it at the first violation |
-| `checking` | configures and runs the checkers |
+| `checking` | runs the checkers |
 | `storm_results` | the results of a run that ended in a message storm |
 | `replay` | repeats a run and compares the output |
 | `self_checks/` | the harness verifies its own work before it gives a verdict |

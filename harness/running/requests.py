@@ -1,7 +1,7 @@
 """The client requests of each phase of a run: setup, main phase and final reads.
 
 Every phase terminates regardless of how nodes respond. Final reads are abandoned when none has succeeded for
-``PATIENCE_S``, or longer for a system that recovers slowly.
+a while (harness/planning/timeouts.py).
 
 The convergence time of a third-party system is unknown. If the workload requires convergence, its reads are
 therefore repeated before the final phase until all nodes agree or ``agree_s`` has passed.
@@ -21,6 +21,7 @@ from harness.errors import UsageError, one_line
 from harness.planning.environment import Cluster
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
+from harness.planning.timeouts import SET_UP_S, final_reads_ns
 from harness.running.client_threads import Interpreter
 from harness.runtime import Runtime
 from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
@@ -28,13 +29,6 @@ from workloads.generators import Context, Emission, Gen, map_ops, on_threads, sc
 from workloads.generators.bursts import bursts
 from workloads.port import Call, CallError, CallTimeoutError, Workload
 
-PATIENCE_S = 10.0
-PATIENCE = 6
-"""Final reads end when none has succeeded for ``PATIENCE_S`` seconds or, if that is longer, for ``PATIENCE`` recovery
-times of the system: 4 in which the system may recover, and 2 in which it must then serve a read.
-"""
-SET_UP_S = 10.0
-"""how long a node may take until it answers the first requests"""
 AGREE_S = 10.0
 AGREEING = {"convergence": AGREE_S, "bank": 30.0}
 """Checkers that expect replicas to agree in the final reads, with the default of ``agree_s``. Databases replicate
@@ -181,10 +175,7 @@ def final(subject: Subject, runtime: Runtime, away: Collection[str] = ()) -> Gen
         return script((asked for asked in subject.spec.operations if asked.final), runtime.now())
     assert subject.workload.final is not None
     gen: Gen = _avoiding(away, subject, subject.workload.final(subject.workload_options))
-    # Built-in systems have already had their recovery time in the quiet period.
-    recovery_s = (subject.spec.recovery_s or 0.0) if subject.system is None else 0.0
-    patience_ns = PATIENCE * subject.spec.short_ns or int(max(PATIENCE_S, PATIENCE * recovery_s) * SECOND)
-    return IdleTimeout(patience_ns, runtime.now(), gen)
+    return IdleTimeout(final_reads_ns(subject), runtime.now(), gen)
 
 
 def _avoiding(away: Collection[str], subject: Subject, gen: Gen) -> Gen:
@@ -193,12 +184,12 @@ def _avoiding(away: Collection[str], subject: Subject, gen: Gen) -> Gen:
     """
     nodes = subject.served
     remaining = [node for node in nodes if node not in away]
-    spec, system = subject.spec, subject.system
+    spec = subject.spec
     if not remaining or not (away or spec.short_ns):
         return gen
     usable = [t for t in range(spec.clients()) if nodes[t % len(nodes)] not in away]
     # A short run needs one client per node, or two in all if each request goes to every node.
-    asks_all = system is not None and system.answers(spec.nodes) > 1
+    asks_all = subject.sut.answers(spec.nodes) > 1
     threads = frozenset(usable[: 2 if asks_all else len(remaining)] if spec.short_ns else usable)
     if threads:
         return on_threads(threads.__contains__, gen)

@@ -28,11 +28,12 @@ from checkers.runs.well_formed import WellFormed
 from harness.diagnosis import leader_changes
 from harness.diagnosis.run_summary import convergence
 from harness.errors import UserCodeError
+from harness.planning.checker_options import derived_options, options_of
 from harness.planning.environment import Observer
 from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.running import phases
-from harness.running.checking import Monitors, derived_options, judge, options_of, own_histories, watchers
+from harness.running.checking import Monitors, judge, own_histories
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch, online_checkers
@@ -181,15 +182,14 @@ class Recording:
     def results(self) -> list[Result]:
         """Run the checkers. Raises HarnessError if one of them did not cover the whole history or trace."""
         planned, ops = self._planned, self._recorder.ops
-        testimony = HonestTrace(self._trace)
+        trace = HonestTrace(self._trace)
         sees = planned.workload.sees
-        input_of = inputs(Record(ops, testimony, planned.spec.member_names(), self._options), sees)
+        input_of = inputs(Record(ops, trace, planned.spec.member_names(), self._options), sees)
         record = input_of("")
-        system = planned.system if planned.spec.simulated else None
-        stated = system is not None and (system.invariants or system.step_invariants)
-        names = (*planned.checkers, *watchers(planned.system), *(["invariants"] if stated else []), "bite")
+        stated = planned.spec.simulated and (planned.sut.invariants or planned.sut.step_invariants)
+        names = (*planned.checkers, *planned.sut.monitors, *(["invariants"] if stated else []), "bite")
         results = judge([name for name in names if name not in sees], record, self._monitors.all)
-        if planned.adapter is not None:
+        if planned.sut.is_probed:
             results = leader_changes.annotate(results, ops, self._trace)
         trust(unseen(self._tally, self._trace, results, self._monitors.counted()))
         trust(uncovered(results, record.history))

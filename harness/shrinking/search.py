@@ -27,7 +27,7 @@ from harness.diagnosis.severity import signs, worst_first
 from harness.errors import HarnessError, UsageError
 from harness.live.leftovers import run_scratch
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 from harness.report import run_report
 from harness.running.replay import SCHEDULE_FILE, load_spec, recorded_results
 from harness.shrinking.delta_debugging import FEW_FAULTS, fewer_faults, focused, pinned, reseeded, shrunk
@@ -348,7 +348,7 @@ def as_played(spec: RunSpec, folder: Path) -> RunSpec:
 
 def _simulated(spec: RunSpec, folder: Path) -> Iterator[RunSpec]:
     """Yield simulated versions of a run on a real cluster, with several seeds, if the system can be simulated."""
-    if described(spec) is None:
+    if not under_test(spec).can_simulate:
         return
     options = {
         name: value for name, value in spec.options.items() if name in ("workload", "config", "checker")

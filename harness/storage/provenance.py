@@ -9,7 +9,7 @@ from functools import cache
 from hashlib import blake2b
 from importlib.metadata import version
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -20,6 +20,9 @@ from harness.planning.spec import RunSpec
 from harness.storage.store import file_sha256
 from nodes.description import LED, Roles
 from splitbrain_loader import instructions, modules_beside, names
+
+if TYPE_CHECKING:
+    from harness.planning.system_under_test import SystemUnderTest
 
 PACKAGES = tuple(sorted((*names.PACKAGES, "splitbrain", "splitbrain_io", "splitbrain_loader")))
 """the packages whose code can affect a run"""
@@ -46,8 +49,8 @@ def own_files(spec: RunSpec) -> list[str]:
     """Return the paths of the user-written Python files that ``spec`` refers to, and of the modules beside them
     that they import.
     """
-    judging = spec.options.get("checker")
-    model = judging.get("model") if isinstance(judging, dict) else None
+    given = spec.options.get("checker")
+    model = given.get("model") if isinstance(given, dict) else None
     references = (
         spec.system,
         spec.workload,
@@ -83,12 +86,18 @@ def named_files(spec: RunSpec) -> dict[str, Any]:
 
     The roles of a protocol from a file are added, so that nothing must run that file to read the run.
     """
-    from nodes.system_file import loaded  # noqa: PLC0415 (imports every system)
+    from harness.planning.system_registry import roles_to_record  # noqa: PLC0415 (imports every system)
 
     files = {name: file_sha256(Path(name)) for name in own_files(spec)}
-    system = loaded(spec.system)
-    roles = {} if system is None else {"roles": msgspec.to_builtins(system.roles)}
+    roles = {"roles": msgspec.to_builtins(found)} if (found := roles_to_record(spec)) else {}
     return {"folder": str(Path.cwd()), "files": files, **roles} if files or spec.bin or roles else {}
+
+
+def recorded_system(spec: Mapping[str, Any], made_by: Mapping[str, Any]) -> SystemUnderTest:
+    """Describe the system of a stored run, even if it is not installed."""
+    from harness.planning.system_registry import of_stored_run  # noqa: PLC0415 (imports every system)
+
+    return of_stored_run(spec, recorded_roles(made_by) if "roles" in made_by else None)
 
 
 def recorded_roles(made_by: Mapping[str, Any]) -> Roles:

@@ -73,7 +73,7 @@ def seen(reply: Mapping[str, Any]) -> KeyState:
 
 class EtcdClient:
     def __init__(self, place: Place) -> None:
-        self._http = Http(*place.door(CLIENT_PORT))
+        self._http = Http(*place.endpoint(CLIENT_PORT))
         self._serializable = place.config.get("serializable", False)
         self._peers = {url(at, PEER_PORT): name for name, at in place.addresses.items()}
 

@@ -74,8 +74,8 @@ class NatsClient:
     def __init__(self, place: Place) -> None:
         self._inbox = f"_INBOX.{token_hex(8)}"
         self._numbers = count()
-        self._connections = Connections(*place.door(PORT), self._greet)
-        self._monitor = Http(*place.door(MONITOR_PORT))
+        self._connections = Connections(*place.endpoint(PORT), self._greet)
+        self._monitor = Http(*place.endpoint(MONITOR_PORT))
         self._replicas = len(place.addresses)
 
     async def request(self, body: dict[str, Any]) -> dict[str, Any]:

@@ -24,7 +24,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from splitbrain_loader import DECLARATIONS, SETTINGS, UserFile, instructions
+from splitbrain_loader import BARE_NAMES, DECLARATIONS, SETTINGS, UserFile, instructions
 
 HOOKS = {
     "setup": ("members",),
@@ -124,7 +124,10 @@ FORMS = {
         lambda _, uses: "config" in uses.attributes,
     ),
     **{hook: _hook(hook, 2) for hook in ("clock", "repair")},
-    "unsure": Form(2, "exception classes, such as (pymysql.MySQLError,)", _are_exceptions),
+    **dict.fromkeys(
+        ("unknown_errors", "unsure"),  # the second is the released name
+        Form(2, "exception classes, such as (pymysql.MySQLError,)", _are_exceptions),
+    ),
     "packages": Form(2, "a list of Debian packages", _are_names),
     "files": Form(2, "a mapping of paths in the image to local paths", _are_paths),
     "helpers": Form(
@@ -177,9 +180,13 @@ def settings_of(file: UserFile) -> dict[str, Any]:
 
 
 def _warn_of_typos(file: UserFile, uses: Uses) -> None:
-    missing = FORMS.keys() - vars(file.module).keys() - file.declared
+    missing = (FORMS.keys() & BARE_NAMES) - vars(file.module).keys() - file.declared
     for name, value in vars(file.module).items():
-        if name not in uses.names and name not in SETTINGS and not name.startswith("_"):
+        if name in uses.names or name in BARE_NAMES or name in file.declared or name.startswith("_"):
+            continue
+        if name in SETTINGS:
+            _warn(file, f'{name} is ignored; to make it a setting, add {DECLARATIONS} = {{"{name}": {name}}}')
+        else:
             for close in get_close_matches(name, missing, n=1, cutoff=0.8):
                 if FORMS[close].fits(value):
                     _warn(

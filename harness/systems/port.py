@@ -13,6 +13,7 @@ from typing import Any, Protocol
 import msgspec
 
 from nodes.description import Membership
+from splitbrain_loader.renamed import alias_fields
 
 UNANSWERED = 0
 """The error code for a request that timed out, so that its outcome is unknown."""
@@ -67,7 +68,7 @@ class Place(msgspec.Struct, frozen=True):
 
     ``addresses`` maps every member's name to its IP address; the adapter chooses the ports. ``folder`` is the data
     directory, which survives restarts. ``config`` is the run's ``options.config``. ``contained`` is true if the
-    member runs in a container; clients must then connect to the address that ``door`` returns.
+    member runs in a container; clients must then connect to the address that ``endpoint`` returns.
     """
 
     name: str
@@ -76,7 +77,7 @@ class Place(msgspec.Struct, frozen=True):
     config: Mapping[str, Any]
     contained: bool = False
     doors: Mapping[str, Mapping[int, tuple[str, int]]] = {}
-    """where clients reach members' ports, if not at their addresses: member -> port -> host and port"""
+    """the released name of ``endpoints``"""
     members: tuple[str, ...] = ()
     """The members of the cluster. The other nodes in ``addresses`` are spares. Empty: all of them are members."""
     joins: bool = False
@@ -90,13 +91,21 @@ class Place(msgspec.Struct, frozen=True):
     """True for an auxiliary node, such as a supervisor or proxy, which receives no client requests."""
     histories: Path | None = None
     """the folder for histories that clients write themselves, if the run has any"""
+    endpoints: Mapping[str, Mapping[int, tuple[str, int]]] = {}
+    """where clients reach members' ports, if not at their addresses: member -> port -> host and port"""
+    _aliased: tuple[Any, ...] = ()
 
-    def door(self, port: int, member: str = "") -> tuple[str, int]:
+    def __post_init__(self) -> None:
+        alias_fields(self, endpoints="doors")
+
+    def endpoint(self, port: int, member: str = "") -> tuple[str, int]:
         """Return the (host, port) that clients connect to in order to reach ``port`` on ``member`` (default: this
         member).
         """
         name = member or self.name
-        return self.doors.get(name, {}).get(port) or (self.addresses[name], port)
+        return self.endpoints.get(name, {}).get(port) or (self.addresses[name], port)
+
+    door = endpoint  # released name
 
     @property
     def address(self) -> str:
@@ -155,8 +164,10 @@ class Adapter:
     """``(n)``: how many of n members may fail while the others must serve. None: the system does not say, so it has
     to serve only while all its members are healthy, unless the run has permanent faults."""
     faults: frozenset[str] = frozenset({"partition", "link", "kill", "pause", "clock", "power-loss", "disk"})
-    bears: frozenset[str] = frozenset()
+    tolerates: frozenset[str] = frozenset()
     """Opt-in faults, such as ``disk:lost``, that this system is expected to tolerate."""
+    bears: frozenset[str] = frozenset()
+    """the released name of ``tolerates``"""
     membership: Membership | None = None
     """The requests that add and remove members at run time, or None if the membership is fixed."""
     restart_s: float | None = None

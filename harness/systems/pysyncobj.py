@@ -76,7 +76,7 @@ class PySyncObj(Adapter):
         return PORT
 
     def client(self, place: Place) -> Client:
-        return LineClient(*place.door(PORT))
+        return LineClient(*place.endpoint(PORT))
 
     async def clock(self, client: Client) -> int | None:
         return int((await client.request({"type": "status"}))["wall_ns"])

@@ -48,8 +48,8 @@ def text(value: Any) -> str:
 
 class RedisClient:
     def __init__(self, place: Place) -> None:
-        self.sentinel = Resp(*place.door(SENTINEL_PORT))
-        self.servers = {at: Resp(*place.door(PORT, name)) for name, at in place.addresses.items()}
+        self.sentinel = Resp(*place.endpoint(SENTINEL_PORT))
+        self.servers = {at: Resp(*place.endpoint(PORT, name)) for name, at in place.addresses.items()}
         self.own = self.servers[place.address]
         self.names = {at: name for name, at in place.addresses.items()}
         self._discovery_sped_up = False

@@ -75,8 +75,8 @@ async def run_in_thread(call: Callable[[], T]) -> T:
 class ThreadedClient:
     """An asynchronous client backed by a pool of the user's blocking ``Client`` objects.
 
-    Each object is created by ``make``, given the ``attributes``, and connected to the (host, port) pair ``door``. The
-    exception types in ``unsure`` mean that the outcome of a request is unknown.
+    Each object is created by ``make``, given the ``attributes``, and connected to the (host, port) pair ``endpoint``.
+    The exception types in ``unsure`` mean that the outcome of a request is unknown.
 
     Requests with the same ``owner`` use the same object, since a lock may be tied to a connection. If ``make.alone``
     is true, each workload client gets its own object.
@@ -85,14 +85,14 @@ class ThreadedClient:
     def __init__(
         self,
         make: Callable[[], Any],
-        door: tuple[str, int],
+        endpoint: tuple[str, int],
         attributes: Mapping[str, Any] | None = None,
         unsure: tuple[type[Exception], ...] = (),
     ) -> None:
         self._make = make
-        self.door = door
+        self.endpoint = endpoint
         self._attributes = attributes or {}
-        self._unsure = unsure
+        self._unknown_errors = unsure
         self._open_errors: tuple[type[Exception], ...] = (*FAILURES, *unsure)
         self._idle: list[Any] = []
         self._owned: dict[str, Any] = {}
@@ -124,7 +124,7 @@ class ThreadedClient:
         except BaseException as e:
             with suppress(Exception):
                 client.close()
-            if isinstance(e, self._unsure):
+            if isinstance(e, self._unknown_errors):
                 raise UnknownError(f"{type(e).__name__}: {e}") from e
             raise
         self._return_to_pool(client, owner)
@@ -142,7 +142,7 @@ class ThreadedClient:
             if not _is_own(client, name):
                 setattr(client, name, value)
         try:
-            client.open(*self.door)
+            client.open(*self.endpoint)
         except self._open_errors as e:
             raise RefusedError(UNSERVED, f"cannot open a client: {e}") from e
         return client

@@ -71,8 +71,10 @@ class ClientFileAdapter(Adapter):
         self.max_clusters = most = namespace.get("max_clusters")
         if most is not None and (type(most) is not int or most < 1):
             raise ValueError(f"max_clusters: expected a positive integer, got {most!r}")
-        unsure = namespace.get("unsure", ())
-        self._unsure = tuple(unsure) if isinstance(unsure, list | tuple) else (unsure,)
+        unknown_errors = namespace.get("unknown_errors", namespace.get("unsure", ()))
+        self._unknown_errors = (
+            tuple(unknown_errors) if isinstance(unknown_errors, list | tuple) else (unknown_errors,)
+        )
         self.settings = namespace.get("settings", {})
 
     def runs(self, *, inside: bool, image: str) -> None:
@@ -124,7 +126,7 @@ class ClientFileAdapter(Adapter):
         if not self.tells_clock():
             return None
         assert isinstance(client, ThreadedClient)
-        seconds = await self._run_hook("clock", *client.door)
+        seconds = await self._run_hook("clock", *client.endpoint)
         return int(float(seconds) * 10**9)
 
     def port(self) -> int:
@@ -133,10 +135,10 @@ class ClientFileAdapter(Adapter):
     def client(self, place: Place) -> Client:
         values: dict[str, Any] = {"config": place.config} if self.settings else {}
         values["workload"] = place.workload
-        values["members"] = {name: place.door(self.port(), name) for name in place.addresses}
+        values["members"] = {name: place.endpoint(self.port(), name) for name in place.addresses}
         if place.histories is not None:
             values["histories"] = place.histories
-        return ThreadedClient(self._make, place.door(self.port()), values, self._unsure)
+        return ThreadedClient(self._make, place.endpoint(self.port()), values, self._unknown_errors)
 
     async def _call(self, hook: str, places: Mapping[str, Place], *arguments: Any) -> Any:
         """Call a hook of the client file with ``arguments`` and the optional keyword arguments that it declares."""
@@ -148,10 +150,10 @@ class ClientFileAdapter(Adapter):
         return await self._run_hook(hook, *arguments, **values)
 
     async def _run_hook(self, hook: str, *arguments: Any, **keywords: Any) -> Any:
-        """Run a function of the client file in a thread. Exceptions listed in ``unsure`` become UnknownError."""
+        """Run a function of the client file in a thread. Its ``unknown_errors`` become UnknownError."""
         try:
             return await run_in_thread(lambda: self._hooks[hook](*arguments, **keywords))
-        except self._unsure as e:
+        except self._unknown_errors as e:
             raise UnknownError(f"{type(e).__name__}: {e}") from e
 
     async def setup(self, places: Mapping[str, Place]) -> None:
@@ -165,7 +167,7 @@ class ClientFileAdapter(Adapter):
         return (again,) if isinstance(again, str) else tuple(again or ())
 
     def _endpoints(self, places: Mapping[str, Place]) -> dict[str, tuple[str, int]]:
-        return {name: place.door(self.port()) for name, place in places.items()}
+        return {name: place.endpoint(self.port()) for name, place in places.items()}
 
     async def probe(self, place: Place, client: Client) -> list[Event]:
         """Return the member's readiness and role as events, using the user's optional ``ready`` and ``leads`` hooks.
@@ -175,13 +177,13 @@ class ClientFileAdapter(Adapter):
         del client
         if place.helper:
             return [Event("ready", {"ready": True})]
-        door, events = place.door(self.port()), []
+        endpoint, events = place.endpoint(self.port()), []
         if "ready" in self._hooks:
             events.append(
-                Event("ready", {"ready": bool(await self._call("ready", {place.name: place}, *door))})
+                Event("ready", {"ready": bool(await self._call("ready", {place.name: place}, *endpoint))})
             )
         if "leads" in self._hooks:
-            leads = await self._call("leads", {place.name: place}, *door)
+            leads = await self._call("leads", {place.name: place}, *endpoint)
             term = 0 if isinstance(leads, bool) else int(leads or 0)  # a boolean result gives no term
             events.append(role(leads=leads is not False and leads is not None, term=term))
         return events

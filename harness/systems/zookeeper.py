@@ -104,7 +104,7 @@ class ZooClient:
     """
 
     def __init__(self, place: Place) -> None:
-        self.door = place.door(PORT)
+        self.endpoint = place.endpoint(PORT)
         self._reads = place.config.get("reads", READS[0])
         self._idle: dict[str, list[Session]] = {name: [] for name in SERVED}
 
@@ -115,7 +115,7 @@ class ZooClient:
         idle = self._idle[body["type"]]
         while idle and idle[-1].over:
             idle.pop().abort()
-        session = idle.pop() if idle else await Session.open(*self.door, SESSION_MS)
+        session = idle.pop() if idle else await Session.open(*self.endpoint, SESSION_MS)
         try:
             reply = await serve(self, session, body)
         except ZooError as e:
@@ -250,7 +250,7 @@ class ZooKeeper(Adapter):
         """
         del place
         assert isinstance(client, ZooClient)
-        status = await ask_word(*client.door, "srvr")
+        status = await ask_word(*client.endpoint, "srvr")
         mode, zxid = re.search(r"Mode: (\w+)", status), re.search(r"Zxid: 0x([0-9a-f]+)", status)
         if mode is None or zxid is None:
             return []  # the server is not currently serving requests

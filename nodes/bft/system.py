@@ -84,7 +84,7 @@ SYSTEM = System(
     may_lie=liars_max,
     answers=answers,
     # A request may wait in one member's pool for many ticks, until that member forwards or proposes it.
-    judging=lambda _n, _config: {"overload_error": REFUSED["text"], "holds_requests": True},
+    checker_options=lambda _n, _config: {"overload_error": REFUSED["text"], "holds_requests": True},
     sign=sign,
     lies=LIES,
     make_keys=make_keys,

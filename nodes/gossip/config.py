@@ -164,7 +164,7 @@ def standstill_s(n: int, config: Mapping[str, Any]) -> float:
     timeout.
 
     Return 0 without Lifeguard, or with fewer than ``suspicion_mult`` members. The maximum also does not apply if
-    ``suspicion_mult`` is below 3 or the cluster shrinks; ``judging`` passes those conditions to the checker.
+    ``suspicion_mult`` is below 3 or the cluster shrinks; ``checker_options`` passes those conditions to the checker.
     """
     settings = msgspec.convert(dict(config), GossipConfig)
     if not settings.lifeguard or n < settings.suspicion_mult:
@@ -173,7 +173,7 @@ def standstill_s(n: int, config: Mapping[str, Any]) -> float:
     return longest_ms / 3000
 
 
-def judging(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
+def checker_options(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
     """Return the checker option for the smallest cluster in which ``standstill_s`` holds, since members may leave.
 
     Lifeguard lengthens a suspicion only while it waits for ``suspicion_mult`` - 2 other members to confirm it. If it

@@ -38,7 +38,7 @@ SYSTEM = System(
     requests=frozenset({*FIELDS, "mv-register", "or-sets"}),
     # members answer from their own data: reads may be stale
     unpromised=("linearizability",),
-    bears=frozenset({"disk:lost", "clock:far", "kill:leave", "partition:expelled"}),
+    tolerates=frozenset({"disk:lost", "clock:far", "kill:leave", "partition:expelled"}),
     bugs=BUGS,
     membership=Membership(
         add="",
@@ -56,7 +56,7 @@ SYSTEM = System(
     recovery_s=config.recovery_s,
     cache_bytes=lambda n: 1_000_000 + 1000 * n,
     standstill_s=config.standstill_s,
-    judging=config.judging,
+    checker_options=config.checker_options,
     detection_s=config.detection_s,
     monitors=("membership", "spreading", "startup", "catch-up", "rest", "growth", "tombstones"),
     roles=Roles(leader=None, epoch="incarnation", names=()),

@@ -23,7 +23,7 @@ SYSTEM = System(
     requests=frozenset({*FIELDS, *changes.FIELDS, MEMBERS}),
     sessions=True,
     session_s=lambda given: int(given.get("session_ms", LASTS_MS)) / 1000,
-    bears=frozenset({"disk:lost-snapshots"}),
+    tolerates=frozenset({"disk:lost-snapshots"}),
     monitors=(
         "raft-invariants",
         "leadership",

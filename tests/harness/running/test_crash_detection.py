@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from harness.planning.checker_options import options_of
 from harness.planning.plan import make_plan
 from harness.planning.spec import SECOND, RunSpec
-from harness.running.checking import options_of
 from harness.running.run import execute
 from nemeses.fault import Fault
 from nodes.gossip.membership import Membership

@@ -2,9 +2,9 @@
 
 import pytest
 
+from harness.planning.checker_options import options_of
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.running.checking import options_of
 from nodes.bft.config import recovery_s
 
 

@@ -1,0 +1,133 @@
+"""Defines ``SystemUnderTest``, the one description of a protocol, an adapter, a client file or a program.
+
+Only planning and the environments know which of these a run has. The rest of the harness reads this description.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NoReturn
+
+from msgspec.structs import asdict
+
+from harness.systems.port import Adapter
+from nodes.description import Roles, System, minority
+
+SILENT_S = 1e6
+"""the ``startup`` deadline of nodes that write no trace of their startup: none. ``progress`` covers them instead"""
+SUPERVISED = 1_000_000
+"""how often a supervised node may crash: any number of times. One that stays down is reported regardless"""
+LIVENESS = ("catch-up", "progress")
+"""the checkers that read the trace of every system, whatever its description and the workload list"""
+
+
+class SystemUnderTest(System, frozen=True, kw_only=True):
+    """A system of any kind. It has every field of ``System``, with ``monitors`` and ``tolerates`` completed.
+
+    The defaults of the other fields describe a system of which nothing is known.
+    """
+
+    protocol: System | None = None
+    """for the environments: the state machine that its nodes run, as its author described it"""
+    adapter: Adapter | None = None
+    """for the environments: how to start and call its nodes"""
+
+    stated: frozenset[str] = frozenset()
+    """what the harness need not find out or assume, because the system says it:
+
+    - ``requests``: it serves every workload whose requests it lists.
+    - ``may_fail``: how many nodes may fail.
+    - ``settle_s``: how long its nodes take to agree. Otherwise the harness polls them until they do.
+    - ``recovery_s``: its recovery time, or that it has none. Otherwise campaigns measure it.
+    - ``restart``: that ``recovery_s`` also covers the restart of a node. Otherwise hunts measure that.
+    """
+    helpers: int = 0
+    """the number of auxiliary nodes at the end of the node list, which receive no requests"""
+    max_clusters: int | None = None
+    """the most clusters that may run at once"""
+    is_probed: bool = False
+    """whether the harness asks the nodes for their roles, and sends clients to the leader if followers reject them"""
+    forwards: bool = False
+    """whether nodes pass requests on to the leader, which decides on the response"""
+    has_wal: bool = False
+    """whether the nodes store their records in Splitbrain's write-ahead log, and so recover from any crash"""
+    can_simulate: bool = False
+    """whether it runs in the simulator"""
+
+
+def of_protocol(system: System) -> SystemUnderTest:
+    """Describe a protocol. ``startup`` watches each one for exceptions, and ``takeover`` those with a leader."""
+    is_led = system.roles.leader is not None
+    implied = {"request:retry": system.sessions, "request:hand-over": system.hand_over}
+    monitors = (
+        *system.monitors,
+        "startup",
+        *(["takeover"] if is_led else []),
+        *(name for name in LIVENESS if name not in system.unpromised),
+    )
+    completed = {
+        "monitors": tuple(dict.fromkeys(monitors)),
+        "requests": frozenset(system.requests),
+        "tolerates": frozenset(system.tolerates) | {name for name, has in implied.items() if has},
+    }
+    return SystemUnderTest(
+        **asdict(system) | completed,
+        protocol=system,
+        stated=frozenset({"requests", "may_fail", "settle_s", "recovery_s"}),
+        forwards=is_led,
+        has_wal=True,
+        can_simulate=True,
+    )
+
+
+def of_adapter(adapter: Adapter) -> SystemUnderTest:
+    """Describe a third-party system, given by an adapter or a client file."""
+    recovery_s = adapter.recovery_s
+    stated = {"may_fail": adapter.may_fail, "recovery_s": recovery_s, "restart": recovery_s}
+    return of_program(
+        adapter.name,
+        {} if adapter.restart_s is None else {"panics_max": SUPERVISED},
+        adapter=adapter,
+        requests=frozenset(adapter.requests),
+        tolerates=frozenset(adapter.bears or _fault_names(adapter.tolerates)),
+        membership=adapter.membership,
+        may_fail=adapter.may_fail or minority,
+        recovery_s=None if recovery_s is None else lambda _config: recovery_s,
+        stated=frozenset(name for name, value in stated.items() if value is not None),
+        helpers=adapter.helpers,
+        max_clusters=adapter.max_clusters,
+        is_probed=True,
+    )
+
+
+def of_program(name: str, options: Mapping[str, Any] | None = None, **known: Any) -> SystemUnderTest:
+    """Describe a system whose nodes are programs. ``options`` are for its checkers, and ``known`` are fields."""
+    unknown: dict[str, Any] = {
+        "build": _no_core,
+        "messages": None,
+        "records": None,
+        "requests": frozenset(),
+        "monitors": ("startup", "takeover", *LIVENESS),
+        "half_connected": False,
+        "checker_options": lambda _n, _config: {"startup_s": SILENT_S, **(options or {})},
+    }
+    return SystemUnderTest(name=name, **unknown | known)
+
+
+def of_absent_protocol(name: str, roles: Roles) -> SystemUnderTest:
+    """Describe the protocol of a stored run by the roles that the run recorded, without running the user's file."""
+    return of_program(name, roles=roles, forwards=roles.leader is not None, has_wal=True)
+
+
+def _no_core(*_arguments: object) -> NoReturn:
+    raise NotImplementedError("only a protocol has a state machine")
+
+
+def _fault_names(value: Any) -> frozenset[str]:
+    """Return ``value`` if it names fault variants. An older adapter may use the attribute for something else."""
+    is_listed = isinstance(value, set | frozenset | list | tuple)
+    return (
+        frozenset(name for name in value if isinstance(name, str) and ":" in name)
+        if is_listed
+        else frozenset()
+    )

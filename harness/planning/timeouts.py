@@ -1,0 +1,107 @@
+"""Derives all of a run's waits and deadlines from the system's recovery time (docs/liveness.md)."""
+
+from __future__ import annotations
+
+from checkers.liveness import quorums
+from checkers.liveness.elections import SETTLE_S
+from checkers.liveness.progress import BOUND_S
+from harness.planning.spec import SECOND
+from harness.planning.subject import Subject
+
+PATIENCE = quorums.RECOVERIES
+"""how many recovery times a system may take to serve again"""
+SETUP_TIMEOUT_S = 1.0
+"""the shortest timeout of a setup request"""
+SET_UP_S = 10.0
+"""how long a node may take until it answers the first requests"""
+START_S = 1.0
+"""Time allowed for a node to start serving when healing the last fault restarts it. In simulation, one
+recovery time if that is shorter.
+"""
+QUIET_S_MAX = 20.0
+"""the longest quiet period that a third-party system gets by its recovery time; the final reads wait longer"""
+TRIPS = 4
+"""one-way message delays that a recovery adds to its timeouts: a pre-vote and a vote, or a request's commit"""
+FINAL_S, FINAL_RECOVERIES = 10.0, PATIENCE + 2
+"""Final reads end when none has succeeded for ``FINAL_S`` or, if that is longer, for ``FINAL_RECOVERIES``: those in
+which the system may recover, and 2 in which it must then serve a read.
+"""
+FAILOVER_S = 90.0
+"""A third-party system's failover is taken for normal up to this length, unless its recovery time is known."""
+CATCH_UP_S, PROTOCOL_CATCH_UP_S = 10.0, 2.0
+"""seconds that a node may make no progress in real time before it is reported as lagging"""
+
+
+def checker_timeouts(subject: Subject) -> dict[str, float]:
+    """Return the checker options that are time limits."""
+    spec, sut, allowance = subject.spec, subject.sut, allowance_s(subject)
+    patience_s = PATIENCE * (spec.recovery_s or 0.0)
+    real_catch_up_s = PROTOCOL_CATCH_UP_S if "settle_s" in sut.stated else CATCH_UP_S
+    return {
+        "settle_s": settle_s(subject) or max(min(SETTLE_S, spec.quiet), patience_s),
+        "patience_s": patience_s,
+        "catch_up_s": allowance if spec.simulated else real_catch_up_s,
+        "allowance_s": allowance,
+        **({"failover_s": allowance if sut.recovery_s else FAILOVER_S} if sut.is_probed else {}),
+    }
+
+
+def allowance_s(subject: Subject) -> float:
+    """Return the seconds for which a quorum may be healthy without serving requests or catching up.
+
+    That is a few times the recovery time that the run or the system states, plus the delay of slow links. A long
+    ``quiet`` period or a checker option can also say that the system is slow.
+    """
+    spec, sut = subject.spec, subject.sut
+    recovery_s = spec.recovery_s or subject.stated_recovery_s
+    delay_s: float = TRIPS * spec.options.get("latency", {}).get("mean_us", 0) / 1e6
+    alone = sut.roles.leader is None and 0 < sut.may_fail(spec.nodes) == spec.nodes - 1
+    usual_s = quorums.allowance_s(recovery_s, simulated=spec.simulated, alone=alone) + PATIENCE * delay_s
+    quiet_s = 0.0 if spec.simulated and recovery_s else spec.quiet + BOUND_S
+    given = spec.options.get("checker", {})
+    stated_s: float = max(given.get("max_recovery_s") or 0.0, given.get("patience_s", 0.0))
+    return float(given.get("allowance_s", max(usual_s, quiet_s, stated_s)))
+
+
+def settle_s(subject: Subject) -> float:
+    """Return the seconds that replicas may take to converge after the last heal.
+
+    The system's default is scaled up if the run's configuration makes recovery slower. In simulation it is also
+    scaled down, with a margin for delays that the settings do not shorten.
+    """
+    sut = subject.sut
+    if not sut.settle_s or sut.recovery_s is None:
+        return sut.settle_s
+    scaled = sut.settle_s * sut.recovery_s(subject.config) / sut.recovery_s({})
+    return max(scaled, min(sut.settle_s, 2 * scaled) if subject.spec.simulated else sut.settle_s)
+
+
+def quiet_s(subject: Subject) -> float:
+    """Return the seconds between the last heal and the final reads: ``spec.quiet``, or more for a slow system."""
+    spec = subject.spec
+    recovery_s = spec.recovery_s or 0.0
+    if (
+        "settle_s" not in subject.sut.stated
+    ):  # it needs no margin, because its nodes are polled until they agree
+        return max(spec.quiet, min(recovery_s, QUIET_S_MAX))
+    promised = max(settle_s(subject), PATIENCE * recovery_s)
+    start_s = min(START_S, allowance_s(subject) / PATIENCE) if spec.simulated else START_S
+    return max(spec.quiet, promised + start_s if promised else 0.0)
+
+
+def set_up_s(subject: Subject) -> float:
+    """Return for how many seconds a setup request is retried."""
+    return max(SET_UP_S, quorums.CONTESTED * PATIENCE * (subject.spec.recovery_s or 0.0))
+
+
+def setup_timeout_s(subject: Subject) -> float:
+    """Return the timeout of a setup request. A protocol's recovery time grows with the latency of its links."""
+    spec = subject.spec
+    return max(spec.op_timeout, SETUP_TIMEOUT_S, spec.recovery_s or 0.0 if subject.sut.can_simulate else 0.0)
+
+
+def final_reads_ns(subject: Subject) -> int:
+    """Return for how long final reads are tried without success. ``quiet_s`` may have covered the recovery."""
+    spec = subject.spec
+    recovery_s = 0.0 if "settle_s" in subject.sut.stated else spec.recovery_s or 0.0
+    return FINAL_RECOVERIES * spec.short_ns or int(max(FINAL_S, FINAL_RECOVERIES * recovery_s) * SECOND)
