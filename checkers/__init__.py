@@ -48,7 +48,7 @@ from checkers.formats import read_in_order as read_history
 from checkers.history import MalformedHistoryError, Op
 from checkers.models import Model
 from checkers.record import Checker, Record, TraceEvent
-from checkers.registry import UnknownCheckerError, create, names
+from checkers.registry import UnknownCheckerError, create, names, with_declarations
 from checkers.result import Anomaly, Result, merge
 from checkers.unused import Checked, Options, settle
 
@@ -100,7 +100,7 @@ def check(
             read = remembering(partial(translated, columnar(list(history))))
 
         def run(ops: History, passed: dict[str, Any]) -> list[Result]:
-            return [judge.check(Record(ops, options=passed))]
+            return [with_declarations(judge.check(Record(ops, options=passed)), judge)]
 
         def once(given: Options) -> Checked:
             if given.get("model") != model and judge.name != "linearizability":

@@ -6,6 +6,9 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import StrEnum
 from typing import Any, NamedTuple, Self
 
+import msgspec
+from msgspec.structs import replace
+
 FOREVER_S = 1e9
 """longer time limits, such as infinity, are reduced to this one, which can be converted to nanoseconds"""
 
@@ -72,7 +75,7 @@ class Severity(StrEnum):
     """something happened too late, or not at all"""
 
 
-class AnomalyType(NamedTuple):
+class AnomalyType(msgspec.Struct, frozen=True, omit_defaults=True):
     """A type of anomaly. ``meaning`` says what happened, in a clause that can lead a report.
 
     ``severity`` and ``guarantee`` default to those of the checker. ``kinds`` gives the meanings of the subtypes that
@@ -83,7 +86,7 @@ class AnomalyType(NamedTuple):
     meaning: str
     severity: Severity | None = None
     guarantee: str = ""
-    kinds: Mapping[str, str] = {}
+    kinds: dict[str, str] = {}
 
 
 class Anomalies(tuple[str, ...]):  # noqa: SLOT001 (a tuple cannot have slots)
@@ -138,7 +141,7 @@ def description(checker: Any) -> Description:
         guarantee,
         severity,
         tuple(options) if options is not None and all(isinstance(o, Option) for o in options) else None,
-        tuple(t._replace(severity=t.severity or severity, guarantee=t.guarantee or guarantee) for t in types),
+        tuple(replace(t, severity=t.severity or severity, guarantee=t.guarantee or guarantee) for t in types),
     )
 
 

@@ -11,8 +11,9 @@ from difflib import get_close_matches
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from checkers.declarations import Description, description
+from checkers.declarations import Description, Severity, description
 from checkers.record import Checker
+from checkers.result import Result
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -106,6 +107,17 @@ def create(name: str) -> Checker:
 def describe(name: str) -> Description:
     """Return what the checker of this name declares, importing no other checker. Raises what ``create`` raises."""
     return description(_factory(name) if name in BUILT_IN else create(name))
+
+
+def with_declarations(result: Result, checker: object) -> Result:
+    """Add to a third-party checker's result what it declares about its guarantee and the anomalies that it found."""
+    if f"{type(checker).__module__}:{type(checker).__name__}" not in BUILT_IN.values():
+        declared, found = description(checker), {anomaly.type for anomaly in result.anomalies}
+        result.guarantee = declared.guarantee
+        result.anomaly_types = [
+            t for t in declared.anomalies if t.name in found and (t.meaning or t.severity != Severity.SAFETY)
+        ]
+    return result
 
 
 def is_online(name: str) -> bool:

@@ -26,6 +26,8 @@ from typing import Any, Literal
 
 import msgspec
 
+from checkers.declarations import AnomalyType
+
 Verdict = Literal["valid", "invalid", "unknown"]
 
 # a merged verdict is the most severe one
@@ -76,6 +78,7 @@ class Result(msgspec.Struct, omit_defaults=True):
     ``coverage`` counts what was checked (operations, keys, ...); a run in which nothing was checked is never valid.
     ``why`` is one sentence, required for unknown. ``proved_prefix``: the number of leading ops known to be valid when
     the budget ran out. ``reason`` is a fixed code for ``why``, where programs must tell the reasons apart.
+    ``guarantee`` and ``anomaly_types`` hold a third-party checker's declarations, so reports need not load it.
     """
 
     verdict: Verdict
@@ -86,6 +89,8 @@ class Result(msgspec.Struct, omit_defaults=True):
     proved_prefix: int | None = None
     cost: Cost | None = None
     reason: str = ""
+    guarantee: str = ""
+    anomaly_types: list[AnomalyType] = []
 
 
 def merge(results: Sequence[Result]) -> Verdict:

@@ -36,6 +36,10 @@ SPAN_MAX = 1 << 22
 """The widest range of possible sums that is tracked exactly, as a bitmap. Beyond it, a read is only checked against
 the lower and upper bound.
 """
+OUT_OF_BOUNDS = {
+    "counter-overshoot": "a counter was higher than the sum of all attempted increments",
+    "counter-undershoot": "a counter was lower than the sum of the acknowledged increments",
+}
 INDEX = OptionType("the index of an op", lambda value: type(value) is int and value >= 0)
 
 
@@ -141,7 +145,9 @@ class PnCounter(Running):
     )
     anomalies = Anomalies(
         AnomalyType(
-            "impossible-value", "a counter's value could not be explained by any order of the updates"
+            "impossible-value",
+            "a counter's value could not be explained by any order of the updates",
+            kinds=OUT_OF_BOUNDS,
         )
     )
     exact = True
@@ -342,8 +348,8 @@ class Counter(PnCounter):
     guarantee = "The counter's value is the sum of all increments."
     accepts = ()
     anomalies = Anomalies(
-        AnomalyType("below-bounds", "a counter was lower than the additions allow"),
-        AnomalyType("above-bounds", "a counter was higher than the additions allow"),
+        AnomalyType("below-bounds", OUT_OF_BOUNDS["counter-undershoot"]),
+        AnomalyType("above-bounds", OUT_OF_BOUNDS["counter-overshoot"]),
     )
     exact = False
 

@@ -23,7 +23,24 @@ from checkers.models.prefilled import prefilled
 from checkers.models.returning import MEANINGS, returning
 from checkers.record import Record
 from checkers.result import Cost, Result
+from checkers.txn.isolation import ANOMALIES
 
+NO_ORDER = "the results do not match any order of operations that respects real time"
+KINDS = {
+    "no possible order": NO_ORDER,
+    "stale read": "a read returned a value that had already been overwritten",
+    "incomplete read": "a read missed data that existed before the read began",
+    "lost write": "an acknowledged write was missing from every later read",
+    "failed write took effect": "a read returned a value whose write had failed (dirty read)",
+    "value never written": "a read returned a value that was never written",
+    "value read before it was written": "a read returned a value before its write was invoked",
+    "two compare-and-sets of one value": "two compare-and-sets both replaced the same version of a register",
+    "compare-and-set that cannot have succeeded": "a compare-and-set succeeded although the register cannot have "
+    "held the expected value",
+    "resurrected value (a write took effect twice)": "an overwritten value reappeared: either its write took effect "
+    "twice or the newer write was undone",
+    **{declared.name: declared.meaning for declared in ANOMALIES.types},  # of append-only lists
+}
 RETURNS = OptionType(
     f"a map from function names to one of {', '.join(MEANINGS)}",
     lambda value: isinstance(value, Mapping) and all(meaning in MEANINGS for meaning in value.values()),
@@ -89,11 +106,7 @@ class Linearizability:
         Option("engine", TEXT, "the checking algorithm; by default, the first that can handle the key"),
         *shared.SEARCH_LIMITS,
     )
-    anomalies = Anomalies(
-        AnomalyType(
-            "nonlinearizable", "the results do not match any order of operations that respects real time"
-        )
-    )
+    anomalies = Anomalies(AnomalyType("nonlinearizable", NO_ORDER, kinds=KINDS))
     lasting = True
 
     def __init__(

@@ -85,7 +85,7 @@ class Agreement(Stepwise):
     anomalies = Anomalies(
         AnomalyType("disagreement", "two nodes decided different values at one index"),
         AnomalyType("redecided", "one node decided two values at one index"),
-        AnomalyType("duplicate", "one value was decided at two indexes"),
+        AnomalyType("duplicate", "the same value was decided at two log indexes"),
         AnomalyType("forged", "a decided value claims to be an operation that its client never invoked"),
         AnomalyType("unproposed", "nobody proposed a decided value"),
         AnomalyType("gap", "a node decided an index without the one before"),

@@ -224,6 +224,26 @@ ANOMALIES = Anomalies(
 )
 """all anomalies, in the order of reports"""
 
+GUARANTEES = {
+    "read-uncommitted": "there are no write cycles (dirty writes) between transactions",
+    "read-committed": "a transaction reads only committed data",
+    "cursor-stability": "a transaction reads only committed data, and updates are not lost",
+    "read-atomic": "a transaction sees either all of another transaction's writes or none of them",
+    "causal-consistency": "a transaction that sees an effect also sees everything that causally precedes it",
+    "repeatable-read": "data that a transaction has read does not change before the transaction ends",
+    "snapshot-isolation": "a transaction reads from a single snapshot, and never overwrites an update that it did "
+    "not see",
+    "serializable": "transactions appear to run one at a time",
+    "strict-serializable": "transactions appear to run one at a time, in an order that respects real time",
+}
+"""what the best-known models guarantee"""
+
+
+def guarantee_of(model: str) -> str:
+    """Return a model's guarantee in one sentence."""
+    name = model.replace("-", " ").capitalize()
+    return f"{name}: {GUARANTEES[model]}." if model in GUARANTEES else f"{name} of transactions."
+
 
 def without_real_time(model: str) -> str:
     """Return the strongest model that ``model`` implies and that does not need to know when transactions began."""

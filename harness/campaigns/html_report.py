@@ -17,7 +17,7 @@ import msgspec
 from harness.campaigns.failure_rate import said
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, ShortRuns
 from harness.campaigns.recurrence import Recurrence
-from harness.diagnosis import prose
+from harness.diagnosis import declared, prose
 from harness.diagnosis.severity import is_late
 from harness.errors import UsageError
 from harness.report import assets
@@ -252,7 +252,7 @@ def _failures(
         found.append(
             {
                 "sign": sign,
-                "meaning": prose.meaning(sign.partition(":")[2])
+                "meaning": declared.of_signature(sign).meaning
                 or prose.shorten(str(first.get("why") or sign), 200),
                 "runs": prose.count(
                     sum(run.get("group") != SHORT for run in alike) + short[sign]

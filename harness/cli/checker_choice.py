@@ -117,7 +117,12 @@ class _Check:
             input_of = inputs(
                 Record(fitted, testimony, tuple(passed.get("nodes", ())), passed), _sees(request)
             )
-            results = [judge.check(_record_for(judge, input_of(judge.name), names)) for judge in judges]
+            results = [
+                registry.with_declarations(
+                    judge.check(_record_for(judge, input_of(judge.name), names)), judge
+                )
+                for judge in judges
+            ]
             if request.model is None and model is not None and inference.is_unwritten(fitted):
                 return [Result("unknown", names[0], why=UNWRITTEN)]
             return results

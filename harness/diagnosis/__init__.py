@@ -7,7 +7,7 @@
 | `headline` | the summary of a failure: guarantee, violation, cause, suspect and likely defect |
 | `console` | that summary as lines for a terminal |
 | `verdict_summary`, `run_summary` | a verdict in one sentence, for a report and for a table of runs |
-| `guarantees` | what each checker guarantees |
+| `declared` | what checkers declare about their guarantees and anomalies |
 | `operations`, `faults`, `roles` | the operations, the faults, and each node's roles over time |
 | `severity` | ranks anomalies, the worst first |
 | `incidents` | locates each anomaly: witnesses, times and nodes |
@@ -23,5 +23,5 @@
 | `suspected_node` | the fallback: blames the node that responded wrongly or stopped responding |
 | `leader_changes` | adds leadership changes to anomalies about lost or stale writes |
 | `untimed` | detects histories that have no times |
-| `prose`, `event_descriptions` | values, times, numbers, anomaly types and trace events as plain text |
+| `prose`, `event_descriptions` | values, times, numbers and trace events as plain text |
 """

@@ -13,11 +13,10 @@ import msgspec
 
 from checkers.requests import ENTRIES
 from checkers.result import Result
-from harness.diagnosis import prose
+from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings, is_first
-from harness.diagnosis.guarantees import promise
 from harness.diagnosis.incidents import UNDATED, Incident, count_of_type
 from harness.diagnosis.outages import SILENCES, served_again
 from harness.diagnosis.prose import sentence
@@ -75,7 +74,7 @@ def headline(case: Case, found: Findings) -> Headline | None:
     if case.verdict != "invalid" or not found.incidents:
         return None
     return Headline(
-        promise(worst_first(case.results)[0][0], found.incidents[0].type),
+        declared.guarantee(worst_first(case.results)[0][0], found.incidents[0].type),
         _describe_anomalies(case, found.incidents),
         _cause(case, found),
         found.suspicion,
@@ -130,7 +129,7 @@ def _describe_extent(case: Case, result: Result, incident: Incident) -> str:
     n = count_of_type(result, incident.type)
     # With several anomalies of this type, use the generic description instead of the first one's details.
     if n > 1:
-        lead = prose.meaning(incident.kind) or prose.meaning(incident.type) or lead
+        lead = declared.meaning(incident.declaration, incident.anomaly) or lead
     if result.checker == "linearizability":
         keys = result.coverage.get("keys")
         if n > 1 and isinstance(keys, int):

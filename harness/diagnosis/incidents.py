@@ -10,10 +10,11 @@ from typing import Any
 
 import msgspec
 
+from checkers.declarations import AnomalyType
 from checkers.record import TraceEvent
 from checkers.requests import ENTRIES
 from checkers.result import Anomaly, Result
-from harness.diagnosis import prose
+from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import Operation, end_time, history_indexes
@@ -52,6 +53,7 @@ class Incident(msgspec.Struct):
     anomaly: Anomaly
     type: str
     checker: str
+    declaration: AnomalyType
     meaning: str
     kind: str
     """the checker's name for this kind of anomaly, if it distinguishes kinds within ``type``"""
@@ -118,7 +120,7 @@ def locate(
     """Locate up to ``ANOMALIES_MAX`` of the anomalies that determined the verdict, worst first."""
     found = worst_first(case.results, case.verdict)
     return [
-        _locate(number, result.checker, anomaly, operations, events, faults, case)
+        _locate(number, result, anomaly, operations, events, faults, case)
         for number, (result, anomaly) in enumerate(found[:ANOMALIES_MAX], 1)
     ]
 
@@ -135,7 +137,7 @@ def count_of_type(result: Result, kind: str) -> int:
 
 def _locate(
     number: int,
-    checker: str,
+    result: Result,
     anomaly: Anomaly,
     operations: Mapping[int, Operation],
     events: Mapping[int, TraceEvent],
@@ -167,12 +169,14 @@ def _locate(
             if anomaly.type == "standstill"
             else suspects(lasting, began, damaged, seen, are_needed=False) or accountable
         )[:1]
+    declaration = declared.anomaly_type(result, anomaly.type)
     return Incident(
         number=number,
         anomaly=anomaly,
         type=anomaly.type,
-        checker=checker,
-        meaning=_meaning(anomaly),
+        checker=result.checker,
+        declaration=declaration,
+        meaning=_meaning(declaration, anomaly),
         kind=str(anomaly.data.get("kind", "")),
         key=_key(anomaly, ordered),
         start=start,
@@ -288,10 +292,9 @@ def _keys(anomaly: Anomaly) -> frozenset[str]:
     return frozenset(found)
 
 
-def _meaning(anomaly: Anomaly) -> str:
+def _meaning(declaration: AnomalyType, anomaly: Anomaly) -> str:
     """Return a plain-language description of the anomaly, or an empty string if its type is not known."""
-    kind = anomaly.data.get("kind")
-    description = (prose.meaning(kind) if isinstance(kind, str) else "") or prose.meaning(anomaly.type)
+    description = declared.meaning(declaration, anomaly)
     if type(term := anomaly.data.get("term")) is int:
         description = description.replace("in the same term", f"in term {term}")
     subjects = ("element", "an element", "element "), ("member", "a member", ""), ("member", "a node", "")

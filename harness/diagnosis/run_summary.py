@@ -7,7 +7,7 @@ from textwrap import shorten
 from typing import Any
 
 from checkers.result import Result, Verdict
-from harness.diagnosis import prose
+from harness.diagnosis import declared
 from harness.diagnosis.severity import worst_first
 
 WHY_MAX = 2000
@@ -22,7 +22,7 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
     """
     if verdict == "invalid" and (found := worst_first(results)):
         result, worst = found[0]
-        damage = prose.meaning(str(worst.data.get("kind", ""))) or prose.meaning(worst.type)
+        damage = declared.meaning(declared.anomaly_type(result, worst.type), worst)
         text = ". ".join(part for part in (damage, worst.explanation) if part) or result.why
         return f"{result.checker}: {shorten(text, WHY_MAX, placeholder=MORE)}"
     for result in warned(results) if verdict == "valid" else results:

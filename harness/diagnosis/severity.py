@@ -7,43 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from checkers.declarations import Severity
 from checkers.result import Anomaly, Result
-
-_LATE = frozenset(
-    {
-        "progress",
-        "takeover",
-        "elections",
-        "bft-progress",
-        "startup",
-        "spreading",
-        "catch-up",
-        "rest",
-        "growth",
-    }
-)
-"""checkers whose anomalies say that something happened too late, or not at all"""
-
-_EXPLAINING = frozenset({"crdt", "membership"})
-"""checkers that find in the trace why replicas differ; their anomalies are listed before those that only say that
-replicas differ"""
-
-_MILDER = frozenset({"divergence", "duplicated"})
-"""anomalies that weigh less than others of the same run, such as lost data"""
-
-_STEPS = frozenset(
-    {
-        "CurrentTermChange",
-        "CurrentTermCommit",
-        "ElectionRestriction",
-        "LatestConfiguration",
-        "MonotonicCommit",
-        "MonotonicTerm",
-        "SingleVote",
-        "invariant-violated",
-    }
-)
-"""Anomalies that violate an internal protocol invariant but are not necessarily visible to clients."""
+from harness.diagnosis import declared
 
 
 def worst_first(results: Sequence[Result], verdict: str = "invalid") -> list[tuple[Result, Anomaly]]:
@@ -57,15 +23,16 @@ def worst_first(results: Sequence[Result], verdict: str = "invalid") -> list[tup
 
 
 def _rank(result: Result, anomaly: Anomaly) -> tuple[bool, bool, bool, bool]:
-    if (result.checker, anomaly.type) == ("startup", "exception"):
-        return False, True, True, True  # after safety violations, before the outages that it causes
-    traced = bool(anomaly.trace_indexes) and result.checker not in _EXPLAINING
-    return result.checker in _LATE, traced, anomaly.type in _MILDER, anomaly.type in _STEPS
+    severity = declared.anomaly_type(result, anomaly.type).severity
+    if severity is Severity.CRASH:
+        return False, True, True, True
+    traced = bool(anomaly.trace_indexes) and severity is not Severity.CAUSE
+    return severity is Severity.LIVENESS, traced, severity is Severity.MINOR, severity is Severity.INTERNAL
 
 
 def is_late(sign: str) -> bool:
     """Return whether a sign says only that something came late or never. Such failures are listed last."""
-    return sign.partition(":")[0] in _LATE and sign != "startup:exception"
+    return declared.of_signature(sign).severity is Severity.LIVENESS
 
 
 def signs(results: Sequence[Result]) -> list[str]:

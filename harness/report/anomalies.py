@@ -77,7 +77,7 @@ def kinds(incidents: Sequence[Incident]) -> list[list[Incident]]:
     for incident in incidents:
         of_type = incident.checker, incident.type
         is_explained = not _impossible(incident.anomaly).isdisjoint(incident.ops)
-        is_plain = prose.meaning(incident.kind) == prose.meaning(incident.type)
+        is_plain = incident.declaration.kinds.get(incident.kind, "") == incident.declaration.meaning
         kind = first.get(of_type, incident.kind) if is_plain and not is_explained else incident.kind
         first.setdefault(of_type, kind)
         found.setdefault((*of_type, kind), []).append(incident)

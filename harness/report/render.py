@@ -8,12 +8,11 @@ from typing import Any
 import msgspec
 
 from checkers.result import Result
-from harness.diagnosis import prose, verdict_summary
+from harness.diagnosis import declared, prose, verdict_summary
 from harness.diagnosis import roles as roles_
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings, findings, of_smallest
-from harness.diagnosis.guarantees import promise
 from harness.diagnosis.headline import headline
 from harness.diagnosis.incidents import blamed, witnesses
 from harness.diagnosis.outages import SILENCES, around
@@ -159,7 +158,7 @@ def _result_row(result: Result) -> dict[str, Any]:
     return {
         "verdict": result.verdict,
         "checker": result.checker,
-        "promise": promise(result),
+        "promise": declared.guarantee(result),
         "why": result.why,
         "anomalies": len(result.anomalies),
         "coverage": [prose.measure(str(name), v) for name, v in result.coverage.items()],

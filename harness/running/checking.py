@@ -61,16 +61,20 @@ def judge(names: Sequence[str], record: Record, monitors: Sequence[Stepwise]) ->
     """
     watching = {monitor.name for monitor in monitors}
     found: list[Checker] = [checkers.create(name) for name in dict.fromkeys(names) if name not in watching]
-    results = [judged(checker.name, partial(checker.check, record)) for checker in found]
+    results = [judged(checker.name, partial(_checked, checker, record)) for checker in found]
     return results + [
         judged(monitor.name, partial(_concluded, monitor, record.history)) for monitor in monitors
     ]
 
 
+def _checked(checker: Checker, record: Record) -> Result:
+    return checkers.with_declarations(checker.check(record), checker)
+
+
 def _concluded(monitor: Stepwise, history: Sequence[Op]) -> Result:
     """Feed the history to a trace monitor and return its final result."""
     monitor.observe_all(history)
-    return resolved(monitor.result(), history)
+    return checkers.with_declarations(resolved(monitor.result(), history), monitor)
 
 
 def own_histories(spec: RunSpec, folder: Path) -> list[Result]:
@@ -83,10 +87,7 @@ def own_histories(spec: RunSpec, folder: Path) -> list[Result]:
         if not path.is_file():
             found.append(Result("unknown", label, why=f"no client wrote {HISTORIES}/{name}"))
             continue
-        known = (*of_checkers.READ.get(judge, ()), *of_checkers.BUDGETS)
-        options = {
-            key: value for key, value in given.items() if judge not in checkers.BUILT_IN or key in known
-        }
+        options = {key: value for key, value in given.items() if of_checkers.accepts(judge, key)}
         result = judged(label, partial(check, path, judge, **options))
         result.checker = label
         # ``op_indexes`` must refer to the run's main history. These refer to a separate file, so move them to

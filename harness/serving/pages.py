@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from harness.campaigns.html_report import bars
-from harness.diagnosis import prose
+from harness.diagnosis import declared, prose
 from harness.report import assets
 from harness.serving.catalogue import Campaign, View
 from harness.serving.files import PAGE, is_ours
@@ -145,7 +145,7 @@ def _row(root: Path, row: Row) -> dict[str, Any]:
         "tag": row.verdict or "unknown",
         "link": _quoted(row.folder),
         "report": (root / row.folder / PAGE).is_file(),
-        "meaning": prose.meaning(row.sign.partition(":")[2]) or row.sign,
+        "meaning": declared.of_signature(row.sign).meaning or row.sign,
         "why": row.why,
         "system": row.system,
         "workload": row.workload,

@@ -12,7 +12,7 @@ import yaml
 
 from checkers.result import Result, Verdict
 from harness.campaigns.journal_entry import BRIEF_MAX, Entry
-from harness.diagnosis import prose
+from harness.diagnosis import declared
 from harness.diagnosis.run_summary import MORE, why
 from harness.diagnosis.severity import signs
 from harness.storage.store import RUN_FILE
@@ -106,7 +106,7 @@ def of_folder(folder: Path, name: str, when: str) -> Row:
 
 
 def _row(*, signs: list[str], **fields: Any) -> Row:
-    meanings = [prose.meaning(sign.partition(":")[2]) for sign in signs]
+    meanings = [declared.of_signature(sign).meaning for sign in signs]
     parts = (
         *(str(fields[name]) for name in ("folder", "verdict", "system", "workload", "env", "why")),
         *fields["nemesis"],

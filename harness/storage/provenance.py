@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from checkers.declarations import ANYTHING
-from checkers.options import OPTIONS
+from checkers.options import declared
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.store import file_sha256
@@ -113,11 +112,12 @@ def options_entry(options: Mapping[str, Any]) -> dict[str, Any]:
 
     A system may pass any object to its own checkers. Values that could not be read back are left out.
     """
+    known = declared()
     return {
         CHECKER_OPTIONS: {
             name: value
             for name, value in options.items()
-            if _is_plain(value) and OPTIONS.get(name, ANYTHING).fits(value)
+            if _is_plain(value) and (name not in known or known[name].type.fits(value))
         }
     }
 
@@ -138,8 +138,7 @@ def recorded_options(made_by: Mapping[str, Any], path: Path) -> dict[str, Any]:
     options, where = made_by.get(CHECKER_OPTIONS, {}), f"{path}: made_by.{CHECKER_OPTIONS}"
     if not isinstance(options, dict):
         raise UsageError(f"{where}: expected a mapping, got {options!r}")
-    for name, value in options.items():
-        wanted = OPTIONS.get(name, ANYTHING)
-        if not wanted.fits(value):
-            raise UsageError(f"{where}.{name}: expected {wanted.what}, got {value!r}")
+    for name, option in declared().items() if options else ():
+        if name in options and not option.type.fits(options[name]):
+            raise UsageError(f"{where}.{name}: expected {option.type.what}, got {options[name]!r}")
     return options

@@ -12,8 +12,8 @@ import yaml
 from checkers import history, registry
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
+from harness.diagnosis import declared
 from harness.diagnosis.console import run_headline
-from harness.diagnosis.guarantees import promise
 from harness.diagnosis.severity import signs
 from harness.report import run_report
 from tests.harness.report.reader import Text
@@ -411,8 +411,8 @@ def test_members_that_disagree_are_suspected_and_not_who_was_asked(tmp_path, kin
 
 
 def test_every_built_in_checker_has_a_promise_and_no_other_borrows_one():
-    assert [name for name in registry.BUILT_IN if not promise(invalid(name))] == []
-    assert promise(invalid("restaurant")) == ""
+    assert [name for name in registry.BUILT_IN if not declared.guarantee(invalid(name))] == []
+    assert declared.guarantee(invalid("restaurant")) == ""
 
 
 @pytest.mark.parametrize(

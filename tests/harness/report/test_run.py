@@ -12,7 +12,7 @@ import msgspec
 import pytest
 import yaml
 
-from checkers import history, registry
+from checkers import history
 from checkers.columns import History
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
@@ -454,12 +454,3 @@ def test_values_read_as_people_write_them():
 )
 def test_what_checkers_looked_at_is_said_with_units(name, found, said):
     assert prose.measure(name, found) == said
-
-
-@pytest.mark.parametrize("checker", ["list-append", "rw-register", "causal"])
-def test_every_anomaly_of_transactions_has_a_meaning(checker):
-    assert [kind for kind in registry.create(checker).anomalies if not prose.meaning(kind)] == []
-
-
-def test_every_meaning_can_be_looked_up():
-    assert {kind: prose.meaning(kind) for kind in prose._MEANINGS} == prose._MEANINGS

@@ -1,0 +1,56 @@
+"""Looks up what checkers declare about their guarantees and anomalies, given only their results.
+
+A third-party checker's code is never loaded for this. Its declarations are stored in its results.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+
+from checkers import registry
+from checkers.declarations import AnomalyType, Description, Severity
+from checkers.result import Anomaly, Result
+from checkers.txn.isolation import FORBIDDEN, guarantee_of
+
+
+@cache
+def _built_in(checker: str) -> Description | None:
+    """Describe a built-in checker. In a result, its name may be followed by a space and a file name."""
+    name = checker.partition(" ")[0]
+    return registry.describe(name) if name in registry.BUILT_IN else None
+
+
+def anomaly_type(result: Result, name: str) -> AnomalyType:
+    """Return the declaration of an anomaly of this result. If it has none, the meaning is empty."""
+    checker = _built_in(result.checker)
+    for declared in (*result.anomaly_types, *(checker.anomalies if checker else ())):
+        if declared.name == name:
+            return declared
+    return AnomalyType(name, "", checker.severity if checker else _borrowed_severities().get(name))
+
+
+@cache
+def _borrowed_severities() -> dict[str, Severity | None]:
+    """A third-party anomaly without a declaration is minor or internal if the built-in one of its name is."""
+    built_in = (declared for name in registry.BUILT_IN for declared in registry.describe(name).anomalies)
+    return {t.name: t.severity for t in built_in if t.severity in (Severity.MINOR, Severity.INTERNAL)}
+
+
+def of_signature(signature: str) -> AnomalyType:
+    """Return the declaration of the anomaly in a built-in checker's signature, ``checker:anomaly``."""
+    checker, _, name = signature.partition(":")
+    return anomaly_type(Result("invalid", checker), name)
+
+
+def meaning(declared: AnomalyType, anomaly: Anomaly) -> str:
+    """Return what an anomaly's kind means, or else its type; "" if neither is declared."""
+    return declared.kinds.get(str(anomaly.data.get("kind"))) or declared.meaning
+
+
+def guarantee(result: Result, anomaly: str = "") -> str:
+    """Return the guarantee that a result's checker tests, or the narrower one that this anomaly violates."""
+    model, checker = result.coverage.get("model"), _built_in(result.checker)
+    if not result.guarantee and isinstance(model, str) and model in FORBIDDEN:
+        return guarantee_of(model)
+    narrower = anomaly_type(result, anomaly).guarantee if anomaly else ""
+    return narrower or result.guarantee or (checker.guarantee if checker else "")
