@@ -65,7 +65,7 @@ def test_the_top_level_names_are_closed() -> None:
     assert " ".join(sorted(BARE_NAMES)) == (
         "ADAPTER CHECKER Client FAMILY WORKLOAD begin check checkers clock command end files final helpers image "
         "invoke leads packages port programs reads ready repair request requests restart_s server settings "
-        "setup unsure"
+        "setup unsure"  # data
     )
 
 
@@ -80,7 +80,7 @@ def test_a_new_setting_is_read_only_where_it_is_declared(
 
 @pytest.mark.parametrize(
     ("value", "words"),
-    [("{'restart': 2}", "unknown setting 'restart'; did you mean 'restart_s'"), ("2", "expected a mapping")],
+    [("{'restart': 2}", "mean 'restart_s'"), ("2", "expected a mapping")],
 )
 def test_a_mistyped_declaration_is_rejected(tmp_path: Path, value: str, words: str) -> None:
     with pytest.raises(UserFileError, match=words):

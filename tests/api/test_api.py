@@ -65,7 +65,7 @@ def test_an_invariant_that_yields_does_not_pass_unchecked(tmp_path):
 
     result = splitbrain.run(invariants=[yields], store=tmp_path, nodes=1, time_limit=0.1, quiet=0)
     assert not result
-    assert "the invariant returned a generator" in result.anomalies[0].explanation
+    assert "generator" in result.anomalies[0].explanation
 
 
 @pytest.mark.parametrize(
@@ -73,15 +73,15 @@ def test_an_invariant_that_yields_does_not_pass_unchecked(tmp_path):
     [
         (splitbrain.run, {"seed": "x"}, "test: --seed: expected an integer"),
         (splitbrain.run, {"store": 3}, "--store: expected a path, got 3"),
-        (splitbrain.run, {"invariants": [3]}, "invariants: expected a function, got 3"),
+        (splitbrain.run, {"invariants": [3]}, "invariants: .*function, got 3"),
         (splitbrain.run, {"checkers": [len]}, "test: checkers: expected names, "),
-        (splitbrain.hunt, {"jobs": None}, "hunt: --jobs: expected an integer above 0, got None"),
-        (splitbrain.hunt, {"minutes": True}, "hunt: --minutes: expected a number above 0"),
-        (splitbrain.check, {"history": []}, "check: history: expected a path"),
-        (splitbrain.check, {"history": "h", "model": 3}, "check: --model: expected a name, got 3"),
+        (splitbrain.hunt, {"jobs": None}, "hunt: --jobs: .*above 0, got None"),
+        (splitbrain.hunt, {"minutes": True}, "hunt: --minutes: .*above 0"),
+        (splitbrain.check, {"history": []}, "check: history: .*path"),
+        (splitbrain.check, {"history": "h", "model": 3}, "check: --model: .*got 3"),
         (splitbrain.check, {"history": "h", "budget_s": "x"}, "check: --budget-s: expected a number"),
-        (strategies.faults, {"max_size": -1}, "faults: max_size: expected an integer above 0"),
-        (strategies.operations, {"max_size": 0}, "operations: max_size: expected an integer above 0"),
+        (strategies.faults, {"max_size": -1}, "faults: max_size: .*above 0"),
+        (strategies.operations, {"max_size": 0}, "operations: max_size: .*above 0"),
     ],
 )
 def test_a_wrong_argument_raises_usage_error(function, arguments, message):

@@ -1,1 +1,1 @@
-"""Checkers judge rightly: published histories, planted violations, and twins that compute the same another way."""
+"""Checkers judge rightly: published histories, planted violations, and oracles that compute the same another way."""

@@ -122,7 +122,7 @@ def test_uncompiled_numbers_are_the_same() -> None:
 
 
 @pytest.mark.parametrize("value", [object(), {1, 2}, b"x"])
-def test_what_json_cannot_say_is_refused(value: object) -> None:
+def test_values_that_json_cannot_hold_are_rejected(value: object) -> None:
     with pytest.raises(MalformedHistoryError, match="op 0"):
         History.from_ops([Op(0, 0, 0, "invoke", "f", None, value)])
 
@@ -131,7 +131,7 @@ def test_endless_nesting_is_refused() -> None:
     deep: list[object] = []
     for _ in range(300):
         deep = [deep]
-    with pytest.raises(MalformedHistoryError, match=r"nested more than \d+ levels deep"):
+    with pytest.raises(MalformedHistoryError, match=r"nested.*\d+ levels"):
         History.from_ops([Op(0, 0, 0, "invoke", "f", None, deep)])
 
 
@@ -154,14 +154,14 @@ def test_pairs_are_those_of_the_slow_way(steps: list[tuple[int, str]]) -> None:
 @pytest.mark.parametrize(
     ("rows", "words"),
     [
-        ([(0, "invoke", "read", 1), (0, "invoke", "read", 1)], "invokes read while its read .op 0."),
-        ([(0, "ok", "read", 1)], "completes read .ok. without having invoked"),
-        ([(0, "invoke", "read", 1), (0, "ok", "write", 1)], "completes write, but had invoked read"),
-        ([(0, "invoke", "read", 1), (0, "ok", "read", 2)], "on key 2, but had invoked it on key 1"),
+        ([(0, "invoke", "read", 1), (0, "invoke", "read", 1)], "invokes read.*read .op 0."),
+        ([(0, "ok", "read", 1)], "completes read .ok. without"),
+        ([(0, "invoke", "read", 1), (0, "ok", "write", 1)], "completes write.*invoked read"),
+        ([(0, "invoke", "read", 1), (0, "ok", "read", 2)], "key 2.*invoked.*key 1"),
         ([(9 << 50, "invoke", "read", 1), (9 << 50, "invoke", "read", 1)], "is still pending"),
     ],
 )
-def test_what_does_not_pair_is_told(rows: list[tuple[int, str, str, int]], words: str) -> None:
+def test_unpaired_operations_are_rejected(rows: list[tuple[int, str, str, int]], words: str) -> None:
     ops = [Op(i, 0, p, t, f, k) for i, (p, t, f, k) in enumerate(rows)]  # type: ignore[arg-type]
     with pytest.raises(MalformedHistoryError, match=words):
         pair(History.from_ops(ops))

@@ -20,9 +20,9 @@ from checkers.result import Result
 from tests.checkers import disguises
 from tests.checkers.disguises import elements, logs, micro
 from tests.checkers.histories import types
-from tests.checkers.scrambles import Draw, scramble
+from tests.checkers.random_histories import Draw, scramble
 from tests.checkers.traces import judge
-from tests.checkers.txn.test_txn_twins import scrambled
+from tests.checkers.txn.test_against_oracle import scrambled
 
 pytestmark = pytest.mark.nightly
 
@@ -221,7 +221,7 @@ def test_a_crashed_operation_that_nobody_saw_changes_no_verdict(name: str, numbe
 @seed(23)
 @settings(max_examples=25, database=None)
 @given_a_history
-def test_what_is_right_afterwards_mends_nothing(name: str, number: int) -> None:
+def test_later_valid_operations_do_not_hide_a_violation(name: str, number: int) -> None:
     case = CASES[name]
     ops = case.draw(number)
     found, other = judged(case, ops), judged(case, disguises.followed(ops, *case.after))

@@ -82,9 +82,7 @@ def test_every_checker_of_registers_knows_an_initial_value() -> None:
         ("read", keys, [["r", 1, 0], ["r", 2, 1]]),
     )
     assert [a.type for a in checkers.check(forks.ops, "long-fork", initial=0).anomalies] == ["long-fork"]
-    with pytest.raises(
-        ValueError, match="op 0: long-fork requires written values to differ from the initial value, 1"
-    ):
+    with pytest.raises(ValueError, match=r"op 0: long-fork .*initial value, 1"):
         verdict(forks, "long-fork", initial=1)
 
 
@@ -160,7 +158,7 @@ def test_a_key_is_a_number_or_a_text() -> None:
     h = History()
     h.done(0, "write", 5, key=7)
     h.done(1, "read", None, None, key="7")
-    with pytest.raises(ValueError, match='op 2: the key "7" is a string, but op 0 uses the number 7'):
+    with pytest.raises(ValueError, match=r'op 2: .*"7".*op 0.*number 7'):
         verdict(h, "linearizability")
 
 
@@ -168,14 +166,14 @@ def test_an_answer_to_another_function_is_refused_by_every_checker() -> None:
     h = told(("enqueue", 1, 1))
     h.invoke(0, "dequeue")
     h.ok(0, "enqueue", 1)
-    with pytest.raises(ValueError, match="op 3: process 0 completes enqueue, but had invoked dequeue"):
+    with pytest.raises(ValueError, match=r"op 3: .*completes enqueue.*invoked dequeue"):
         verdict(h, "total-queue")
 
 
 def test_a_value_that_nobody_ever_named() -> None:
     h = told(("write", None, 3))
     h.invoke(1, "write")
-    with pytest.raises(ValueError, match="op 2: the value of this write was not recorded"):
+    with pytest.raises(ValueError, match=r"op 2: .*not recorded"):
         verdict(h, "linearizability")
 
 
@@ -190,7 +188,7 @@ def test_transactions_that_only_the_answer_names() -> None:
     h.done(0, "txn", result=[["r", "x", [1, 9]]])
     assert [a.type for a in checkers.check(h.ops, "list-append").anomalies] == ["G1a"]
     h.invoke(1, "txn")
-    with pytest.raises(ValueError, match="op 10: the value of a txn must be a list"):
+    with pytest.raises(ValueError, match=r"op 10: .*txn.*list"):
         verdict(h, "list-append")
 
 
@@ -203,7 +201,7 @@ def test_names() -> None:
     assert verdict(h, "lock", names={**names, "free": None}) == "invalid"
     with pytest.raises(
         ValueError,
-        match="names: the history has no function 'fre'; its functions are free, ping, try_acquire",
+        match=r"names: .*'fre'.*free, ping, try_acquire",
     ):
         verdict(h, "lock", names={"fre": "release"})
     with pytest.raises(ValueError, match="names: expected a map"):

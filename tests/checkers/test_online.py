@@ -10,7 +10,7 @@ from checkers import registry
 from checkers.columns import History
 from checkers.history import Op
 from checkers.record import Record
-from tests.checkers.scrambles import scramble
+from tests.checkers.random_histories import scramble
 from tests.sample_size import sized
 
 CASES: list[tuple[str, str, dict[str, Any]]] = [

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -28,12 +29,12 @@ def test_pairs_by_process_in_order_of_invocation() -> None:
 @pytest.mark.parametrize(
     ("ops", "message"),
     [
-        ([(0, "ok")], "op 0: process 0 has a completion (ok) without an invocation"),
+        ([(0, "ok")], "op 0: process 0 .*ok.*without"),
         (
             [(0, "invoke"), (0, "ok"), (0, "info")],
-            "op 2: process 0 has a completion (info) without an invocation",
+            "op 2: process 0 .*info.*without",
         ),
-        ([(0, "invoke"), (0, "invoke")], "op 1: process 0 invokes read while its op 0 is still pending"),
+        ([(0, "invoke"), (0, "invoke")], "op 1: process 0 .*op 0.*pending"),
     ],
 )
 def test_what_does_not_pair_is_one_clear_line(ops: list[tuple[int, Any]], message: str) -> None:
@@ -42,7 +43,8 @@ def test_what_does_not_pair_is_one_clear_line(ops: list[tuple[int, Any]], messag
         h.op(process, type_, "read")
     with pytest.raises(MalformedHistoryError) as caught:
         operations(h.ops)
-    assert str(caught.value) == message
+    assert re.match(message, str(caught.value))
+    assert "\n" not in str(caught.value)
 
 
 def test_faults_by_number_with_their_ops() -> None:

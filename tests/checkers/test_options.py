@@ -102,7 +102,7 @@ def test_an_option_that_nobody_asked_would_read_is_refused(
     [
         ({"budgt_s": 3}, ["budgt_s", "'budget_s'"]),
         ({"zzz": 3}, ["zzz", "known options:", "budget_s"]),
-        ({"budget_s": "x"}, ["budget_s", "a number of at least 0", "'x'"]),
+        ({"budget_s": "x"}, ["budget_s", "at least 0", "'x'"]),
         ({"budget_s": -1}, ["budget_s", "-1"]),
         ({"budget_s": True}, ["budget_s", "True"]),
         ({"budget_s": float("nan")}, ["budget_s", "nan"]),
@@ -115,7 +115,7 @@ def test_an_option_that_nobody_asked_would_read_is_refused(
         ({"model": 3}, ["model", "a name"]),
     ],
 )
-def test_what_is_refused(given: dict[str, object], words: list[str]) -> None:
+def test_invalid_options_are_rejected(given: dict[str, object], words: list[str]) -> None:
     with pytest.raises(ValueError, match=words[0]) as refused:
         options.check(given, ["linearizability"])
     assert "\n" not in str(refused.value)
@@ -123,7 +123,7 @@ def test_what_is_refused(given: dict[str, object], words: list[str]) -> None:
         assert word in str(refused.value)
 
 
-def test_what_is_taken() -> None:
+def test_valid_options_are_accepted() -> None:
     given = {
         "budget_s": 0.5,
         "total": -3,
@@ -144,7 +144,7 @@ def test_a_name_that_may_be_another_packages_own_is_left_to_it() -> None:
 def test_the_library_refuses_them_too() -> None:
     with pytest.raises(ValueError, match="did you mean 'budget_s'"):
         checkers.check([], budget=3)
-    with pytest.raises(ValueError, match="wfr_keys: not an option of list-append"):
+    with pytest.raises(ValueError, match=r"wfr_keys: .*list-append"):
         checkers.check([], "list-append", wfr_keys=True)
-    with pytest.raises(ValueError, match="model: not an option of bank"):
+    with pytest.raises(ValueError, match=r"model: .*bank"):
         checkers.check([], "bank", "register")

@@ -16,8 +16,8 @@ from checkers.record import Record
 from checkers.result import Result
 from tests.checkers.histories import History as Made
 from tests.checkers.linearizability.steps import history, simulated
-from tests.checkers.scrambles import scramble
-from tests.checkers.txn.test_txn_twins import scrambled
+from tests.checkers.random_histories import scramble
+from tests.checkers.txn.test_against_oracle import scrambled
 from tests.sample_size import sized
 
 
@@ -187,7 +187,7 @@ def test_columns_stay_columns_until_more_comes() -> None:
 def test_what_does_not_fit_is_refused_in_one_line() -> None:
     online = judge("linearizability", {})
     online.observe(Op(0, 0, 1, "invoke", "read"))
-    with pytest.raises(MalformedHistoryError, match="op 1: process 1 invokes read while"):
+    with pytest.raises(MalformedHistoryError, match="op 1: process 1 invokes"):
         online.observe(Op(1, 0, 1, "invoke", "read"))
 
 

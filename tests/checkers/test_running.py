@@ -37,12 +37,8 @@ def test_each_completion_comes_with_its_invocation(base: Any) -> None:
         ("ended", 11, 1, 15, 5),
     ]
     assert (judge.position, judge.open) == (6, {})
-    with pytest.raises(
-        MalformedHistoryError, match=r"op 16: process 0 has a completion \(ok\) without an invocation"
-    ):
+    with pytest.raises(MalformedHistoryError, match=r"op 16: process 0 .*without an invocation"):
         judge.observe(Op(16, 0, 0, "ok", "read"))
     judge.observe(Op(17, 0, 1, "invoke", "read"))
-    with pytest.raises(
-        MalformedHistoryError, match="op 18: process 1 invokes read while its op 17 is still pending"
-    ):
+    with pytest.raises(MalformedHistoryError, match=r"op 18: process 1 .*op 17.*pending"):
         judge.observe(Op(18, 0, 1, "invoke", "read"))

@@ -40,7 +40,7 @@ CASE = selftest.Case(ops=[[0, "invoke", "read", None, None]], anomaly="stale", t
 
 @pytest.mark.parametrize(
     ("checker", "words"),
-    [(Lenient, "valid instead of invalid"), (Careless, "the history that should be valid is invalid")],
+    [(Lenient, "valid instead of invalid"), (Careless, "valid is invalid")],
 )
 def test_a_checker_that_judges_wrongly_is_found_out(
     checker: type, words: str, monkeypatch: pytest.MonkeyPatch

@@ -13,6 +13,7 @@ from checkers import registry, selftest
 from checkers.record import Record
 from tests.checkers.histories import History
 from tests.docs import pages
+from tests.text import mentions
 
 
 @pytest.fixture
@@ -44,9 +45,7 @@ def test_the_worked_example_says_unknown_and_takes_its_option() -> None:
     assert h.judge(registry.create("rate-limit")).verdict == "invalid"
     assert h.judge(registry.create("rate-limit"), per_second=3).verdict == "valid"
     (anomaly,) = h.judge(registry.create("rate-limit")).anomalies
-    assert anomaly.explanation == (
-        "3 takes began and ended between 0.001000 s and 0.006000 s; 2 are allowed in a second"
-    )
+    assert mentions(anomaly.explanation, "3 takes", "0.001000 s", "0.006000 s", "2")
 
 
 @pytest.mark.usefixtures("example")

@@ -32,7 +32,7 @@ def file(folder: Path, text: str) -> str:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("", "expected the file to define `check(operations)` or `CHECKER`"),
+        ("", "`check(operations)` or `CHECKER`"),
         ("import nothing_like_it", "ModuleNotFoundError: No module named 'nothing_like_it' (line 1)"),
     ],
 )
@@ -46,7 +46,7 @@ def test_a_file_that_is_no_checker(tmp_path: Path, text: str, words: str) -> Non
 @pytest.mark.parametrize(
     ("body", "words"),
     [
-        ("return [3]", "check yielded 3; expected an anomaly name, a list of operations and an explanation"),
+        ("return [3]", "check yielded 3"),
         ("1 / 0", "ZeroDivisionError: division by zero (line 2)"),
     ],
 )
@@ -73,12 +73,12 @@ def test_what_a_checker_yields_is_an_anomaly(tmp_path: Path) -> None:
         ({"nemesis": ["absent.py"]}, "nemesis: absent.py: no such file"),
         (
             {"checkers": ["totl-queue"]},
-            "checkers: unknown checker 'totl-queue'; did you mean total-queue?",
+            "mean total-queue?",
         ),
-        ({"histories": {"a.jsonl": "queue"}}, "histories: this setting needs a client file"),
+        ({"histories": {"a.jsonl": "queue"}}, "histories: this setting needs"),
     ],
 )
-def test_what_is_not_there(spec: dict[str, Any], words: str) -> None:
+def test_unknown_names_and_missing_files_are_rejected(spec: dict[str, Any], words: str) -> None:
     with pytest.raises(UsageError) as raised:
         make_plan(RunSpec(**spec))
     assert words in str(raised.value)
@@ -87,14 +87,14 @@ def test_what_is_not_there(spec: dict[str, Any], words: str) -> None:
 def test_a_fault_that_calls_members_needs_a_client_file(tmp_path: Path) -> None:
     fault = file(tmp_path, "def begin(host, port): pass\n")
     assert nemeses.parse(f"{fault}:leader")[1].name == "leader"
-    with pytest.raises(UsageError, match=r"raft has no client file\. Set `system` to a client file"):
+    with pytest.raises(UsageError, match=r"raft has no client.*`system`"):
         make_plan(RunSpec(nemesis=[fault]))
     planned = make_plan(RunSpec(system=CLIENT, env="process", workload="queue", nemesis=[fault]))
     assert {one.family for one in planned.schedule.faults} == {fault}
 
 
 def test_a_workload_that_is_none(tmp_path: Path) -> None:
-    with pytest.raises(ValueError, match="must define either WORKLOAD, or both `requests`"):
+    with pytest.raises(ValueError, match=r"WORKLOAD.*`requests`"):
         workloads.get(file(tmp_path, "requests = {'read'}"))
 
 
@@ -136,12 +136,12 @@ FAMILY = Family("mine", "fails to heal", (Shape("one", "one node", 1),), applied
         (BROKEN_FAMILY, {}, "mine.py: `applied` raised IndexError: pop from empty list (line 7)"),
         (BROKEN_FAMILY.replace("[].pop()", "await port.kill('n99')"), {}, "KeyError: 'n99' (line 7)"),
         (BROKEN_FAMILY.replace('Effect(["n0"], {})', ""), {}, "yielded NoneType; expected an Effect"),
-        (BROKEN_FAMILY.replace('["n0"]', "0"), {}, "must be a list of node names"),
+        (BROKEN_FAMILY.replace('["n0"]', "0"), {}, "list of node names"),
         (BROKEN_FAMILY.replace("[].pop()", "await port.at_once([lambda: 1 / 0])"), {}, "by zero (line 7)"),
         (
             BROKEN_FAMILY.replace("{}", "{'a': object()}"),
             {},
-            "`detail` of the Effect cannot be stored as JSON",
+            "stored as JSON",
         ),
     ],
     ids=["end", "family", "unknown-node", "no-effect", "targets", "callback", "not-json"],

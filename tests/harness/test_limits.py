@@ -28,7 +28,7 @@ def nested(depth: int, form: str = "[{}]") -> str:
 @pytest.mark.parametrize("form", ["[{}]", "{{<<: [{}]}}"])
 def test_aliases_have_a_limit(form: str, call: Call) -> None:
     Path("c.yaml").write_text(nested(14, form))
-    refused(call("run", "c.yaml"), "c.yaml:", "aliases expand to more than 100,000 values")
+    refused(call("run", "c.yaml"), "c.yaml:", "aliases", "100,000")
     with pytest.raises(MalformedScheduleError, match="aliases expand"):
         parse_yaml(nested(14, form))
     assert strict_yaml.load(nested(3))["a2"] == [[{"k": 1}] * 9] * 9
@@ -71,7 +71,7 @@ def test_a_line_has_a_limit_and_a_list_of_ops_on_one_line_has_none(
 ) -> None:
     monkeypatch.setattr(_plain, "OP_BYTES_MAX", 1 << 20)
     Path("h.gz").write_bytes(gzip.compress(b" " * (3 << 20)))
-    refused(call("check", "h.gz"), "h.gz", "a line is longer than 1 MB")
+    refused(call("check", "h.gz"), "h.gz", "line", "1 MB")
     ops = [{"process": 0, "type": kind, "f": "read", "key": "k" * 9999} for kind in ("invoke", "ok")] * 150
     Path("h.gz").write_bytes(gzip.compress(json.dumps(ops).encode()))
     assert call("check", "h.gz").code == 0

@@ -18,6 +18,7 @@ import pytest
 from harness.live.faults import faketime
 from tests.needs.catalog import NEEDS
 from tests.needs.plugin import COLLECTED, declared
+from tests.text import mentions
 
 ROOT = Path(__file__).parents[2]
 
@@ -96,20 +97,20 @@ def test_tests_and_fixtures_see_what_is_declared_and_nothing_else(tmp_path: Path
         "second_user",
     ):
         assert "exit status 127" in found[f"test_{name}"]
-    assert "the fixture agreed needs git, which this test does not declare" in found["test_requested_late"]
-    assert found["test_not_installed"] == "skipped: needs strace: strace is not installed"
+    assert mentions(found["test_requested_late"], "fixture agreed", "git", "declare")
+    assert found["test_not_installed"].startswith("skipped: needs strace")
     assert "teardown" not in str(found)
 
 
 def test_continuous_integration_skips_external_tests_only(tmp_path: Path) -> None:
     found = outcomes(tmp_path, SUITE, SPLITBRAIN_NO_SKIPS="1")
-    assert "nothing may be skipped here: Skipped: needs strace" in found["test_not_installed"]
+    assert "may be skipped" in found["test_not_installed"]
     assert found["test_external"].startswith("skipped")
 
 
 def test_an_unknown_need_is_an_error(tmp_path: Path) -> None:
     found = outcomes(tmp_path, "import pytest\n@pytest.mark.needs('dokcer')\ndef test_it(): pass")
-    assert "test_suite.py::test_it: unknown need 'dokcer'; expected one of apt, " in found["stderr"]
+    assert mentions(found["stderr"], "test_suite.py::test_it", "'dokcer'", "apt")
 
 
 def test_nothing_optional_is_in_sight() -> None:

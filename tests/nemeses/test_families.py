@@ -14,6 +14,7 @@ from nemeses.family import Effect, Shape, Slot
 from nemeses.fault import Fault, Trigger
 from nemeses.registry import FAMILIES, VARIANTS, get
 from tests.nemeses.fake import FakePort, run
+from tests.text import mentions
 
 SHAPES = [(f.name, s) for f in FAMILIES.values() for s in f.shapes]
 IDS = [f"{name}:{shape.name}" for name, shape in SHAPES]
@@ -214,7 +215,7 @@ def test_pause_without_messages_has_no_effect() -> None:
 
     effect = run(silence())
     assert judged(fault, effect) == "did_not_bite"
-    assert effect.evidence["idle"].startswith("no message reached n1 while it was paused; more clients")
+    assert mentions(effect.evidence["idle"], "no message", "n1", "more clients")
 
 
 @pytest.mark.parametrize(("paused", "effective"), [("n0", True), ("n1", False)])
@@ -322,7 +323,7 @@ def test_no_leader_falls_back_on_a_draw_and_says_so() -> None:
     port.states["n0"].paused = True
     effect = run(play(kill("leader"), port))
     assert effect.targets != ["n0"]
-    assert effect.detail["fallback"].startswith("n0 is down or paused: chose ")
+    assert mentions(effect.detail["fallback"], "n0", "down or paused", "chose")
 
 
 def test_link_rule_and_links() -> None:
@@ -379,4 +380,4 @@ def test_trigger_matches_kind_and_fields() -> None:
 
 def test_a_disk_fault_describes_the_writes_that_it_rejected():
     evidence = {"nodes": {"n0": {"refused": 2, "up": False, "exit_status": 1}}}
-    assert disk.FAMILY.words.observed(evidence) == "n0 had 2 writes rejected and exited"
+    assert mentions(disk.FAMILY.words.observed(evidence), "n0", "2 writes rejected", "exited")

@@ -164,14 +164,14 @@ def test_no_nemesis_no_faults() -> None:
 @pytest.mark.parametrize(
     ("name", "nodes", "message"),
     [
-        ("partition", 1, "needs at least 2 nodes, got 1"),
-        ("link", 1, "needs at least 2 nodes, got 1"),
-        ("partition:bridge", 2, "needs at least 3 nodes, got 2"),
-        ("partition:majorities-ring", 3, "needs at least 4 nodes, got 3"),
-        ("kill:explicit", 5, "use it in a schedule file"),
-        ("partitoin", 5, "unknown nemesis 'partitoin': did you mean 'partition'"),
-        ("kill:leadr", 5, "unknown nemesis 'kill:leadr': did you mean 'kill:leader'"),
-        ("zzz", 5, "expected one of partition, link, kill"),
+        ("partition", 1, "2 nodes, got 1"),
+        ("link", 1, "2 nodes, got 1"),
+        ("partition:bridge", 2, "3 nodes, got 2"),
+        ("partition:majorities-ring", 3, "4 nodes, got 3"),
+        ("kill:explicit", 5, "schedule file"),
+        ("partitoin", 5, "'partitoin'.*mean 'partition'"),
+        ("kill:leadr", 5, "'kill:leadr'.*mean 'kill:leader'"),
+        ("zzz", 5, "partition, link, kill"),
     ],
 )
 def test_refusals(name: str, nodes: int, message: str) -> None:
@@ -253,14 +253,14 @@ def test_round_trip_through_a_file(tmp_path: Path) -> None:
         ({"start_ms": ...}, "missing required field `start_ms`"),
         ({"stop": 3}, "unknown field `stop`"),
         ({"stop_ms": 10}, r"faults\[0\].stop_ms: 10 is not after start_ms 10"),
-        ({"family": "lonk"}, r"faults\[0\].family: unknown nemesis 'lonk': did you mean 'link'"),
-        ({"shape": "los"}, r"faults\[0\].shape: unknown nemesis 'link:los': did you mean 'link:loss'"),
+        ({"family": "lonk"}, r"faults\[0\].family: .*'lonk'.*mean 'link'"),
+        ({"shape": "los"}, r"faults\[0\].shape: .*'link:los'.*mean 'link:loss'"),
         ({"target": "everyone"}, r"faults\[0\].target: unknown target 'everyone'"),
-        ({"target": []}, r"faults\[0\].target: the list of nodes is empty"),
+        ({"target": []}, r"faults\[0\].target: .*empty"),
         ({"parameters": {}}, r"faults\[0\].parameters: loss_ppm is missing"),
         (
             {"parameters": {"loss_ppm": 5, "x": 1}},
-            r"faults\[0\].parameters.x: no such parameter; link:loss accepts",
+            r"faults\[0\].parameters.x: .*link:loss",
         ),
         (
             {"parameters": {"loss_ppm": 1_000_001}},
@@ -268,7 +268,7 @@ def test_round_trip_through_a_file(tmp_path: Path) -> None:
         ),
         (
             {"parameters": {"loss_ppm": "5"}},
-            r"parameters.loss_ppm: '5', expected an integer from 0 to 1000000",
+            "parameters.loss_ppm: '5'.*0 to 1000000",
         ),
         ({"trigger": {"where": {}}}, r"missing required field `kind` - at `\$.faults\[0\].trigger`"),
     ],

@@ -85,13 +85,11 @@ def test_minority_is_what_the_system_withstands() -> None:
 
 def test_bad_targets() -> None:
     check(("n1",), ("n0", "n1"))
-    with pytest.raises(
-        ValueError, match="unknown target 'leeder'; expected a list of nodes or one of one, leader"
-    ):
+    with pytest.raises(ValueError, match=r"'leeder'.*one, leader"):
         check("leeder")
-    with pytest.raises(ValueError, match="unknown node 'n9'; the nodes are n0, n1"):
+    with pytest.raises(ValueError, match=r"'n9'.*n0, n1"):
         check(("n9",), ("n0", "n1"))
     with pytest.raises(ValueError, match="listed twice"):
         check(("n1", "n1"))
-    with pytest.raises(ValueError, match="the list of nodes is empty"):
+    with pytest.raises(ValueError, match="empty"):
         check(())

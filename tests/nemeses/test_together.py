@@ -35,7 +35,7 @@ def test_where_no_member_may_fail_faults_come_one_at_a_time(nodes: int) -> None:
         assert overlaps(planned(seed, nodes, "kill:one", "pause:one", "clock")) == 0
 
 
-def test_three_members_bear_one_loss_at_a_time_for_most_of_the_time() -> None:
+def test_three_nodes_mostly_lose_only_one_at_a_time() -> None:
     three = sum(overlaps(planned(seed, 3, "kill:one", "pause:one")) for seed in range(20))
     seven = sum(overlaps(planned(seed, 7, "kill:one", "pause:one")) for seed in range(20))
     assert 0 < 2 * three < seven

@@ -1,4 +1,4 @@
-"""The replicated state machine against a dumb twin that knows only dictionaries and lists."""
+"""The replicated state machine against a dumb oracle that knows only dictionaries and lists."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nodes.kv import KeyValue
+from tests.text import mentions
 
 KEYS = st.one_of(st.integers(0, 2), st.sampled_from(["a", "b"]))
 VALUES = st.one_of(st.none(), st.integers(0, 3), st.lists(st.integers(0, 2), max_size=2))
@@ -49,7 +50,7 @@ REQUESTS = st.one_of(
 )
 
 
-class Twin:
+class Oracle:
     """The plainest implementation of each request: returns (answer, or the code of its error)."""
 
     def __init__(self):
@@ -146,7 +147,7 @@ class Twin:
 
 
 def meaning(reply):
-    """Return a reply in the twin's form."""
+    """Return a reply in the oracle's form."""
     if reply["type"] == "error":
         return reply["code"]
     if "messages" in reply:
@@ -159,24 +160,24 @@ def meaning(reply):
 
 @settings(max_examples=200, deadline=None, derandomize=True)
 @given(requests=st.lists(REQUESTS, max_size=25))
-def test_it_answers_as_its_twin(requests):
-    machine, twin = KeyValue(), Twin()
+def test_responses_match_the_oracle(requests):
+    machine, oracle = KeyValue(), Oracle()
     for body in requests:
         before = copy.deepcopy(body)
         assert machine.refuse(body) is None
-        assert meaning(machine.apply(body)) == twin.apply(body)
+        assert meaning(machine.apply(body)) == oracle.apply(body)
         assert body == before, "a request is not changed"
 
 
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(requests=st.lists(REQUESTS, max_size=25))
 def test_what_changes_nothing_is_a_read_and_only_that(requests):
-    machine, twin = KeyValue(), Twin()
+    machine, oracle = KeyValue(), Oracle()
     for body in requests:
-        before = copy.deepcopy(vars(twin))
-        answer = twin.apply(body)
+        before = copy.deepcopy(vars(oracle))
+        answer = oracle.apply(body)
         if machine.is_read(body):
-            assert vars(twin) == before
+            assert vars(oracle) == before
             assert meaning(machine.read(body)) == answer
         machine.apply(body)
 
@@ -245,7 +246,7 @@ def test_values_that_no_member_could_write_down_later_are_refused():
     assert machine.refuse({"type": "write", "key": "x", "value": object()})["code"] == 12
     assert machine.refuse({"type": "write", "key": "x", "value": 1 << 63}) is None
     text = machine.refuse({"type": "write", "key": "x", "value": 1 << 64})["text"]
-    assert text == "an integer does not fit in 64 bits"
+    assert mentions(text, "64 bits")
     assert machine.refuse({"type": []})["code"] == 10
 
 

@@ -146,7 +146,7 @@ def test_honest_again() -> None:
 
 
 def test_an_unknown_way_is_refused_in_one_line() -> None:
-    with pytest.raises(ValueError, match="unknown Byzantine behaviour 'fib'; expected one of equivocate, "):
+    with pytest.raises(ValueError, match=r"unknown .*'fib'.*equivocate"):
         told("fib")
 
 

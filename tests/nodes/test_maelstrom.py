@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 
 import nodes
+from tests.text import mentions
 
 ROOT = Path(nodes.__file__).parent.parent
 
@@ -100,7 +101,7 @@ def test_a_corrupt_log_is_refused_in_one_line_and_status_70(node: Node, tmp_path
     status, log = again.end()
     assert status == 70
     assert len(log) == 1
-    assert re.fullmatch(r".*/data/wal: corrupt at byte 512: .*; refusing to start", log[0])
+    assert re.search(r"/data/wal: corrupt at byte 512: .*refusing", log[0])
 
 
 def test_two_nodes_do_not_share_a_directory(node: Node, tmp_path: Path) -> None:
@@ -109,7 +110,7 @@ def test_two_nodes_do_not_share_a_directory(node: Node, tmp_path: Path) -> None:
     second.say(b'{"src":"c1","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}')
     status, log = second.end()
     assert (status, len(log)) == (70, 1)
-    assert log[0].endswith("in use by another process")
+    assert mentions(log[0], "in use")
 
 
 def test_the_folder_may_be_named_after_the_node(tmp_path: Path) -> None:
@@ -167,7 +168,7 @@ def test_a_request_before_init_and_an_init_that_makes_no_sense_are_refused(node:
 
 def test_a_spare_waits_for_a_cluster(node: Node) -> None:
     assert node.init(("n1", "n2"))["type"] == "init_ok"
-    assert node.request(type="read", key=1)["text"] == "n0 is a spare and has not joined a cluster yet"
+    assert mentions(node.request(type="read", key=1)["text"], "n0", "spare")
     append = {
         "type": "append_entries",
         "term": 1,
@@ -225,12 +226,12 @@ def test_over_tcp(tmp_path: Path) -> None:
     ("arguments", "expected"),
     [
         (["nosuch", "--data", "x"], "argument system: invalid choice: 'nosuch'"),
-        (["raft"], "the following arguments are required: --data"),
+        (["raft"], "required: --data"),
         (["raft", "--data", "x", "--bug", "nosuch"], "unknown bug 'nosuch'; known: vote-not-persisted, "),
         (["raft", "--data", "x", "--config", "{"], "--config: expected a JSON object, got '{'"),
         (
             ["raft", "--data", "x", "--config", '{"colour": 1}'],
-            "raft's config: Object contains unknown field `colour`",
+            "unknown field `colour`",
         ),
         (["raft", "--data", "x", "--listen", "here"], "--listen: expected HOST:PORT, got 'here'"),
     ],

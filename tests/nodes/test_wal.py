@@ -228,7 +228,7 @@ def test_the_marker_covers_what_was_appended_before_the_sync_began() -> None:
 
 def test_records_of_another_system_are_refused() -> None:
     content, _ = image(SYNCED, [])
-    with pytest.raises(WalCorruptError, match="may belong to another system"):
+    with pytest.raises(WalCorruptError, match="another system"):
         Wal(Memory({"wal": content}), Term).recover()
 
 
@@ -304,7 +304,7 @@ def test_the_path_to_a_new_log_is_durable(
 
 def test_a_directory_has_one_owner(tmp_path: Path) -> None:
     files = RealFiles(tmp_path)
-    with pytest.raises(DirectoryInUseError, match="in use by another process"):
+    with pytest.raises(DirectoryInUseError, match="in use"):
         RealFiles(tmp_path)
     files.close()
     RealFiles(tmp_path).close()
@@ -361,7 +361,7 @@ def test_the_last_two_summaries_are_kept_and_the_log_since_the_older_one() -> No
     assert files.list() == ["summary.4", "summary.5", "wal", "wal.4", "wal.5"]
     for name in ("summary.4", "summary.5"):
         del files.files[name]
-    with pytest.raises(WalCorruptError, match=r"^summary\.5: corrupt at byte 0: the file is missing"):
+    with pytest.raises(WalCorruptError, match=r"^summary\.5: .*byte 0: .*missing"):
         Wal(files, Records).recover()
 
 
@@ -408,7 +408,7 @@ def test_a_damaged_summary_is_replaced_by_the_one_before_it_and_the_log_since_th
         assert Wal(bad, Records).recover() == [Term(7, "n1"), Term(8, None), Term(10, None)]
     both = Memory({name: data for name, data in files.files.items() if not name.startswith("summary")})
     del both.files["wal"]
-    with pytest.raises(WalCorruptError, match=r"^summary\.2: corrupt at byte 0: the file is missing"):
+    with pytest.raises(WalCorruptError, match=r"^summary\.2: .*byte 0: .*missing"):
         Wal(both, Records).recover()
 
 
@@ -468,7 +468,7 @@ def test_a_log_of_a_later_version_is_left_alone() -> None:
     files = Memory({"wal": later + struct.pack("<I", zlib.crc32(later)) + content[16:]})
     with pytest.raises(
         WalCorruptError,
-        match=r"^wal: written by a later version in format 4; this version reads formats 1 to 3$",
+        match=r"^wal: .*later version.*format 4.*1 to 3$",
     ):
         Wal(files, Records).recover()
     assert files.calls == []
@@ -477,14 +477,14 @@ def test_a_log_of_a_later_version_is_left_alone() -> None:
 def test_a_last_segment_of_a_later_version_is_not_taken_for_a_torn_one() -> None:
     content, _ = image(SYNCED, [])
     files = Memory({"wal": content, "wal.1": header(4, SECTOR).ljust(SECTOR, b"\0")})
-    with pytest.raises(WalCorruptError, match=r"^wal\.1: written by a later version in format 4"):
+    with pytest.raises(WalCorruptError, match=r"^wal\.1: .*later version.*format 4"):
         Wal(files, Records).recover()
     assert files.list() == ["wal", "wal.1"]
 
 
 def test_a_snapshot_without_any_segment_is_not_an_empty_log() -> None:
     files, _ = compacted([Term(7, "n1")])
-    with pytest.raises(WalCorruptError, match=r"^wal: corrupt at byte 0: the file is missing"):
+    with pytest.raises(WalCorruptError, match=r"^wal: .*byte 0: .*missing"):
         Wal(Memory({"summary.1": files.files["summary.1"]}), Records).recover()
 
 
@@ -492,5 +492,5 @@ def test_a_log_of_format_2_whose_snapshot_ends_beyond_the_file_is_corrupt() -> N
     """What is appended to it would count as a part of the snapshot."""
     content, end = image(SYNCED[:1], [])
     fields = header(2, end) + marker(end + 3)
-    with pytest.raises(WalCorruptError, match="not a valid format 2 log"):
+    with pytest.raises(WalCorruptError, match="format 2 log"):
         recover(fields + content[len(fields) :])

@@ -92,7 +92,7 @@ def test_a_sound_board_finishes_every_task_once(unanswered: int) -> None:
         ("renewals come late", "stale-token-accepted"),
         ("results count twice", "finished-twice"),
         ("finished tasks come again", "reopened"),
-        ("a claim takes two tasks", "held-by-nobody"),
+        ("a claim takes two tasks", "held-by-nobody"),  # data
         ("tasks are lost", "lost-task"),
         ("dead workers keep tasks", "withheld"),
     ],

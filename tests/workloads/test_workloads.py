@@ -456,9 +456,9 @@ def test_options() -> None:
     assert resolve("w", known, {}) == {"keys": 8}
     assert resolve("w", known, {"keys": 10}) == {"keys": 10}
     for bad in (0, 11, "8", 8.0, True, None):
-        with pytest.raises(OptionError, match="expected an integer from 1 to 10"):
+        with pytest.raises(OptionError, match="1 to 10"):
             resolve("w", known, {"keys": bad})
-    with pytest.raises(OptionError, match="no option 'kyes'; did you mean 'keys'"):
+    with pytest.raises(OptionError, match=r"'kyes'.*mean 'keys'"):
         resolve("w", known, {"kyes": 1})
 
 

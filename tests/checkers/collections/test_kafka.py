@@ -13,7 +13,7 @@ from checkers.history import MalformedHistoryError, Op
 from checkers.operations import operations
 from checkers.record import Record
 from tests.checkers.histories import History, types
-from tests.checkers.scrambles import scramble
+from tests.checkers.random_histories import scramble
 
 PLAIN = (
     "inconsistent-offsets",

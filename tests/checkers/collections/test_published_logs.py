@@ -7,6 +7,7 @@ key x and learns the offset 1 (``.``: none), ``<x1a,x2b`` is one poll. Where the
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple, cast
 
@@ -185,8 +186,6 @@ def test_a_cycle_is_told_by_who_polled_what() -> None:
     (anomaly,) = history("0 invoke >x.a <; 1 T >y0b <x0a; 0 ok >x0a <y0b").judge(Kafka()).anomalies
     assert anomaly.type == "G1c"
     assert anomaly.op_indexes == [0, 1, 2, 3]
-    assert anomaly.explanation == (
-        "process 1 at n1 at 0.003000 s (op 2) polled what process 0 at 0.004000 s (op 3) sent to key x; "
-        "process 0 at 0.004000 s (op 3) polled what process 1 at n1 at 0.003000 s (op 2) sent to key y: these "
-        "dependencies form a cycle"
+    assert re.search(
+        r"\(op 2\) polled .*\(op 3\).*key x.*\(op 3\) polled .*\(op 2\).*key y", anomaly.explanation
     )

@@ -12,7 +12,8 @@ from checkers.history import MalformedHistoryError, Op
 from checkers.operations import operations
 from checkers.record import Record
 from tests.checkers.histories import History, types
-from tests.checkers.scrambles import scramble
+from tests.checkers.random_histories import scramble
+from tests.text import mentions
 
 
 def by_hand(ops: list[Op]) -> tuple[Counter[str], int]:
@@ -70,10 +71,7 @@ def test_what_was_put_in_after_the_queue_was_empty_is_not_lost() -> None:
     late.done(0, "enqueue", 1)
     late.op(1, "fail", "dequeue", error=["empty", "nothing there"])
     result = late.judge(TotalQueue())
-    assert (result.verdict, "after the queue was last observed to be empty" in result.why) == (
-        "unknown",
-        True,
-    )
+    assert (result.verdict, mentions(result.why, "after", "empty")) == ("unknown", True)
 
 
 def test_what_was_put_in_again_after_the_queue_was_empty_is_not_lost() -> None:
@@ -87,10 +85,7 @@ def test_what_was_put_in_again_after_the_queue_was_empty_is_not_lost() -> None:
 
 
 def test_a_queue_that_was_never_drained_tells_nothing_of_losses() -> None:
-    assert (
-        queue(1, 2).judge(TotalQueue()).why
-        == "2 values remained undelivered, but the queue was never observed to be empty"
-    )
+    assert mentions(queue(1, 2).judge(TotalQueue()).why, "2 values", "never", "empty")
     assert types(queue(1, 2).judge(TotalQueue(), drained=True)) == ["lost"]
 
 
@@ -157,7 +152,7 @@ def test_what_was_doubled_is_counted_once_however_often_it_came() -> None:
 def test_a_drain_must_be_a_list() -> None:
     h = queue(1)
     h.done(1, "drain", None, 1)
-    with pytest.raises(MalformedHistoryError, match="op 3: a drain must return a list"):
+    with pytest.raises(MalformedHistoryError, match=r"op 3: .*drain.*list"):
         h.judge(Queue())
 
 

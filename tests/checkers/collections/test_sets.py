@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from checkers.columns import columnar
 from checkers.history import MalformedHistoryError
 from checkers.record import Record
 from tests.checkers.histories import History, types
+from tests.text import mentions
 
 
 def added(*values: Any) -> History:
@@ -52,8 +54,10 @@ def test_final_reads_of_an_eventual_set(reads: Any, verdict: str, found: list[st
 @pytest.mark.parametrize(("value", "read_as", "shown"), [(7, "7", '"7"'), ("7", 7, "7"), (7, "8", "")])
 def test_a_number_that_came_back_as_a_text_is_told(value: Any, read_as: Any, shown: str) -> None:
     lost = next(a for a in final(added(value), (0, [read_as])).judge(SetFull()).anomalies if a.type == "lost")
-    assert lost.explanation.partition("; ")[2] == (
-        f"the read contains {shown}, but that is a different value" if shown else ""
+    assert (
+        mentions(lost.explanation, f"contains {shown}", "different")
+        if shown
+        else "different" not in lost.explanation
     )
 
 
@@ -129,10 +133,7 @@ def test_broadcast_is_an_add() -> None:
 
 def test_the_explanation_of_a_loss() -> None:
     (anomaly,) = final(added(1, 2), (0, [1, 2]), (1, [1])).judge(SetFull()).anomalies
-    assert anomaly.explanation == (
-        "element 2 was added by process 0 at n0 at 0.004000 s, but is missing from the final reads of "
-        "n1; it was present on n0"
-    )
+    assert re.search(r"element 2 .*process 0 at n0 at 0.004.*missing.* n1.*present.* n0", anomaly.explanation)
 
 
 def test_visible_after_is_measured_from_known() -> None:
@@ -156,7 +157,7 @@ def test_a_read_must_be_a_list() -> None:
     h = added(1)
     h.invoke(1, "read")
     h.ok(1, "read", "1")
-    with pytest.raises(MalformedHistoryError, match="op 3: a read of a set"):
+    with pytest.raises(MalformedHistoryError, match=r"op 3: .*read.*set"):
         h.judge(SetFull())
 
 

@@ -11,7 +11,7 @@ from checkers.history import MalformedHistoryError, Op
 from checkers.micro_ops import micro_ops, outcome
 from checkers.operations import operations
 from checkers.txn.micro import NAMES
-from tests.checkers.scrambles import Draw
+from tests.checkers.random_histories import Draw
 from tests.sample_size import sized
 
 VALUES = (1, 1.0, True, "1", None, [], [1], [[1]], [["q", "x", 1]], [["r", "x"]], {"a": 1}, 1 << 70)

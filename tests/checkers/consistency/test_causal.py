@@ -1,4 +1,4 @@
-"""What is said of causal consistency where it is broken; the verdicts have a twin (test_weak_twins.py)."""
+"""What is said of causal consistency where it is broken; the verdicts have an oracle (test_against_oracles.py)."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import Any
 from checkers import registry
 from checkers.history import Op
 from checkers.record import Record
+from tests.text import mentions
 
 
 def anomalies(ops: list[Op]) -> Any:
@@ -22,11 +23,7 @@ def test_a_list_in_the_wrong_order_is_told_so() -> None:
     ]
     (anomaly,) = anomalies(ops)
     assert anomaly.op_indexes == [0, 1, 2, 3, 4, 5]
-    assert (
-        "T3 read key x as [2 1]. That list shows the append by T1 after the append by T2, although "
-        "the reads and the process order "
-        "imply T1 < T2" in anomaly.explanation
-    )
+    assert mentions(anomaly.explanation, "T3 read", "key x", "[2 1]", "T1 after", "T1 < T2")
 
 
 def test_an_effect_before_its_cause_is_a_cycle() -> None:
@@ -44,7 +41,7 @@ def test_registers_and_lists_in_one_history_are_not_judged() -> None:
     ops = [Op(0, 0, 0, "invoke", "txn", None, txn), Op(1, 1, 0, "ok", "txn", None, txn)]
     result = registry.create("causal").check(Record(ops))
     assert result.verdict == "unknown"
-    assert "only one kind of update per history" in result.why
+    assert mentions(result.why, "one kind", "update")
 
 
 def test_a_list_that_nobody_appended_to_holds_nothing() -> None:

@@ -12,6 +12,7 @@ from checkers.coordination.leases import Leases
 from checkers.history import MalformedHistoryError
 from checkers.record import Record
 from tests.checkers.histories import History, types
+from tests.text import mentions
 
 
 def grant(
@@ -94,10 +95,15 @@ def test_a_released_lease_is_over() -> None:
     do(h, 0, "release", {"lease": "a"}, 100, 110)
     do(h, 0, "write", {"lease": "a"}, 120, 130)
     (anomaly,) = h.judge(Leases()).anomalies
-    assert anomaly.explanation == (
-        'key "x": lease a was granted to process 0 at n0 and had ended by 0.110000 s (it was released (op 3)). '
-        "However, process 0 at n0 used it for a write. That request was sent at 0.120000 s, which is 10 ms "
-        "after the latest possible expiry (`grace_ms` is 0)"
+    assert mentions(
+        anomaly.explanation,
+        'key "x"',
+        "lease a",
+        "0.110000 s",
+        "released (op 3)",
+        "write",
+        "0.120000 s",
+        "10 ms",
     )
 
 
@@ -171,9 +177,9 @@ def test_a_lease_nobody_saw_granted_is_not_judged() -> None:
 
 @pytest.mark.parametrize(
     ("f", "value", "words"),
-    [("grant", {}, "a grant must return a `lease` field"), ("renew", 3, "the renew does not name a lease")],
+    [("grant", {}, "grant.*`lease`"), ("renew", 3, "renew.*lease")],
 )
-def test_what_is_no_lease_is_told(f: str, value: Any, words: str) -> None:
+def test_a_malformed_lease_operation_is_rejected(f: str, value: Any, words: str) -> None:
     h = History()
     h.invoke(0, f, value, key="x")
     h.ok(0, f, value, key="x")

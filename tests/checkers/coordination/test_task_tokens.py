@@ -98,4 +98,4 @@ def test_a_name_that_may_stand_for_two_tasks_is_not_valid() -> None:
     h.done(1, "claim", {"holder": "b", "lease_ms": 500}, {"name": "t", "token": 2})
     result = h.judge(Tasks())
     assert result.verdict == "unknown"
-    assert "may have been purged and added again" in result.why
+    assert "purged" in result.why

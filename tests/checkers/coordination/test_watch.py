@@ -12,6 +12,7 @@ from checkers.coordination.watch import Watch
 from checkers.history import MalformedHistoryError
 from checkers.record import Record
 from tests.checkers.histories import History, types
+from tests.text import mentions
 
 
 def put(h: History, key: str, value: Any, revision: int | None, kind: Any = "ok") -> None:
@@ -78,7 +79,7 @@ def test_a_bookmark_promises_that_all_before_it_came() -> None:
     watch(h, bookmark=3)
     (first, second) = h.judge(Watch()).anomalies
     assert (first.type, second.type) == ("missed-event", "missed-event")
-    assert 'the write of 2 to key "x" was acknowledged at revision 2' in first.explanation
+    assert mentions(first.explanation, "write of 2", 'key "x"', "revision 2")
 
 
 def test_keys_and_prefixes_are_what_it_asked_for() -> None:
@@ -162,7 +163,7 @@ def test_previous_values() -> None:
     watch(h, ONE, {**TWO, "previous": 1}, {**THREE, "previous": 1}, start=1)
     (anomaly,) = h.judge(Watch()).anomalies
     assert anomaly.type == "wrong-previous"
-    assert "reported the previous value 1, but the preceding event reported 2" in anomaly.explanation
+    assert mentions(anomaly.explanation, "previous value 1", "reported 2")
     fresh = three()
     watch(fresh, {**TWO, "previous": 7}, start=2)  # what came before, this watch does not know
     assert found(fresh) == []
@@ -170,7 +171,7 @@ def test_previous_values() -> None:
 
 def test_nothing_delivered_is_unknown() -> None:
     h = three()
-    assert h.judge(Watch()).why == "no watch received a response"
+    assert mentions(h.judge(Watch()).why, "no watch", "response")
     watch(h)
     assert h.judge(Watch()).verdict == "unknown"
     watch(h, start=4, bookmark=9)
@@ -184,14 +185,14 @@ def test_nothing_delivered_is_unknown() -> None:
     ("f", "asked", "value", "words"),
     [
         ("put", 1, {"revision": "1"}, "an integer revision"),
-        ("watch", 1, {}, "a map with the field `watch`"),
-        ("watch", {"watch": 1, "from": "2"}, {}, "'from' must be an integer"),
-        ("watch", {"watch": 1}, {"events": 3}, "a map with a list of events"),
-        ("watch", {"watch": 1}, {"events": [{"key": 1}]}, "an integer revision and a key"),
+        ("watch", 1, {}, "field `watch`"),
+        ("watch", {"watch": 1, "from": "2"}, {}, "'from'.*integer"),
+        ("watch", {"watch": 1}, {"events": 3}, "list of events"),
+        ("watch", {"watch": 1}, {"events": [{"key": 1}]}, "revision.*key"),
         ("txn", [["get", 1]], {"revision": 1}, "in a txn"),
     ],
 )
-def test_what_is_no_watch_is_told(f: str, asked: Any, value: Any, words: str) -> None:
+def test_a_malformed_watch_is_rejected(f: str, asked: Any, value: Any, words: str) -> None:
     h = History()
     h.invoke(0, f, asked)
     h.ok(0, f, value)

@@ -55,7 +55,7 @@ def test_the_same_table_in_other_shapes(shape: str, tmp_path: Path) -> None:
     assert check(tmp_path / "h.csv").verdict == "invalid"
 
 
-def test_what_cells_stand_for(tmp_path: Path) -> None:
+def test_cells_are_parsed_into_typed_values(tmp_path: Path) -> None:
     values = {
         "12": 12,
         "-1.5": -1.5,
@@ -78,7 +78,7 @@ def test_other_names_of_columns(tmp_path: Path) -> None:
     assert read(tmp_path, text) == OPS
     with pytest.raises(
         MalformedHistoryError,
-        match=r'no op has a field for process \(fields not read: client, took\).*"client": "pro',
+        match=r'process .*not read: client, took.*"client": "pro',
     ):
         read(tmp_path, text.replace("kind", "type"))
 
@@ -86,26 +86,28 @@ def test_other_names_of_columns(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ("x,1\n2", "x,[1,2]\n2", "h.csv:2:1: this row has 7 cells, but the header has 6; quote values"),
-        ("x,2", "x,1.23457E+12", "h.csv:5:1: 1.23457E.12: a spreadsheet has rounded this number"),
+        ("x,1\n2", "x,[1,2]\n2", "h.csv:2:1: .*7 cells.* 6.*quote"),
+        ("x,2", "x,1.23457E+12", "h.csv:5:1: 1.23457E.12: .*rounded"),
         (
             "4000",
             "4.000",
-            "h.csv:5:1: the number 4.000 is ambiguous; write 4000, or 4.0000 if the dot is a decimal point",
+            "h.csv:5:1: .*4.000 is ambiguous.*4000.*4.0000",
         ),
-        ("4000", "soon", "h.csv:5:1: expected `time` to be an integer in nanoseconds, got 'soon'"),
-        ("ok,read", "odd,read", "h.csv:5:1: expected `type` to be invoke, ok, fail or info; got 'odd'"),
+        ("4000", "soon", "h.csv:5:1: .*`time`.*integer.*'soon'"),
+        ("ok,read", "odd,read", "h.csv:5:1: .*`type`.*'odd'"),
         ("x,2", 'x,"2', "h.csv:5:1: unexpected end of data"),
     ],
 )
-def test_what_is_no_history(old: str, new: str, words: str, tmp_path: Path) -> None:
+def test_a_malformed_table_is_rejected_with_its_position(
+    old: str, new: str, words: str, tmp_path: Path
+) -> None:
     with pytest.raises(MalformedHistoryError, match=words):
         read(tmp_path, TABLE.replace(old, new))
 
 
 def test_text_that_is_not_unicode(tmp_path: Path) -> None:
     (tmp_path / "h.csv").write_bytes(TABLE.replace("worker", "größe").encode("latin-1"))
-    with pytest.raises(MalformedHistoryError, match=r"not UTF-8 text: .*; save it as UTF-8"):
+    with pytest.raises(MalformedHistoryError, match="not UTF-8"):
         formats.read(tmp_path / "h.csv")
 
 

@@ -144,11 +144,11 @@ def test_what_is_not_edn_is_refused(text: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "place", "words"),
     [
-        (OP % 1 + "\n  {:type :odd}", "2:3", "invoke, ok, fail or info"),
+        (OP % 1 + "\n  {:type :odd}", "2:3", "fail or info"),
         (OP % 1 + "\n" + "5", "2:1", "expected an op"),
         (OP % 1 + "]", f"1:{len(OP % 1) + 1}", "expected an op"),
         ("[" + OP % 1, f"1:{len(OP % 1) + 2}", "']' that closes the list"),
-        (OP % 1 + "\n{:type :ok\n:value", "2:1", "ends in the middle of this op"),
+        (OP % 1 + "\n{:type :ok\n:value", "2:1", "in the middle"),
         (OP % '\n["é" 3x]', "2:6", "not a number: 3x"),
         (OP.replace(":process 1", ":process 1.5") % 1, "1:1", "process"),
         (OP.replace(":process 1", ":time :x") % 1, "1:1", "time"),

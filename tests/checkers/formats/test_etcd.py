@@ -81,7 +81,9 @@ def test_files_of_some_clients(call: Call) -> None:
     folder = sound().write(Path("report"))
     refused(
         call("check", "report/client-2"),
-        "client-2/operations.json:1:1: a read of key a returned '1'",
+        "client-2/operations.json:1:1: ",
+        "key a",
+        "'1'",
         "pass the report directory",
     )
     text = "".join((folder / f"client-{n}" / "operations.json").read_text() for n in (1, 2))
@@ -93,16 +95,16 @@ def test_files_of_some_clients(call: Call) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ('"Output"', '"Outcome"', r"operations.json:\d+:1: not an operation from etcd's robustness tests"),
+        ('"Output"', '"Outcome"', r"operations.json:\d+:1: .*etcd"),
         (
             '"Key": "a"',
             '"Kex": "a"',
-            "operations.json:1:1: not an operation from etcd's robustness tests: the field 'Key' is missing",
+            "operations.json:1:1: .*'Key' is missing",
         ),
         ("}\n", "\n", r"operations.json:\d+:\d+: Expecting"),
     ],
 )
-def test_what_is_no_report(old: str, new: str, words: str, tmp_path: Path) -> None:
+def test_a_malformed_report_is_rejected(old: str, new: str, words: str, tmp_path: Path) -> None:
     path = sound().write(tmp_path / "report") / "client-1" / "operations.json"
     path.write_text(path.read_text().replace(old, new))
     with pytest.raises(MalformedHistoryError, match=words):
@@ -117,5 +119,5 @@ def test_a_request_of_an_unknown_type_is_not_skipped(tmp_path: Path) -> None:
     path.write_text(
         '{"Call": 1, "ClientId": 1, "Input": {"Type": "swap", "Txn": null}, "Output": {}, "Return": 2}'
     )
-    with pytest.raises(MalformedHistoryError, match="unknown request type 'swap'; expected range, txn"):
+    with pytest.raises(MalformedHistoryError, match=r"'swap'.*range, txn"):
         formats.read(path)

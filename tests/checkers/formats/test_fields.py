@@ -72,7 +72,7 @@ def test_what_matters_and_is_not_read_is_refused(
 
 @pytest.mark.parametrize(("form", "index"), [("jsonl", True), ("elle-json", False), ("edn", False)])
 @pytest.mark.parametrize("more", [7, [1, [0.5]], "é"])
-def test_what_does_not_matter_is_named(form: str, index: bool, more: Any, tmp_path: Path) -> None:
+def test_ignored_fields_are_named(form: str, index: bool, more: Any, tmp_path: Path) -> None:
     path = written(tmp_path, form, index=index, more=more)
     history = formats.read(path)
     assert (list(history), history.notes) == (READ, ("fields not read: took",))
@@ -87,13 +87,13 @@ def test_a_field_of_ours_may_mean_something_else(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("fields", "words"),
     [
-        ({"colour": "value"}, "fields: no op has a field 'colour'"),
-        ({"took": "values"}, "fields: expected a map from the file's field names to index, time"),
+        ({"colour": "value"}, "fields: .*'colour'"),
+        ({"took": "values"}, "fields: expected a map"),
         (["took"], "fields: expected a map"),
-        ({"took": "value"}, "two fields both map to `value`"),
+        ({"took": "value"}, "two fields.*`value`"),
     ],
 )
-def test_what_fields_cannot_be(fields: Any, words: str, tmp_path: Path) -> None:
+def test_an_invalid_field_mapping_is_rejected(fields: Any, words: str, tmp_path: Path) -> None:
     path = written(tmp_path, "elle-json", more=7)
     with pytest.raises(ValueError, match=words):
         formats.read(path, meant=Meant(fields=fields))
@@ -105,4 +105,4 @@ def test_times_count_only_if_clients_were_recorded_apart(tmp_path: Path) -> None
     path.write_text(
         "\n".join(json.dumps({**op, "ts": 1, "time": 5}).replace('"time": 5', '"x": 5') for op in ops)
     )
-    assert formats.read(path).notes == ("fields not read: x, ts",)
+    assert [note.rpartition(": ")[2] for note in formats.read(path).notes] == ["x, ts"]

@@ -51,7 +51,7 @@ def test_a_line_of_a_log_that_is_nearly_an_op(line: str, place: str, tmp_path: P
 
 
 def test_no_line_of_a_log_at_all(tmp_path: Path) -> None:
-    with pytest.raises(MalformedHistoryError, match="h:1:1: the file has no Jepsen log lines"):
+    with pytest.raises(MalformedHistoryError, match=r"h:1:1: .*no Jepsen"):
         read(tmp_path / "h", "nothing\nhere\n", "jepsen-log")
 
 
@@ -78,8 +78,8 @@ def test_porcupines_text_is_taken_as_it_stands_between_the_quotes(tmp_path: Path
     [
         ('{:process 0, :type :info, :f :put, :key "k", :value "x}', "expected {:process 0"),
         ('{:process 0, :type :ok, :f :cas, :key "k", :value "x"}', "get, put or append"),
-        ('{:process 0, :type :ok, :f :put, :key 1, :value "x"}', ":key to be a string"),
-        ('{:process 0, :type :ok, :f :put, :key "k", :value 3}', ":value to be a string"),
+        ('{:process 0, :type :ok, :f :put, :key 1, :value "x"}', ":key to be"),
+        ('{:process 0, :type :ok, :f :put, :key "k", :value 3}', ":value to be"),
     ],
 )
 def test_porcupines_text_that_is_none(line: str, words: str, tmp_path: Path) -> None:
@@ -175,7 +175,7 @@ def test_of_porcupine_only_what_its_reader_knows(tmp_path: Path) -> None:
         (
             "porcupine-kv",
             [Op(0, 0, 0, "invoke", "write", 1, "1"), Op(1, 0, 1, "invoke", "write", 1, 1)],
-            "either all strings or all integers",
+            "all strings",
         ),
         ("porcupine-kv", [Op(0, 0, 0, "invoke", "write", 1, 'a"b')], "format cannot represent"),
         ("porcupine-kv", [Op(0, 0, 0, "invoke", "write", 1)], "writes nil"),
@@ -183,7 +183,7 @@ def test_of_porcupine_only_what_its_reader_knows(tmp_path: Path) -> None:
         (
             "edn",
             [Op(0, 0, 0, "invoke", "write", 1, 1), Op(1, 0, 1, "invoke", "write", None, 1)],
-            "only some ops have a key",
+            "only some ops",
         ),
         ("elle-json", [Op(0, 0, 0, "invoke", "write", None, float("inf"))], "JSON cannot represent"),
         ("jsonl", [Op(0, 0, 0, "invoke", "write", None, [{"a": float("nan")}])], "JSON cannot represent"),

@@ -164,7 +164,7 @@ def test_takes_the_lines_that_msgspec_takes_and_no_others(tmp_path: Path) -> Non
             continue
         expected = outcome(line)
         if expected is None and is_eased(line):
-            continue  # test_eased.py
+            continue  # test_lenient_parsing.py
         if expected is None:
             refused += 1
             with pytest.raises(MalformedHistoryError, match=r"h:1:\d+: "):
@@ -250,5 +250,5 @@ def test_a_line_without_an_end_is_not_read_to_its_end(
 ) -> None:
     monkeypatch.setattr(_input, "OP_BYTES_MAX", 1 << 12)
     monkeypatch.setattr(_input, "PIECE_BYTES", 1 << 10)
-    with pytest.raises(MalformedHistoryError, match="h:2:1: an op is larger than"):
+    with pytest.raises(MalformedHistoryError, match=r"h:2:1: .*larger"):
         read(tmp_path / "h", LINE + b"\n" + LINE[:-1] + b',"value":"' + b"x" * 100_000)

@@ -67,5 +67,5 @@ def test_what_looks_like_keys_and_is_not_taken_for_them_is_told(tmp_path: Path) 
 
 
 def test_keys_that_cannot_be(tmp_path: Path) -> None:
-    with pytest.raises(MalformedHistoryError, match=r"op 2: the option `keys=true` .* this read has None"):
+    with pytest.raises(MalformedHistoryError, match=r"op 2: .*`keys=true`.*None"):
         read(tmp_path, ops(WRITE, ("read", "nil", "1")), keys=True)

@@ -8,8 +8,8 @@ import numpy as np
 
 from checkers.columns import FAIL, INT, INVOKE, NIL, OK, Column, History, pool_of
 from checkers.kernels.packing import Packing
+from tests.checkers.linearizability.oracle import Step
 from tests.checkers.linearizability.specs import REFUSED, SILENT
-from tests.checkers.linearizability.twin import Step
 
 PRECONDITION_FAILED = 22
 

@@ -7,8 +7,8 @@ from functools import cache
 from itertools import combinations, combinations_with_replacement
 from typing import Any
 
+from tests.checkers.linearizability.oracle import Oracle, Step
 from tests.checkers.linearizability.specs import SILENT, Spec
-from tests.checkers.linearizability.twin import Step, Twin
 
 
 @cache
@@ -36,11 +36,11 @@ def intervals(n: int) -> list[list[tuple[int, int]]]:
 
 
 def all_small(
-    twin: Twin, kinds: list[tuple[str, Any, Any]], n: int, crashed_max: int
+    oracle: Oracle, kinds: list[tuple[str, Any, Any]], n: int, crashed_max: int
 ) -> Iterator[list[Step]]:
     """Yield every history of n operations of these kinds, up to the names of processes. All but reads may crash."""
-    numbers = [twin.number(*kind) for kind in kinds]
-    reads = {twin.number(*kind) for kind in kinds if kind[0] in twin.spec.reads}
+    numbers = [oracle.number(*kind) for kind in kinds]
+    reads = {oracle.number(*kind) for kind in kinds if kind[0] in oracle.spec.reads}
     crashes = [c for size in range(crashed_max + 1) for c in combinations(range(n), size)]
     for chosen in combinations_with_replacement(numbers, n):
         for spans in intervals(n):
@@ -55,9 +55,9 @@ def all_small(
                 ]
 
 
-def sampled(random: Any, twin: Twin, n: int) -> list[Step]:
+def sampled(random: Any, oracle: Oracle, n: int) -> list[Step]:
     """Return a random history: answers that an object could have given, some falsified, some operations crashed."""
-    spec: Spec = twin.spec
+    spec: Spec = oracle.spec
     used: list[int] = []
     reuse = random.random() < 0.25
     slack = random.choice([0.3, 1.0, 1.0, 3.0])
@@ -112,17 +112,17 @@ def sampled(random: Any, twin: Twin, n: int) -> list[Step]:
     times = sorted([d[3] for d in drawn] + [d[4] for d in drawn])
     place = {time: at for at, time in enumerate(times)}
     return [
-        Step(twin.number(f, asked, answer), place[begin], None if crashes else place[end])
+        Step(oracle.number(f, asked, answer), place[begin], None if crashes else place[end])
         for f, asked, answer, begin, end, crashes in sorted(drawn, key=lambda d: d[3])
     ]
 
 
-def drawn(random: Any, twin: Twin, count: int) -> Iterator[tuple[list[Step], bool]]:
+def drawn(random: Any, oracle: Oracle, count: int) -> Iterator[tuple[list[Step], bool]]:
     """Yield random histories of 5 to 7 operations, and whether each is linearizable. At least one in four is not."""
     for number in range(count):
         for _ in range(DRAWS_MAX):
-            steps = sampled(random, twin, random.choice((5, 6, 7)))
-            truth = twin.linearizable(steps)
+            steps = sampled(random, oracle, random.choice((5, 6, 7)))
+            truth = oracle.linearizable(steps)
             if number % 4 or not truth:
                 break
         yield steps, truth

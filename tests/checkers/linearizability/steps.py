@@ -21,7 +21,7 @@ class Act(NamedTuple):
 
 
 def history(steps, key=None, process=0, node=None):
-    """Return the ops of twin steps (f, invoked, completed, begin, end): positions become indexes and milliseconds."""
+    """Return the ops of steps (f, invoked, completed, begin, end): positions become indexes and milliseconds."""
     events = []
     for i, (f, invoked, completed, begin, end) in enumerate(steps):
         value = list(invoked) if f == "cas" else invoked

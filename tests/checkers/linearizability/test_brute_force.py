@@ -1,4 +1,4 @@
-"""A register against a brute-force twin: all small histories, many drawn ones, step by step too."""
+"""A register against a brute-force oracle: all small histories, many drawn ones, step by step too."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.checkers.linearizability.steps import (
     simulated,
     verdict,
 )
-from tests.checkers.twins import linearizable
+from tests.checkers.oracles import linearizable
 
 pytestmark = pytest.mark.nightly
 

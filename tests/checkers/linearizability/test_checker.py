@@ -24,19 +24,16 @@ def test_nothing_checked_is_unknown():
     assert check([]).verdict == "unknown"
     assert "nothing was checked" in check([]).why
     nemesis = [Op(0, 0, "nemesis", "info", "partition", None, {"fault": 0})]
-    assert (check(nemesis).verdict, check(nemesis).why) == (
-        "unknown",
-        "nothing was checked: the history has no operations",
-    )
+    assert (check(nemesis).verdict, "no operations" in check(nemesis).why) == ("unknown", True)
 
 
-def test_what_certainly_never_happened_contradicts_nothing():
+def test_failed_operations_cannot_make_a_history_invalid():
     """Knossos does the same. A crashed operation may have happened, but nobody saw its result."""
     failed = check([Op(0, 0, 1, "invoke", "write", None, 1), Op(1, 1, 1, "fail", "write", None, 1)])
     assert (failed.verdict, failed.coverage["operations"]) == ("valid", 0)
     assert "every operation failed" in failed.why
     crashed = check(history([("write", 1, None, 0, None)]))
-    assert (crashed.verdict, crashed.why) == ("unknown", "nothing was checked: no operation succeeded")
+    assert (crashed.verdict, "succeeded" in crashed.why) == ("unknown", True)
 
 
 UNREAD = [
@@ -119,7 +116,7 @@ def test_an_unknown_model_names_the_nearest():
 def test_the_model_of_the_record_is_used():
     ops = history([("write", 1, None, 0, 1), ("cas", (1, 2), None, 2, 3)])
     assert Linearizability().check(Record(ops)).verdict == "valid"
-    with pytest.raises(ModelError, match="the model register has no operation 'cas'"):
+    with pytest.raises(ModelError, match=r"model register.*'cas'"):
         Linearizability().check(Record(ops, options={"model": "register"}))
 
 

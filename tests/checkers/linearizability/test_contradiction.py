@@ -16,10 +16,10 @@ from checkers.linearizability.objects import grouped
 from checkers.linearizability.smallest import smallest
 from checkers.models import MODELS
 from tests.checkers.linearizability.batches import batch
+from tests.checkers.linearizability.oracle import Oracle
 from tests.checkers.linearizability.shapes import drawn
 from tests.checkers.linearizability.specs import SPECS
-from tests.checkers.linearizability.test_against_twin import model_of
-from tests.checkers.linearizability.twin import Twin
+from tests.checkers.linearizability.test_against_oracle import model_of
 
 pytestmark = pytest.mark.nightly
 
@@ -41,12 +41,12 @@ def element(ops, index):
 
 @pytest.mark.parametrize("name", CONTAINERS)
 def test_what_is_told_is_impossible_and_no_element_of_it_can_go(name):
-    twin = Twin(SPECS[name])
+    oracle = Oracle(SPECS[name])
     sizes = set()
-    for steps, possible in drawn(Random(name), twin, 1500):
+    for steps, possible in drawn(Random(name), oracle, 1500):
         if possible:
             continue
-        ops = list(batch(twin.kinds, [steps]))
+        ops = list(batch(oracle.kinds, [steps]))
         result = check(ops, model_of(name))
         if [*result.coverage["engines"]] != [model_of(name).engines[0]]:
             continue

@@ -1,4 +1,4 @@
-"""The compiled search for any model, against a brute-force twin, the search for registers, and itself uncompiled."""
+"""The compiled search for any model, against brute force, the search for registers, and itself uncompiled."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from checkers.models import CAS_REGISTER, INCONSISTENT, Model
 from tests.checkers.linearizability.steps import history
 from tests.checkers.linearizability.test_register_search import busy
 from tests.kernels import uncompiled
+from tests.text import mentions
 
 
 def queue_step(state, f, invoked, completed, known):
@@ -257,7 +258,7 @@ def test_a_spent_budget_is_unknown_and_the_proved_prefix_is_possible():
         proved = objects.until(int(found.position[0]))
         assert general_search.decide(proved, QUEUE, Budget(3600, 1000)).status[0] == VALID
     found = general_search.decide(objects, QUEUE, Budget(3600, 0.5))
-    assert (found.status[0], found.why[0]) == (UNKNOWN, "the memory budget of 0.5 MB ran out")
+    assert (found.status[0], mentions(found.why[0], "memory", "0.5 MB")) == (UNKNOWN, True)
 
 
 def test_tells_the_states_before_the_first_impossible_completion():

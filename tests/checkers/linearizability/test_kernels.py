@@ -9,10 +9,10 @@ import pytest
 
 from checkers.linearizability.datatypes import appends, containers, counter, mutex
 from tests.checkers.linearizability.batches import batch
+from tests.checkers.linearizability.oracle import Oracle
 from tests.checkers.linearizability.shapes import drawn
 from tests.checkers.linearizability.specs import SPECS
-from tests.checkers.linearizability.test_against_twin import BATCH, decided, model_of
-from tests.checkers.linearizability.twin import Twin
+from tests.checkers.linearizability.test_against_oracle import BATCH, decided, model_of
 from tests.kernels import uncompiled
 from tests.sample_size import sized
 
@@ -28,8 +28,8 @@ USERS = {
 @pytest.mark.parametrize("name", USERS)
 def test_an_uncompiled_kernel_decides_as_the_compiled_one(name, monkeypatch):
     model = model_of(name)
-    twin = Twin(SPECS[name])
-    history = batch(twin.kinds, [steps for steps, _ in drawn(Random(name), twin, sized(200, BATCH))])
+    oracle = Oracle(SPECS[name])
+    history = batch(oracle.kinds, [steps for steps, _ in drawn(Random(name), oracle, sized(200, BATCH))])
     engines = SPECS[name].engines[:1]
     first, _ = decided(model, history, engines)
     module, kernel, *bases = USERS[name]

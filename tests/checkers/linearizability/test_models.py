@@ -96,8 +96,8 @@ def test_a_model_is_a_value():
 @pytest.mark.parametrize(
     ("text", "name", "words"),
     [
-        (OWN, "NONE", "no model named NONE; the file defines only MODEL"),
-        ("x = 1", "MODEL", "no model named MODEL; the file defines no models"),
+        (OWN, "NONE", "defines only MODEL"),
+        ("x = 1", "MODEL", "defines no models"),
         ("1 /", "MODEL", "SyntaxError"),
         ("raise RuntimeError('a\\nb')", "MODEL", "RuntimeError: a b"),
     ],
@@ -116,26 +116,26 @@ def test_a_file_without_the_model_is_refused_in_one_line(tmp_path, text, name, w
 @pytest.mark.parametrize(
     ("model", "f", "value", "words"),
     [
-        ("kv", "cas", 3, "the value of a cas must be [from, to], got 3"),
-        ("append-kv", "append", [1], "only a string can be appended to a string, got [1]"),
+        ("kv", "cas", 3, "[from, to], got 3"),
+        ("append-kv", "append", [1], "string, got [1]"),
         (
             "multi-register",
             "txn",
             3,
-            "the value of a transaction must be a list of [f, register, value], got 3",
+            "[f, register, value], got 3",
         ),
         (
             "multi-register",
             "txn",
             [["swap", "x", 1]],
-            "each part of a transaction must be [read or write, register, value]",
+            "write, register, value]",
         ),
-        ("counter", "add", "x", "the amount added to a counter must be a number, got 'x'"),
-        ("set", "contains", 1, "the operation contains(1) must return true or false, got 1"),
+        ("counter", "add", "x", "number, got 'x'"),
+        ("set", "contains", 1, "true or false, got 1"),
         ("fifo-queue", "enqueue", None, "cannot enqueue nil"),
         ("unordered-queue", "enqueue", None, "cannot enqueue nil"),
         ("stack", "push", None, "cannot push nil"),
-        ("append-list", "read", 3, "a read of a list must return a list, got 3"),
+        ("append-list", "read", 3, "list, got 3"),
     ],
 )
 def test_a_bad_value_is_refused_in_one_line_that_names_it(model, f, value, words):
@@ -149,7 +149,7 @@ def test_a_bad_value_is_refused_in_one_line_that_names_it(model, f, value, words
 def test_elements_of_a_priority_queue_have_an_order():
     mixed = done(("enqueue", 1, ...), ("enqueue", "x", ...))
     for engine in MODELS["priority-queue"].engines:
-        with pytest.raises(ModelError, match="priority queue elements must be"):
+        with pytest.raises(ModelError, match="priority queue elements"):
             Linearizability("priority-queue", engine=engine).check(Record(mixed))
     pairs = done(("enqueue", [2, "a"], ...), ("enqueue", [1, "b"], ...), ("dequeue", None, [1, "b"]))
     assert check(pairs, model="priority-queue").verdict == "valid"

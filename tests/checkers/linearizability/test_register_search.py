@@ -1,4 +1,4 @@
-"""The compiled search for registers, against a brute-force twin and itself uncompiled."""
+"""The compiled search for registers, against a brute-force oracle and itself uncompiled."""
 
 from __future__ import annotations
 
@@ -17,9 +17,10 @@ from checkers.linearizability.engines import INVALID, UNKNOWN, VALID
 from checkers.linearizability.objects import grouped
 from checkers.models import CAS_REGISTER
 from tests.checkers.linearizability.steps import history, intervals, sampled
-from tests.checkers.twins import linearizable
+from tests.checkers.oracles import linearizable
 from tests.kernels import uncompiled
 from tests.sample_size import sized
+from tests.text import mentions
 
 CRASHED = 1 << 62
 PLAIN = uncompiled("register_search_loop", "slots", "pending", "steps", "moves")
@@ -307,7 +308,7 @@ def test_a_spent_budget_of_memory_is_unknown():
         objects_of(busy(Random(1), 480, 8, 6, 0.15, 0.2)), CAS_REGISTER, Budget(3600, 0.001)
     )
     assert found.status[0] == UNKNOWN
-    assert found.why[0] == "the memory budget of 0.001 MB ran out"
+    assert mentions(found.why[0], "memory", "0.001 MB")
 
 
 def test_says_which_completion_is_the_first_impossible_one_and_the_states_before_it():

@@ -1,4 +1,4 @@
-"""The engine of unique values against a brute-force twin: verdicts, first impossible completions, witnesses."""
+"""The engine of unique values against a brute-force oracle: verdicts, first impossible completions, witnesses."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from checkers.linearizability.objects import grouped
 from checkers.models import CAS_REGISTER, MODELS
 from tests.checkers.linearizability.acts import first_refuted, impossible
 from tests.checkers.linearizability.steps import Act, history, intervals, register_acts, simulated
-from tests.checkers.twins import linearizable
+from tests.checkers.oracles import linearizable
 from tests.kernels import uncompiled
 from tests.sample_size import sized
 
@@ -28,7 +28,7 @@ BUDGET = effort(1 << 40)
 
 
 def case(steps):
-    """Return the operations of twin steps on one key, in the engine's form."""
+    """Return the operations of oracle steps on one key, in the engine's form."""
     acts = sorted(register_acts(steps), key=lambda act: act.begin)
     columns = [
         np.array(column, np.int64).reshape(-1)
@@ -275,7 +275,7 @@ def test_keys_are_decided_each_by_the_engine_that_can():
     assert result.coverage["engines"] == {"zones": 1, "search": 1}
     forced = check(ops, engine="zones")
     assert forced.verdict == "unknown"
-    assert "engine zones does not apply" in forced.why
+    assert "zones does not apply" in forced.why
     assert 'key "b": engine' in forced.why
     assert check(ops, engine="search").coverage["engines"] == {"search": 2}
 

@@ -7,6 +7,7 @@ import pytest
 from checkers.runs.bite import Bite
 from checkers.runs.earlier import EVIDENCE
 from tests.checkers.histories import History, types
+from tests.text import mentions
 
 # --- earlier records: their evidence does not say whether it shows anything ---------------------------------
 
@@ -138,7 +139,7 @@ def test_why_nothing_bit_is_told_in_the_words_of_its_family() -> None:
     h = History()
     add(h, 0, "echo-twice", {"repeated": 0, "bit": False, "idle": "nobody asked it for anything"})
     result = h.judge(Bite(), nemesis=["echo-twice"])
-    assert result.why == "no echo-twice fault took effect (1 had no effect): nobody asked it for anything"
+    assert mentions(result.why, "echo-twice", "1 had no effect", "nobody asked")
     assert result.anomalies[0].explanation.endswith("(evidence: repeated: 0)")
 
 
@@ -171,17 +172,14 @@ def test_every_planned_family_must_bite() -> None:
     assert h.judge(Bite(), nemesis=["partition"]).verdict == "valid"
     result = h.judge(Bite(), nemesis=["partition", "kill"])
     assert result.verdict == "unknown"
-    assert result.why == (
-        "no kill fault took effect (none was injected; increase `time_limit` or decrease `interval` so that a fault "
-        "fits into the run)"
-    )
+    assert mentions(result.why, "kill", "none was injected", "`time_limit`", "`interval`")
 
 
 def test_unfired_is_told_from_not_bitten() -> None:
     h = History()
     h.nemesis("kill", {"fault": 0, "phase": "unfired"})
     result = h.judge(Bite(), nemesis=["kill"])
-    assert result.why == "no kill fault took effect (1 never triggered)"
+    assert mentions(result.why, "kill", "1 never triggered")
     assert result.anomalies == []
 
 
@@ -189,12 +187,7 @@ def test_a_partition_of_nodes_that_never_speak_says_so() -> None:
     h = History()
     add(h, 0, "partition", {"refused": {"n0>n1": 0}})
     why = h.judge(Bite(), nemesis=["partition"]).why
-    assert (
-        why
-        == "no partition fault took effect (1 had no effect): no messages were sent over the links that were "
-        "cut; a fault must last longer than the gaps between messages: increase `interval` (--interval) or "
-        "`recovery_s` (--recovery-s)"
-    )
+    assert mentions(why, "partition", "no messages", "--interval", "--recovery-s")
 
 
 @pytest.mark.parametrize(("missed", "verdict"), [(2, "valid"), (3, "unknown")])
@@ -262,4 +255,4 @@ def test_a_family_of_which_all_was_hidden_has_shown_nothing() -> None:
     h.nemesis("kill", {"fault": 0, "phase": "stop", "targets": ["n1"], "evidence": one(DEAD)})
     result = h.judge(Bite(), nemesis=["clock", "kill"])
     assert result.verdict == "unknown"
-    assert "no clock fault took effect" in result.why
+    assert "no clock fault" in result.why

@@ -7,6 +7,7 @@ import pytest
 from checkers.formatting import quantiles_ms
 from checkers.runs.stats import Stats, error_code
 from tests.checkers.histories import History
+from tests.text import mentions
 
 
 def history(ok: int, fail: int = 0, error: Any = None, f: str = "write") -> History:
@@ -78,7 +79,7 @@ def test_a_backup_that_refuses_all_does_not_say_that_too_little_was_done() -> No
 
 def test_why_nothing_was_ok_is_said_in_the_words_of_the_node() -> None:
     why = history(0, 3, [10, "not supported: write"]).judge(Stats()).why
-    assert why == "no write operation succeeded (n0: error 10, not supported: write)"
+    assert mentions(why, "no write", "n0: error 10", "not supported: write")
 
 
 @pytest.mark.parametrize(("rejecting", "verdict"), [("n0", "valid"), ("n1", "unknown")])

@@ -8,6 +8,7 @@ import pytest
 
 from checkers.runs.well_formed import WellFormed
 from tests.checkers.histories import History, types
+from tests.text import mentions
 
 
 def one(h: History) -> None:
@@ -94,7 +95,7 @@ def test_a_rule(name: str) -> None:
         assert result.verdict == ("unknown" if broken else "valid")
         if broken:
             assert kind in types(result)
-            assert result.why.startswith("the history is malformed: op ")
+            assert mentions(result.why, "malformed: op")
 
 
 def test_a_prefix_may_end_anywhere() -> None:

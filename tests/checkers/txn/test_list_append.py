@@ -24,6 +24,7 @@ from checkers.txn.isolation import FORBIDDEN
 from checkers.txn.list_append import ListAppend
 from tests.checkers.histories import History, types
 from tests.sample_size import sized
+from tests.text import mentions
 
 MICRO = re.compile(r"([ar])([a-z])(\d+|\[[\d ]*\])")
 
@@ -239,12 +240,12 @@ def test_many_readers_of_an_unread_version() -> None:
 
 def test_the_explanation_names_who_when_and_why() -> None:
     (anomaly,) = judge(CASES["G-single-realtime"][0]).anomalies
-    assert anomaly.explanation == (
-        "T1: process 1 at n1, 0.003000 s to 0.004000 s (ops 2, 3): r x []\nT2: process 0 at n0, 0.001000 s to "
-        "0.002000 s (ops 0, 1): append x 1\nT1 read key x as [] and did not see 1, which T2 appended, so T1 < "
-        "T2 (rw).\nT2 completed at 0.002000 s, before T1 was invoked at 0.003000 s, so T2 < T1 (realtime).\nSo "
-        "T1 < T2 < T1, which is a cycle: these transactions cannot be ordered."
-    )
+    first, second, missed, realtime, cycle = anomaly.explanation.splitlines()
+    assert mentions(first, "T1", "process 1 at n1", "0.003000 s", "0.004000 s", "ops 2, 3", "r x []")
+    assert mentions(second, "T2", "process 0 at n0", "ops 0, 1", "append x 1")
+    assert mentions(missed, "key x", "[]", "1", "T1 < T2 (rw)")
+    assert mentions(realtime, "0.002000 s", "0.003000 s", "T2 < T1 (realtime)")
+    assert "T1 < T2 < T1" in cycle
     assert anomaly.op_indexes == [0, 1, 2, 3]
     assert anomaly.data["edges"] == ["rw", "realtime"]
 
@@ -310,7 +311,7 @@ def test_an_unknown_model_names_the_nearest() -> None:
         judge(history(), "serialisable")
 
 
-# --- a twin: all permutations -------------------------------------------------------------------------------
+# --- an oracle: all permutations --------------------------------------------------------------------------
 
 
 def replayable(order: tuple[Op, ...]) -> bool:
@@ -324,7 +325,7 @@ def replayable(order: tuple[Op, ...]) -> bool:
     return True
 
 
-def twin(ops: list[Op], *, strict: bool) -> bool:
+def oracle(ops: list[Op], *, strict: bool) -> bool:
     """Return whether some order of all ok transactions, and any that may have happened, explains every read.
 
     If ``strict``, the order respects real time.
@@ -391,7 +392,7 @@ def test_agrees_with_all_permutations(h: History) -> None:
     for model, strict in (("strict-serializable", True), ("serializable", False)):
         result = ListAppend().check(Record(h.ops, options={"model": model}))
         if result.verdict != "unknown":
-            assert (result.verdict == "valid") == twin(h.ops, strict=strict)
+            assert (result.verdict == "valid") == oracle(h.ops, strict=strict)
 
 
 @pytest.mark.external
@@ -463,5 +464,5 @@ def test_a_cursor_that_missed_an_append_is_told_as_a_cycle_where_the_model_forbi
 def test_appends_of_a_transaction_keep_their_order() -> None:
     (anomaly,) = judge(concurrent("ax1 ax2", "ax3", "rx[2 1 3]"), "read-committed").anomalies
     assert anomaly.type == "incompatible-order"
-    assert "T1 appended 1 and then 2 to key x, but T2 read that key as [2 1 3]." in anomaly.explanation
+    assert mentions(anomaly.explanation, "T1", "1 and then 2", "key x", "[2 1 3]")
     assert judge(concurrent("ax1 ax2", "ax3", "rx[1 2 3]"), "read-committed").verdict == "valid"

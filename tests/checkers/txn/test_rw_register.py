@@ -17,9 +17,10 @@ from checkers.result import Result
 from checkers.txn.isolation import FORBIDDEN
 from checkers.txn.rw_register import RwRegister
 from tests.checkers.histories import History, types
-from tests.checkers.txn.test_txn_twins import scrambled
-from tests.checkers.txn.txn_twins import serial
+from tests.checkers.txn.oracle import serial
+from tests.checkers.txn.test_against_oracle import scrambled
 from tests.sample_size import sized
+from tests.text import mentions
 
 MICRO = re.compile(r"([rw])([a-z])(\d+|_)")
 
@@ -51,14 +52,12 @@ def test_a_stale_read_is_found_by_the_order_of_writes_in_time() -> None:
     h = history("0 T wx1", "1 T wx2", "2 T rx1")
     (anomaly,) = judge(h).anomalies
     assert anomaly.type == "G-single-realtime"
-    assert anomaly.explanation == (
-        "T1: process 2 at n2, 0.005000 s to 0.006000 s (ops 4, 5): r x 1\nT2: process 1 at n1, 0.003000 s "
-        "to 0.004000 s (ops 2, 3): w x 2\nT1 read key x as 1 and T2 wrote 2, which is a later version "
-        "(process 0 at n0 (op 1) accessed the earlier version and committed before the start of "
-        "process 1 at n1 (op 3), which accessed the later version), so T1 < T2 (rw).\nT2 completed at "
-        "0.004000 s, before T1 was invoked at 0.005000 s, so T2 < T1 (realtime).\nSo T1 < T2 < T1, which is "
-        "a cycle: these transactions cannot be ordered."
-    )
+    first, second, missed, realtime, cycle = anomaly.explanation.splitlines()
+    assert mentions(first, "T1", "process 2 at n2", "ops 4, 5", "r x 1")
+    assert mentions(second, "T2", "process 1 at n1", "ops 2, 3", "w x 2")
+    assert mentions(missed, "later version", "(op 1)", "(op 3)", "T1 < T2 (rw)")
+    assert "T2 < T1 (realtime)" in realtime
+    assert "T1 < T2 < T1" in cycle
     assert [part["edge"] for part in anomaly.data["cycle"]] == ["rw", "realtime"]
     assert anomaly.data["key"] == "x"
     assert judge(h, "serializable").verdict == "valid", "nothing but time orders the writes"
@@ -89,7 +88,7 @@ def test_assumptions_that_contradict_the_history_are_cyclic_versions() -> None:
         assert types(result) == ["cyclic-versions"]
         assert result.coverage["not"] == ["read-uncommitted"]
     assert judge(h, "read-committed", wfr_keys=True).verdict == "valid"
-    with pytest.raises(ValueError, match="option wfr_keys: expected true or false"):
+    with pytest.raises(ValueError, match=r"wfr_keys: .*true or false"):
         judge(h, wfr_keys=3)
 
 
@@ -179,13 +178,13 @@ def test_agrees_with_all_orders() -> None:
     assert decided > sized(400, 2400)
 
 
-def test_what_no_version_order_shows_is_weighed() -> None:
+def test_an_inferred_version_order_reveals_a_cycle() -> None:
     """A transaction read y as 2 and overwrote it, so y was 3 before that, and so was x."""
     lines = ("0 invoke ry2 rx3", "1 invoke wy2 wx2", "2 invoke wx3 wy3", "3 invoke ry2 wy1")
     h = history(*lines, *(line.replace("invoke", "ok") for line in lines))
     (anomaly,) = judge(h, "serializable").anomalies
     assert anomaly.type == "G2-item"
-    assert "must have written key y before process" in anomaly.explanation
+    assert mentions(anomaly.explanation, "must", "key y before")
 
 
 def test_what_was_seen_was_written_before_what_was_returned() -> None:

@@ -10,8 +10,8 @@ import pytest
 from checkers.record import Record
 from checkers.txn.list_append import ListAppend
 from checkers.txn.rw_register import RwRegister
+from tests.checkers.txn.test_against_oracle import scrambled
 from tests.checkers.txn.test_list_append import history
-from tests.checkers.txn.test_txn_twins import scrambled
 from tests.kernels import uncompiled
 
 USERS = {

@@ -14,7 +14,7 @@ from checkers.record import Record
 from checkers.txn import past, rw_register
 from checkers.txn.list_append import ListAppend
 from checkers.txn.rw_register import RwRegister
-from tests.checkers.scrambles import Draw
+from tests.checkers.random_histories import Draw
 
 pytestmark = pytest.mark.nightly
 

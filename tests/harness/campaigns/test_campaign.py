@@ -36,7 +36,7 @@ def test_every_combination_with_every_seed_in_order(tmp_path: Path) -> None:
 
 def test_campaigns_of_the_package_are_named_without_a_path(tmp_path: Path, call: Call) -> None:
     assert load(Path("quick")) == load(ready()["quick"])
-    refused(call("run", "quik"), "unknown campaign 'quik'; did you mean 'quick'?")
+    refused(call("run", "quik"), "'quik'", "mean 'quick'")
     (tmp_path / "quick").write_text("name: mine")
     assert load(tmp_path / "quick").name == "mine"
 

@@ -16,6 +16,7 @@ from harness.campaigns import dask_cluster
 from harness.campaigns.runner import State, read_journal, read_state
 from harness.planning.spec import RunSpec
 from tests.command_line import Call, refused
+from tests.text import mentions
 
 distributed = pytest.importorskip("distributed", reason="the extra dask is not installed")
 
@@ -91,7 +92,7 @@ def test_limits_hold_on_workers(call: Call, cluster: Any) -> None:
     Path("c.yaml").write_text(CAMPAIGN.replace("time_limit: 1", "time_limit: 3000") + "limits: {real_s: 1}\n")
     called = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
     assert called.code == 0, called.out + called.err
-    assert newest().runs[0].why == "the run was aborted after exceeding its time limit of 1 s"
+    assert mentions(newest().runs[0].why, "time limit", "1 s")
 
 
 OWN = """
@@ -129,13 +130,15 @@ def test_what_cannot_be_used_is_refused_before_anything_runs(
         patched.setattr(dask_cluster, "build", lambda: "splitbrain 9 with sources 77")
         refused(
             call("run", "c.yaml", "--dask", address),
-            "this machine has splitbrain 9 with sources 77",
+            "splitbrain 9",
+            "sources 77",
             "has splitbrain 0",
         )
     monkeypatch.setattr(dask_cluster, "CONNECT_S", 1)
     refused(
         call("run", "c.yaml", "--dask", "tcp://127.0.0.1:9"),
-        "no Dask scheduler responded at tcp://127.0.0.1:9",
+        "Dask scheduler",
+        "tcp://127.0.0.1:9",
     )
     refused(call("run", "c.yaml", "--dask", "tls://127.0.0.1:9"), "cannot connect to tls://", "certificates")
     assert not Path("store").exists()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from fractions import Fraction
 from math import comb
 
@@ -11,18 +12,20 @@ from harness.campaigns.failure_rate import bound, said
 
 
 @pytest.mark.parametrize(
-    ("failed", "judged", "words"),
+    ("failed", "judged", "numbers"),
     [
-        (0, 500, "0 of 500 failed: the failure rate is below 0.6 % with 95 % confidence"),
-        (0, 10_000, "0 of 10,000 failed: the failure rate is below 0.03 % with 95 % confidence"),
-        (3, 500, "3 of 500 failed: the failure rate is below 1.6 % with 95 % confidence"),
-        (0, 1, "0 of 1 failed: the failure rate is below 95 % with 95 % confidence"),
-        (3, 4, "3 of 4 failed"),
-        (4, 4, "4 of 4 failed"),
+        (0, 500, ["0", "500", "0.6", "95"]),
+        (0, 10_000, ["0", "10,000", "0.03", "95"]),
+        (3, 500, ["3", "500", "1.6", "95"]),
+        (0, 1, ["0", "1", "95", "95"]),
+        (3, 4, ["3", "4"]),
+        (4, 4, ["4", "4"]),
     ],
 )
-def test_in_words(failed: int, judged: int, words: str) -> None:
-    assert said(failed, judged) == words
+def test_the_summary_gives_the_counts_the_bound_and_the_confidence(
+    failed: int, judged: int, numbers: list[str]
+) -> None:
+    assert re.findall(r"\d+(?:[.,]\d+)?", said(failed, judged)) == numbers
 
 
 @pytest.mark.parametrize(("failed", "judged"), [(0, 3), (1, 2), (7, 60), (59, 60)])

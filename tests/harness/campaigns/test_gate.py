@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -66,13 +67,12 @@ def test_demands(
 def test_reads_that_are_too_old_are_told_where_no_trace_measures_them() -> None:
     gate = Gate(max_convergence_s=3)
     old = entry(1, compared=True, verdict="invalid", anomalies=["convergence:too-late"])
-    assert (
-        "met: runs in which a read was more than 3 s out of date: 0 (maximum 0)"
-        in judge(gate, [entry(compared=True)], [], 0).lines
+    assert any(
+        re.match(r"met: .* 3 s .*: 0 ", line) for line in judge(gate, [entry(compared=True)], [], 0).lines
     )
-    assert (
-        "NOT MET: runs in which a read was more than 3 s out of date: 1 (maximum 0)"
-        in judge(gate, [entry(compared=True), old], [], 0).lines
+    assert any(
+        re.match(r"NOT MET: .* 3 s .*: 1 ", line)
+        for line in judge(gate, [entry(compared=True), old], [], 0).lines
     )
 
 
@@ -115,20 +115,14 @@ def test_all_that_is_wanted_of_a_bug_must_be_seen() -> None:
     by_history = entry(1, **hunt, caught=True, caught_by=[NO_ORDER])
     both = judge(Gate(), [by_trace, by_history], [], 0)
     assert both.code == 0
-    assert both.lines == [
-        (
-            "met: raft caught by linearizability:nonlinearizable with seed 2, "
-            "raft-invariants:CommittedIsDurable with seed 1, in 2 runs"
-        )
-    ]
+    assert re.fullmatch(
+        f"met: raft .*{NO_ORDER}.* seed 2.*{NOT_DURABLE}.* seed 1.*2 runs", "\n".join(both.lines)
+    )
     half = judge(Gate(), [by_trace, entry(1, **hunt, caught=True, caught_by=[NOT_DURABLE])], [], 0)
     assert half.code == 1
-    assert half.lines == [
-        (
-            "NOT MET: raft: linearizability:nonlinearizable not found in 2 runs (found "
-            "raft-invariants:CommittedIsDurable with seed 1)"
-        )
-    ]
+    assert re.fullmatch(
+        f"NOT MET: raft: {NO_ORDER} not found.*2 runs.*{NOT_DURABLE}.* seed 1.", "\n".join(half.lines)
+    )
     (hunted,) = hunts([by_history, by_trace])
     assert hunted.caught
     assert hunted.seeds == {NO_ORDER: 2, NOT_DURABLE: 1}

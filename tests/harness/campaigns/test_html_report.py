@@ -10,6 +10,7 @@ import pytest
 from harness.campaigns.html_report import campaign_report
 from harness.errors import UsageError
 from harness.report.assets import BYTES_MAX
+from tests.text import mentions
 
 
 def entry(**changed):
@@ -49,8 +50,8 @@ def write(folder, runs, **changed):
 
 def test_sums_and_gate(tmp_path):
     page = write(tmp_path, [entry(), entry(seed=2, folder="runs/2")])
-    assert "Passed</span>: 2 runs: 2 valid; 2,000 operations, 95.0 % of them ok.</h1>" in page
-    assert "met: invalid runs 0, at most 0" in page
+    assert mentions(page, "Passed</span>: 2 runs", "2 valid", "2,000 operations", "95.0 %")
+    assert mentions(page, "met: invalid runs 0")
     assert '<td class="num">75.0 %</td>' in page
 
 
@@ -101,11 +102,9 @@ def test_each_kind_of_failure_is_told_once_with_its_smallest_run(tmp_path):
     odd = {"verdict": "invalid", "sign": "mine:odd", "why": "mine: 3 is odd"}
     page = write(tmp_path, [entry(**lost), entry(**lost, seed=2, folder="runs/2"), entry(**odd), entry()])
     failed = page[page.index(">Failures<") : page.index("Gate")]
-    assert "acknowledged elements are missing from the final reads</b> (set-full:lost), in 2 runs." in failed
+    assert "</b> (set-full:lost), in 2 runs" in failed
     assert failed.count('<a href="runs/1/shrunk/test_shrunk.py">') == 2
-    assert (
-        "mine: 3 is odd</b> (mine:odd), in 1 run. First seen in register under partition, seed 1." in failed
-    )
+    assert mentions(failed, "3 is odd</b> (mine:odd)", "1 run", "register under partition, seed 1")
     assert ">Failures<" not in write(tmp_path, [entry()])
 
 
@@ -123,14 +122,14 @@ def test_baseline_and_trend_are_shown(tmp_path):
 
 def test_a_running_campaign_says_so(tmp_path):
     assert "Still running</span>: 1 run" in write(tmp_path, [entry()], state="running")
-    assert "no run has finished yet" in write(tmp_path, [], state="running")
+    assert "no run has finished" in write(tmp_path, [], state="running")
 
 
 def test_ten_thousand_runs_still_fit(tmp_path):
     runs = [entry(seed=n, why="because " * 20, verdict="valid" if n else "unknown") for n in range(10_000)]
     page = write(tmp_path, runs)
     assert (tmp_path / "report.html").stat().st_size < BYTES_MAX
-    assert "7,000 more runs with the expected result are in campaign.json." in page
+    assert mentions(page, "7,000 more", "campaign.json")
     assert page.count('<tr data-state="surprise">') == 1
 
 

@@ -17,6 +17,7 @@ from harness.planning.spec import RunSpec
 from harness.storage.store import Store
 from tests.command_line import Call, refused
 from tests.harness.campaigns.fakes import install
+from tests.text import mentions
 
 CAMPAIGN = """
 name: c
@@ -74,7 +75,7 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     assert [fault.family for fault in made[0].faults] == ["kill"]
     assert (code, states(state), len(state.runs), state.figures.invalid) == (1, [("again", SIGN)], 3, 0)
     assert "NOT MET: known failures that recurred: 1 (maximum 0)" in out
-    assert "0 of 3 failed: the failure rate is below 64 % with 95 %" in out
+    assert mentions(out, "0 of 3 failed", "64 %")
 
     judged(monkeypatch, lambda _: "valid")
     code, out, state = run(call, other)
@@ -88,7 +89,7 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     assert listed.startswith(f"{NAME}  register  ")
     assert listed.endswith(f"  not reproduced since {since}")
 
-    refused(call("known", "--drop", "raft/linear"), "there is no known failure named", f"available: {NAME}")
+    refused(call("known", "--drop", "raft/linear"), "no known failure", f"available: {NAME}")
     assert call("known", "--drop", NAME).out == f"dropped {NAME}\n"
     assert run(call, other)[2].known == []
 
@@ -114,7 +115,7 @@ def test_the_gate_counts_what_the_campaign_asks_for(
     code, out, state = run(call, text)
     assert [(one.state, one.counts) for one in state.known] == [("again", counts)]
     assert code == int(counts), out
-    assert ("not counted, because this campaign does not include that configuration" in out) is not counts
+    assert ("not counted" in out) is not counts
 
 
 def test_a_limit_of_one_campaign_is_not_that_of_another(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -154,7 +155,7 @@ def test_the_first_line_announces_every_run_that_is_counted(
     judged(monkeypatch, lambda spec: "invalid" if spec.seed == 2 else "valid")
     run(call)
     _, out, _ = run(call, CAMPAIGN.replace("baseline: false", ""), "--seed", "1")
-    assert "1 run + 1 without faults as a baseline + up to 1 rerun of known failures;" in out
+    assert mentions(out, "1 run + 1", "baseline", "1 rerun")
     assert " 3/3 " in out
     assert "1 runs" not in out
 

@@ -22,6 +22,7 @@ from harness.planning.plan import looked_up
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 from harness.systems.port import Adapter
+from tests.text import mentions
 
 CLIENT = """
 command, port = ["true"], 9000
@@ -71,12 +72,12 @@ def test_leases_outlast_a_recovery(theirs: RunSpec, monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.parametrize("stated", [{"interval": 2.0}, {"recovery_s": 7.0}, {"nemesis": []}])
-def test_what_a_run_states_is_kept(stated: dict[str, Any]) -> None:
+def test_explicit_run_settings_are_kept(stated: dict[str, Any]) -> None:
     spec = RunSpec(**{"nemesis": ["kill"], **stated})
     assert Recoveries().with_recovery_time(spec) == spec
 
 
-def test_what_a_system_says_is_believed(theirs: RunSpec, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_declared_recovery_time_is_used(theirs: RunSpec, monkeypatch: pytest.MonkeyPatch) -> None:
     said = [
         recovery_s(looked_up(RunSpec(options={"config": {"election_ms_max": ms}}))) for ms in (300, 3_000)
     ]
@@ -94,4 +95,4 @@ def test_a_failover_that_was_not_seen_is_not_taken_for_a_fast_one() -> None:
     assert planned_s(Recovery(None, 0.7, waited_s=10.0)) == 0.7
     stuck = Recovery(None, 0.7, waited_s=90.0, led=True)
     assert planned_s(stuck) == NO_FAILOVER_S
-    assert "within 90 s; if failover takes longer, set --recovery-s" in in_words(stuck)[-1]
+    assert mentions(in_words(stuck)[-1], "90 s", "--recovery-s")

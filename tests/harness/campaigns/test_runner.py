@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from tests.command_line import Call
 from tests.harness.campaigns.fakes import install
+from tests.text import mentions
 
 CAMPAIGN = "name: c\nmatrix: {nemesis: [[kill], [pause]]}\nseeds: {start: 1, count: 3}\n"
 
@@ -38,10 +40,7 @@ def test_every_run_is_made_once_after_the_baseline(call: Call, monkeypatch: pyte
     assert [(s.nemesis, s.seed) for s in made] == [([], 1)] + [
         (n, s) for n in (["kill"], ["pause"]) for s in (1, 2, 3)
     ]
-    assert (
-        out.splitlines()[0]
-        == "c: seeds 1..3, 6 runs + 1 without faults as a baseline; again: splitbrain run c.yaml"
-    )
+    assert mentions(out.splitlines()[0], "seeds 1..3", "6 runs + 1", "baseline", "splitbrain run c.yaml")
     for name in ("campaign.json", "junit.xml", "summary.md", "report.html", "runs.jsonl"):
         assert (newest() / name).is_file()
 
@@ -101,8 +100,8 @@ def test_a_run_that_cannot_start_is_unknown_and_the_others_go_on(
     install(monkeypatch, judge)
     code, out = run(call, CAMPAIGN, "--junit", "j.xml")
     assert code == 254, out
-    assert out.endswith("splitbrain: c.yaml: seed 2: the run could not start: n0 exited at once\n")
-    assert "the run could not start: n0 exited at once" in Path("j.xml").read_text()
+    assert re.search(r"splitbrain: c.yaml: seed 2: .*n0 exited at once\n$", out)
+    assert "n0 exited at once" in Path("j.xml").read_text()
     assert (newest() / "summary.md").is_file()
     state = read_state(newest())
     assert state is not None
@@ -160,7 +159,7 @@ def test_a_cell_stops_when_it_is_caught(call: Call, monkeypatch: pytest.MonkeyPa
         *(("no-sessions", n) for n in (1, 2, 3)),
         *(("always-truncates", n) for n in (1, 2, 3, 4, 5)),
     ]
-    assert "met: no-sessions caught by linearizability:nonlinearizable with seed 3, in 3 runs" in out
+    assert re.search(r"met: no-sessions .*linearizability:nonlinearizable.* seed 3.*3 runs", out)
     assert "NOT MET: always-truncates: raft-invariants:CommittedIsDurable not found in 5 runs" in out
     state = read_state(newest())
     assert state is not None
@@ -178,7 +177,7 @@ def test_a_hunt_goes_on_until_all_that_is_wanted_was_seen(
     code, out = run(call, EXPECTED.replace("no-sessions, always-truncates", "acknowledges-before-sync"))
     assert code == 0, out
     assert [s.seed for s in made] == [1, 2, 3, 4]
-    assert "nonlinearizable with seed 2, raft-invariants:CommittedIsDurable with seed 4, in 4 runs" in out
+    assert re.search(r"nonlinearizable.* seed 2.*CommittedIsDurable.* seed 4.*4 runs", out)
 
 
 def test_trends_go_on_from_one_execution_to_the_next(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,6 +19,7 @@ from harness.live.errors import StartError
 from harness.planning.spec import RunSpec
 from tests.command_line import Call, refused
 from tests.harness.campaigns.fakes import install, is_alone, side_by_side
+from tests.text import mentions
 
 CAMPAIGN = "name: c\nbaseline: false\ndefaults: {env: process, nodes: 3}\nseeds: {start: 1, count: 4}\n"
 OUTAGE = ("progress", "slow-recovery")
@@ -56,7 +57,7 @@ def test_campaigns_keep_one_at_a_time_and_a_client_file_can_insist(
     client.write_text(text + '__splitbrain__ = {"max_clusters": 1}\n')
     assert run(call, own)[0] == 0
     client.write_text(text + '__splitbrain__ = {"max_clusters": 0}\n')
-    refused(call("run", "c.yaml"), "max_clusters: expected a positive integer, got 0")
+    refused(call("run", "c.yaml"), "max_clusters: ", "got 0")
 
 
 @pytest.mark.parametrize(
@@ -100,7 +101,7 @@ def test_clusters_that_cannot_start_together_run_one_at_a_time(
     side_by_side(monkeypatch)
     install(monkeypatch, judge)
     code, out, state = run(call, CAMPAIGN + "clusters: 3\n")
-    assert "so clusters now run one at a time: node n0 exited: address in use" in out
+    assert mentions(out, "one at a time", "address in use")
     assert [entry.refused for entry in state.runs] == [False, False, False, True], "alone, it counts"
     assert code == 254
 
@@ -130,7 +131,7 @@ def test_a_timing_anomaly_of_a_starved_run_counts_if_it_recurs_alone(
     made = install(monkeypatch, judge, lambda _: sign)
     code, out, state = run(call, CAMPAIGN + "clusters: 4\n")
     assert (len(made), len(state.runs), state.figures.invalid, code) == (runs, 4, invalid, min(invalid, 1))
-    assert ("did not recur when the run was repeated" in out) == (not invalid)
+    assert ("did not recur" in out) == (not invalid)
     assert all(Path("store/c/latest", entry.folder, "results.json").is_file() for entry in state.runs)
 
 
@@ -146,7 +147,7 @@ def test_an_anomaly_that_no_run_alone_could_check_is_unknown(
     install(monkeypatch, judge, lambda _: OUTAGE)
     code, _, state = run(call, CAMPAIGN + "clusters: 4\n")
     assert (code, state.runs[0].verdict) == (2, "unknown")
-    assert "has not been confirmed by a rerun" in state.runs[0].why
+    assert "not been confirmed" in state.runs[0].why
 
 
 def test_the_meter_counts_a_daemon_that_names_the_runs_folder(

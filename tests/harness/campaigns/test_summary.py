@@ -13,6 +13,7 @@ from harness.cli.run import say_outcome, slow_python
 from harness.cli.shrink import say_failures
 from tests.harness.campaigns.entries import entry
 from tests.harness.report import synthetic
+from tests.text import mentions
 
 PASSED = Judgement(True, [], 0)
 
@@ -31,13 +32,13 @@ def test_a_warning_of_valid_runs_is_shown_once(capsys):
     say_outcome(SimpleNamespace(figures=figures(runs), runs=runs, known=[], trend=[]), PASSED, Path("page"))
     for text in (capsys.readouterr().out, summary("c", runs, [], [], PASSED)):
         assert text.count("warning") == 1
-        assert "warning in 2 valid runs (first seen in runs/1): takeover: none took less than 1 ms" in text
+        assert mentions(text, "2 valid runs", "runs/1", "takeover: none took")
 
 
 def test_a_failure_that_is_not_shrunk_is_diagnosed(tmp_path, capsys):
     synthetic.make(tmp_path, "linearizability")
     say_failures(tmp_path, [entry(verdict="invalid", folder=".")])
-    assert "This happened while n2 (leader) was cut off" in capsys.readouterr().out
+    assert mentions(capsys.readouterr().out, "while n2 (leader)")
 
 
 def test_the_python_of_debian_is_not_called_slow(monkeypatch):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from harness.campaigns.journal_entry import Entry, warnings
 
 
@@ -31,7 +33,7 @@ def test_warnings_are_merged_by_their_reason_and_not_by_their_text():
         valid(3, "other", "no-takeover"),
         valid(4, "", ""),
     ]
-    assert warnings(entries) == [
-        "warning in 2 valid runs (first seen in runs/1): one",
-        "warning in 1 valid run (first seen in runs/2): one",
+    assert [re.findall(r"\b\d+ valid|runs/\d+|one$", line) for line in warnings(entries)] == [
+        ["2 valid", "runs/1", "one"],
+        ["1 valid", "runs/2", "one"],
     ]

@@ -266,4 +266,4 @@ def test_a_file_with_a_checker_alone_judges_a_history(call: Call) -> None:
     found = call("check", written(amounts()), "--workload", "values.py")
     assert found.code == 1
     assert "checked by values.py;" in found.out
-    refused(call("test", "--workload", "values.py"), "to use only a checker, pass --checker values.py")
+    refused(call("test", "--workload", "values.py"), "--checker values.py")

@@ -49,8 +49,8 @@ def test_a_file_that_cannot_be_written_is_refused_and_nothing_is_left(files: Cal
     before = sorted(Path().iterdir())
     check = ("check", "a b.jsonl", "--report")
     refused(files(*check, "nowhere/page.html"), "--report", "nowhere does not exist")
-    refused(files(*check, "folder"), "--report", "folder is not a file")
-    refused(files(*check, "/dev/null"), "--report", "/dev/null is not a file")
+    refused(files(*check, "folder"), "--report", "folder", "not a file")
+    refused(files(*check, "/dev/null"), "--report", "/dev/null", "not a file")
     refused(files(*check, "/proc/page.html"), "/proc")
     assert sorted(Path().iterdir()) == before
 

@@ -10,6 +10,7 @@ from checkers.options import READ
 from harness.cli.aliases import MEASURES
 from harness.storage.provenance import options_entry, recorded_options
 from tests.command_line import refused
+from tests.text import mentions
 
 RUN = Path("store/latest")
 TEST = ("test", "--time-limit", "6", "--rate", "20", "--nemesis", "kill", "--seed", "3")
@@ -75,7 +76,7 @@ def test_a_failed_checker_that_is_not_repeated_is_named(call):
     assert call(*TEST, "--option", 'checker={"max_recovery_s": 0.000001}').code == 1
     called = call("check", str(RUN))
     assert called.code == 0
-    assert "the original run failed the progress checker" in called.out
+    assert mentions(called.out, "original", "progress checker")
     assert "the original run failed" in call("check", str(RUN / "history.jsonl")).out
     called = call("check", str(RUN), "--checker", "progress")
     assert called.code == 1

@@ -55,7 +55,7 @@ def test_options_are_values_or_words(call: Call) -> None:
     assert "counter-overshoot" in called.out
 
 
-def test_what_is_refused(files: Call) -> None:
+def test_invalid_input_is_rejected(files: Call) -> None:
     check = ("check", "h.jsonl", "--workload", "agreement")
     refused(files(*check), "agreement", "--trace")
     refused(files(*check, "--trace", "none.jsonl"), "none.jsonl", "no such file")

@@ -29,7 +29,7 @@ def test_one_changed_byte_and_it_says_no(call: Call, at: int) -> None:
     assert (called.out + called.err).count("\n") == 1
 
 
-def test_what_is_no_evidence_is_refused(call: Call) -> None:
+def test_malformed_evidence_is_rejected(call: Call) -> None:
     Path("other.json").write_text('{"verdict": "valid"}')
     refused(call("evidence", "verify", "other.json"), "other.json", "expected")
     refused(call("evidence", "verify", "missing.json"), "missing.json")

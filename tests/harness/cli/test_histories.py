@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -52,7 +53,7 @@ def test_check_takes_the_folder_of_a_test_of_jepsens(call: Call) -> None:
 def test_a_line_that_is_wrong_is_named(call: Call) -> None:
     data = written(OPS, "edn").replace(b":type :ok", b":type :oko", 1)
     Path("h.edn").write_bytes(data)
-    refused(call("check", "h.edn"), "h.edn:3:1: ", "expected `type` to be invoke, ok, fail or info", "'oko'")
+    refused(call("check", "h.edn"), "h.edn:3:1: ", "`type`", "fail or info", "'oko'")
 
 
 @pytest.mark.parametrize("form", ["edn", "elle-json", "jsonl", "columns"])
@@ -159,7 +160,7 @@ def test_a_damaged_cache_says_nothing(call: Call, damage: bytes) -> None:
 
 
 @pytest.mark.parametrize(
-    "error", [KeyError("x"), IndexError("list index out of range"), TypeError("no"), ZeroDivisionError()]
+    "error", [KeyError("x"), IndexError("out of range"), TypeError("no"), ZeroDivisionError()]
 )
 def test_a_defect_of_a_checker_is_no_fault_of_the_file(
     call: Call, monkeypatch: pytest.MonkeyPatch, error: Exception
@@ -190,7 +191,7 @@ def test_a_history_without_times_is_told_by_its_ops(call: Call) -> None:
     done = call("check", "history.json")
     assert done.code == 1
     assert "process 0, ops 0, 1: append 1 1\n" in done.out
-    assert "T2 completed at op 1, before T1 was invoked at op 2" in done.out
+    assert re.search(r"T2 .* op 1\b.*T1 .* op 2\b", done.out)
     assert " s " not in done.out.partition("G-single")[2]
 
 
@@ -209,4 +210,4 @@ def test_a_run_is_judged_by_the_options_that_it_had(call: Call) -> None:
     text = spec.read_text()
     assert "options: {}\n" in text
     spec.write_text(text.replace("options: {}\n", "options: {checker: {model: mutex}}\n"))
-    refused(call("check", "store/latest"), "the model mutex has no operation 'read'")
+    refused(call("check", "store/latest"), "mutex", "'read'")

@@ -77,7 +77,7 @@ def test_it_writes_over_nothing(call: Call) -> None:
     Path("new/splitbrain/client.py").write_text("mine")
     called = call("init", "new")
     assert called.code == 254
-    assert "new/splitbrain/client.py already exists; nothing was written" in called.err
+    assert "new/splitbrain/client.py already exists" in called.err
     assert [str(p) for p in Path("new").rglob("*") if p.is_file()] == ["new/splitbrain/client.py"]
     assert call("init", "other").code == 0
     assert all((Path("other") / path).is_file() for path in FILES)

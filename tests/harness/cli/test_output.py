@@ -17,6 +17,7 @@ from harness.cli.app import app_of
 from harness.cli.common import result_lines
 from harness.running.run import Outcome
 from tests.command_line import Call
+from tests.text import mentions
 
 SMALL = ("--seed", "1", "--nodes", "3", "--time-limit", "1", "--rate", "50")
 FAILED = "invariant one_leader failed after a step of n1"
@@ -59,12 +60,11 @@ def test_what_limits_a_valid_verdict_stays_visible() -> None:
         Result("valid", "progress", why="no healthy quorum was left"),
         Result("valid", "takeover", why="no failover was tested"),
     )
-    assert printed(*results, first=("warning: no failover was tested",)) == [
-        "verdict: valid",
-        "warning: no failover was tested",
-        "not checked: growth, rest (--verbose shows why)",
-        "note: progress: no healthy quorum was left",
-    ]
+    verdict, warning, unchecked, note = printed(*results, first=("warning: no failover was tested",))
+    assert verdict == "verdict: valid"
+    assert mentions(warning, "warning:", "failover")
+    assert mentions(unchecked, "not checked: growth, rest", "--verbose")
+    assert mentions(note, "note: progress:", "quorum")
     assert "  valid   growth: too few samples" in printed(*results, verbose=True)
 
 

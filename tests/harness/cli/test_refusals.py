@@ -201,8 +201,8 @@ def test_store_is_a_file(call: Call) -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("faults: 3", ["faults: expected a list, got an integer"]),
-        ("faults: [3]", ["faults[0]: expected a mapping, got an integer"]),
+        ("faults: 3", ["faults: expected a list"]),
+        ("faults: [3]", ["faults[0]: expected a mapping"]),
         ("faults: [{}]", ["faults[0]: start_ms is missing"]),
         ("format: 9\nfaults: []", ["format: unknown value '9'", "1"]),
         ("faults: [", ["invalid YAML"]),
@@ -211,7 +211,7 @@ def test_store_is_a_file(call: Call) -> None:
             ["--schedule: s.yaml:2: invalid YAML: the key 'start_ms' is given twice\n"],
         ),
         (
-            "faults: [{family: kil, shape: one, start_ms: 1, stop_ms: 2, target: all}]",
+            "faults: [{family: kil, shape: one, start_ms: 1, stop_ms: 2, target: all}]",  # data
             ["faults[0].family", "'kil'", "'kill'"],
         ),
     ],

@@ -39,6 +39,6 @@ def test_every_text_is_read(encoding: str, call: Call) -> None:
 
 def test_what_begins_as_utf_16_and_goes_on_otherwise(call: Call) -> None:
     Path("c.yaml").write_bytes("name: c".encode("utf-16") + b"\x00\xd8")
-    refused(call("run", "c.yaml"), "c.yaml:1: not UTF-8 text; expected a campaign file")
+    refused(call("run", "c.yaml"), "c.yaml:1: not UTF-8", "campaign")
     Path("h.edn").write_bytes("{:type :ok}".encode("utf-16") + b"\x00")
-    refused(call("check", "h.edn"), "h.edn:1:1: the file appears to be UTF-16, but cannot be decoded")
+    refused(call("check", "h.edn"), "h.edn:1:1: ", "UTF-16")

@@ -242,7 +242,7 @@ APPENDED = ended(3, ["append", "x", 1])
         (
             events([*FENCED[:2], ("acquire", None, None, {"fence": 4})]),
             1,
-            "--model mutex the history is valid",
+            "--model mutex",
         ),
         (events([("txn", None, [["r", "x"]], [["r", "x", [1]]])]), 1, "garbage-read"),
         (

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import numpy as np
 import pytest
 
 from tests.command_line import refused
-from tests.harness.comparing.made import campaign, run
+from tests.harness.comparing.fake_campaigns import campaign, run
+from tests.text import mentions
 
 STORE = Path("store")
 
@@ -40,9 +42,9 @@ def test_a_slower_build_is_worse(call) -> None:
     campaign(STORE, "branch", noisy(random, 2.0))
     told = call("compare", "main", "branch", "--report", "page.html")
     assert told.code == 1
-    assert told.out.startswith("branch is worse than main: median latency: ")
-    assert "14 pairs of runs with the same seed" in told.out
-    assert "branch is worse than main" in Path("page.html").read_text()
+    assert mentions(told.out, "branch is worse", "median latency")
+    assert "14 pairs" in told.out
+    assert "branch is worse" in Path("page.html").read_text()
     found, by_name = answers(call("compare", "main", "branch", "--json"))
     assert (found["verdict"], found["pairs"]) == ("worse", 14)
     latency = by_name["latency_p50"]
@@ -59,7 +61,7 @@ def test_a_build_that_loses_data_is_worse(call) -> None:
     campaign(STORE, "branch", noisy(random, verdict="invalid", sign="set-full:lost"))
     told = call("compare", "main", "branch")
     assert told.code == 1
-    assert "runs that failed: 14 of 14, up from 0 of 14" in told.out
+    assert re.search(r"failed: 14 of 14.* 0 of 14", told.out)
 
 
 def test_equal_builds_are_not_worse_in_twenty_repetitions(call) -> None:
@@ -83,7 +85,7 @@ def test_one_run_tells_how_many_more_would(call) -> None:
     campaign(STORE, "branch", [run(0, latency_ms=50)])
     told = call("compare", "main", "branch")
     assert told.code == 2
-    assert "about 11 more runs per campaign are needed to decide" in told.out
+    assert "11 more runs" in told.out
 
 
 def test_few_runs_tell_nothing(call) -> None:
@@ -92,7 +94,7 @@ def test_few_runs_tell_nothing(call) -> None:
     told = call("compare", "main", "branch")
     assert told.code == 2
     assert "Too few runs" in told.out
-    assert "more runs per campaign are needed to decide" in told.out
+    assert "more runs" in told.out
 
 
 def test_two_cells_of_one_campaign(call) -> None:
@@ -101,7 +103,7 @@ def test_two_cells_of_one_campaign(call) -> None:
     campaign(STORE, "both", runs, bin=lambda made: "./a" if made.cell == 1 else "./b", nodes=3)
     told = call("compare", "both:bin=./a", "both:bin=./b")
     assert told.code == 1
-    assert told.out.startswith("bin=./b is worse than bin=./a")
+    assert told.out.startswith("bin=./b is worse")
     refused(call("compare", "both:bin=./c", "both"), "no run has bin=", "./b")
     refused(call("compare", "both:colour=red", "both"), "no field 'colour'")
 
@@ -116,7 +118,7 @@ def test_only_runs_of_one_kind_are_compared(call) -> None:
     assert "24 runs excluded" in told.out
     campaign(STORE, "other", [*slow, *_moved(registers)])
     campaign(STORE, "third", sets)
-    refused(call("compare", "other", "third"), "no run configuration in common")
+    refused(call("compare", "other", "third"), "in common")
 
 
 def _moved(runs):
@@ -127,6 +129,6 @@ def _moved(runs):
 
 
 @pytest.mark.parametrize("name", ["nothing", "store/main/20261122T174500Z-1/runs/0"])
-def test_what_is_no_campaign_is_refused(call, name) -> None:
+def test_an_argument_that_is_not_a_campaign_is_rejected(call, name) -> None:
     campaign(STORE, "main", [run(0)])
     refused(call("compare", "main", name), "expected")

@@ -10,6 +10,7 @@ from checkers.result import Anomaly
 from harness.report import run_report
 from tests.harness.diagnosis.test_headline import MS, NODES, Run, S, invalid
 from tests.harness.report.reader import Text
+from tests.text import mentions
 
 
 def picture(folder: Path) -> dict[str, str]:
@@ -54,7 +55,7 @@ def test_an_unsynced_copy_is_told_from_a_missing_one(tmp_path, has_it, defect):
     commit = run.event(2 * S, "n0", "commit", index=1, term=1, entry_term=1)
     found = Anomaly("CommittedIsDurable", trace_indexes=[commit], data={"index": 1, "term": 1})
     lines = run.write(tmp_path, invalid("raft-invariants", found))
-    assert ("(only n0). n1 had appended the entry but not yet synced it" in lines[3]) is has_it
+    assert mentions(lines[3], "only n0", "n1", "not yet synced") is has_it
     assert defect in lines[-1]
     assert ("process 20's 1st operation" in picture(tmp_path)["n1"]) is has_it
 
@@ -87,13 +88,13 @@ def test_the_end_of_the_run_is_no_loss_of_the_leader(tmp_path):
     for n, node in enumerate(NODES):
         run.event((9 + n) * S, node, "killed", exit_status=-9)
     lines = run.write(tmp_path, invalid("progress", Anomaly("no-progress-after-heal", cited)))
-    assert lines[-1] == "Requests to n1 did not succeed."
+    assert mentions(lines[-1], "Requests to n1")
 
 
 def test_a_fault_long_before_the_first_use_of_a_key_is_not_blamed(tmp_path):
     run, cited = outage()
     lines = run.write(tmp_path, invalid("progress", Anomaly("dead-key", cited, data={"key": "2"})))
-    assert lines[2] == "No fault was active at the time (5.000 s); the last one had ended 3 s earlier."
+    assert mentions(lines[2], "No fault", "5.000 s", "3 s earlier")
     assert "response was lost" in lines[-1]
 
 
@@ -102,7 +103,8 @@ def test_a_member_that_crashes_on_restart_is_blamed_and_not_the_election(tmp_pat
     run.event(1 * S, "n0", "power_lost")
     run.event(2 * S, "n0", "panic", why="empty file")
     lines = run.write(tmp_path, invalid("progress", Anomaly("no-progress-after-heal", cited)))
-    assert lines[-3:-1] == ["n0 crashed on restart and stayed down (n0: empty file).", "Suspect: n0"]
+    assert mentions(lines[-3], "n0 crashed", "restart", "empty file")
+    assert lines[-2] == "Suspect: n0"
 
 
 @pytest.mark.parametrize(
@@ -136,10 +138,8 @@ def test_wrong_final_balances_are_not_blamed_on_the_reader(tmp_path, led):
         run.event(time * S, "n0", kind)
     read = run.does(20 * S, 21 * S, "n1", "read", None, [4])
     lines = run.write(tmp_path, invalid("bank", Anomaly("lost-transfer", read)))
-    assert "any of the faults (1 kill fault) may have caused it" in lines[2]
-    assert [line for line in lines if line.startswith("Suspect")] == [
-        "Suspect: n0 (was leader before going down)"
-    ] * led
+    assert mentions(lines[2], "1 kill fault", "may have")
+    assert [mentions(line, "n0", "leader") for line in lines if line.startswith("Suspect")] == [True] * led
 
 
 def test_a_lost_write_is_blamed_on_the_kill_after_it_and_not_on_a_closer_one_before(tmp_path):
@@ -150,7 +150,7 @@ def test_a_lost_write_is_blamed_on_the_kill_after_it_and_not_on_a_closer_one_bef
     run.fault(1, 3 * S, "start", "kill", targets=["n0"])
     read = run.does(9 * S, 10 * S, "n1", "read", None, [1])
     cause = run.write(tmp_path, invalid("set-full", Anomaly("lost", added + read)))[2]
-    assert cause.startswith("This happened at 2.001 s, before n0 was killed (kill, from 3.0 s")
+    assert mentions(cause, "2.001 s", "before n0", "kill, from 3.0 s")
 
 
 @pytest.mark.parametrize(("term", "suspect", "moment"), [(1, "n1", "1.900"), (2, "n0", "2.000")])

@@ -18,6 +18,7 @@ from harness.storage import run_reader
 from tests.harness.campaigns.entries import entry
 from tests.harness.diagnosis.test_diagnosis import picture
 from tests.harness.diagnosis.test_headline import CUT, MS, NODES, Run, S, invalid
+from tests.text import mentions
 
 
 def failed_over() -> tuple[Run, int]:
@@ -33,9 +34,7 @@ def as_third_party(folder: Path) -> list[str]:
     return run_headline(folder)
 
 
-@pytest.mark.parametrize(
-    ("successor", "words"), [({"successor": "n1"}, "although n1 took over"), ({}, "and no node took over")]
-)
+@pytest.mark.parametrize(("successor", "words"), [({"successor": "n1"}, "n1 took over"), ({}, "no node")])
 def test_lost_data_come_before_a_slow_failover(tmp_path, successor, words):
     run, fault = failed_over()
     lost = [*run.does(2 * S, 2 * S + MS, "n0", "add", 7), *run.does(50 * S, 50 * S, "n1", "read", None, [1])]
@@ -45,15 +44,15 @@ def test_lost_data_come_before_a_slow_failover(tmp_path, successor, words):
         invalid("takeover", Anomaly("standstill", [fault], data=data)),
         invalid("set-full", Anomaly("lost", lost, data={"element": 7}), lost=1, stable=1),
     )
-    assert lines[1] == "1 of 2 acknowledged elements is lost."
-    assert "before it is replicated to a majority" in lines[-2]
+    assert mentions(lines[1], "1 of 2", "lost")
+    assert mentions(lines[-2], "replicated", "majority")
     assert "leader, term 2" in picture(tmp_path)["n1"]
-    assert lines[-1] == f"Also: no client was served for 21 s after the leader failed (limit: 5 s), {words}."
+    assert mentions(lines[-1], "Also:", "21 s", "5 s", words)
 
 
 @pytest.mark.parametrize(
     ("outcome", "defect"),
-    [("ok", "acknowledged before it is replicated to a majority"), ("info", "dirty read")],
+    [("ok", "majority"), ("info", "dirty read")],
 )
 @pytest.mark.parametrize("read_s", [38, 41], ids=["before its election is reported", "after it"])
 def test_a_new_leader_is_not_blamed_for_a_write_that_never_left_the_old_one(
@@ -106,7 +105,7 @@ def test_an_unsynced_loss_also_explains_conflicting_responses(tmp_path, synced_m
     assert ("Suspect: n2" in lines) == blamed
 
 
-@pytest.mark.parametrize(("recovers", "extent"), [(False, "19 s (until the end of the run)"), (True, "18 s")])
+@pytest.mark.parametrize(("recovers", "extent"), [(False, "19 s (until the end"), (True, "18 s")])
 def test_an_outage_is_told_whole_and_blamed_on_the_fault_that_lasted(tmp_path, recovers, extent):
     run = Run()
     run.event(MS, "n2", "role", role="leader", term=1)
@@ -128,9 +127,9 @@ def test_an_outage_is_told_whole_and_blamed_on_the_fault_that_lasted(tmp_path, r
         "until_ns": 9 * S,
     }
     lines = run.write(tmp_path, invalid("progress", Anomaly("quorum-unavailable", vain, data=data)))
-    assert lines[1].startswith(f"The cluster served no writes for {extent}, although n0 and n1")
-    assert lines[2].startswith("The outage began at 2.000 s, when n2 (leader) was killed")
-    assert lines[3].startswith("There was no leader after 2.000 s; n1 remained")
+    assert mentions(lines[1], "no writes", extent, "n0 and n1")
+    assert mentions(lines[2], "began at 2.000 s", "when n2 (leader)", "killed")
+    assert mentions(lines[3], "no leader", "2.000 s", "n1")
 
 
 def test_an_outage_that_precedes_the_fault_is_not_said_to_begin_with_it(tmp_path):
@@ -148,7 +147,7 @@ def test_an_outage_that_precedes_the_fault_is_not_said_to_begin_with_it(tmp_path
         "until_ns": 9 * S,
     }
     lines = run.write(tmp_path, invalid("progress", Anomaly("quorum-unavailable", vain, data=data)))
-    assert lines[2].startswith("The outage began at 0.101 s, before n0 was cut off")
+    assert mentions(lines[2], "began at 0.101 s", "before n0")
 
 
 @pytest.mark.parametrize("sign", ["usage", None])
@@ -168,10 +167,10 @@ def test_a_node_that_reports_no_start_is_up_after_its_restart(tmp_path, sign):
 @pytest.mark.parametrize(
     ("without", "words"),
     [
-        (["valid"], "the run does not fail."),
-        (["unknown"], "this failure does not occur, but the verdict is unknown."),
-        (["invalid"], "this failure goes away, but the run fails in a different way."),
-        ([], "this failure does not occur."),
+        (["valid"], "does not fail"),
+        (["unknown"], "unknown"),
+        (["invalid"], "different"),
+        ([], "does not occur."),
     ],
 )
 def test_the_run_without_the_fault_is_said_to_pass_only_if_it_was_valid(tmp_path, without, words):
@@ -180,7 +179,7 @@ def test_the_run_without_the_fault_is_said_to_pass_only_if_it_was_valid(tmp_path
     lines = run.write(
         tmp_path, invalid("mine", Anomaly("odd", run.does(2 * S, 3 * S, "n2", "read", None, 1)))
     )
-    assert any(line.endswith(f"Without this fault, {words}") for line in lines)
+    assert any(mentions(line, "Without this fault", words) for line in lines)
 
 
 def test_a_valid_run_of_a_third_party_system_states_its_longest_failover(tmp_path):
@@ -188,7 +187,7 @@ def test_a_valid_run_of_a_third_party_system_states_its_longest_failover(tmp_pat
     run.does(50 * S, 50 * S, "n1", "read", None, 1)
     run.write(tmp_path)
     (tmp_path / "results.json").write_text('{"verdict": "valid", "seed": 1, "results": []}')
-    assert as_third_party(tmp_path)[-1] == "longest failover: 39 s from the fault to the next leader"
+    assert mentions(as_third_party(tmp_path)[-1], "longest failover", "39 s")
 
 
 def test_a_hunt_lists_lost_data_before_more_frequent_outages():

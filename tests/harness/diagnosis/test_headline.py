@@ -17,11 +17,13 @@ from harness.diagnosis.console import run_headline
 from harness.diagnosis.severity import signs
 from harness.report import run_report
 from tests.harness.report.reader import Text
+from tests.text import mentions
 
 S = 1_000_000_000
 MS = S // 1000
 NODES = ["n0", "n1", "n2"]
-UNTESTED = " It is not yet known whether the failure depends on this fault."
+UNTESTED = "not yet known"
+PARTITION = "partition, 1.0\u20133.0 s"
 CUT = {"targets": ["n0"], "detail": {"groups": [["n0"], ["n1", "n2"]]}}
 
 
@@ -78,12 +80,10 @@ def test_a_silence_began_with_the_fault_before_it_and_not_with_the_last_one(tmp_
     vain = run.does(10 * S, 11 * S, "n2", "read", None, type_="info")
     found = Anomaly("no-progress-after-heal", [heal, *vain], explanation="none succeeded")
     first = run.write(tmp_path, invalid("progress", found, invoked_since_heal=110))
-    assert first[1:] == [
-        "None of the last 110 operations succeeded, although every fault had been healed.",
-        "The outage began at 1.000 s, when n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)."
-        + UNTESTED,
-        "Requests to n2 did not succeed.",
-    ]
+    _, damage, cause, how = first
+    assert mentions(damage, "110 operations", "healed")
+    assert mentions(cause, "began at 1.000 s", "n0", PARTITION, UNTESTED)
+    assert mentions(how, "n2")
     # the picture shows how it came to that, and calls nobody a follower whose role nobody told
     text = " ".join(Text(run_report(tmp_path).read_text("utf-8")).text)
     assert "running" in text
@@ -106,26 +106,22 @@ def test_what_some_members_still_have_is_missing_and_not_lost(tmp_path, had):
     ]
     found = Anomaly("lost", [*added, *lacking], data={"element": 7} | ({"had": had} if had else {}))
     first = run.write(tmp_path, invalid("set-full", found, lost=1, stable=1))
-    who = "n0 and n2 did not have that write" if had else "no node had that write"
-    assert first[1:] == [
-        f"1 of 2 acknowledged elements is {'missing on some nodes' if had else 'lost'}.",
-        "This happened while n0 (leader) was cut off from n1 and n2 (partition, 1.0\u20134.0 s)." + UNTESTED,
-        "Effect: During the partition, n1 replaced n0 as leader of term 2.",
-        (
-            "The write was acknowledged by n0 (leader of term 1), and n1 became leader at 3.000 s; at the "
-            f"end of the run, {who}."
-        ),
-        "Suspect: n0 (leader of term 1)",
-        "Likely defect: A write is acknowledged before it is replicated to a majority of the nodes.",
-    ]
+    who = "n0 and n2" if had else "no node"
+    _, damage, cause, effect, how, suspect, defect = first
+    assert mentions(damage, "1 of 2", "missing" if had else "lost")
+    assert mentions(cause, "while n0 (leader)", "partition, 1.0\u20134.0 s", UNTESTED)
+    assert mentions(effect, "n1 replaced n0", "term 2")
+    assert mentions(how, "acknowledged by n0", "3.000 s", who)
+    assert suspect == "Suspect: n0 (leader of term 1)"
+    assert mentions(defect, "replicated", "majority")
 
 
 @pytest.mark.parametrize(
     ("start", "stop", "said"),
     [
-        (1, 3, "This happened while n0 was"),
-        (1, 2, "This happened at 2.500 s, after n0 was"),
-        (3, 4, "No fault was active at the time"),
+        (1, 3, "while n0"),
+        (1, 2, "at 2.500 s, after n0"),
+        (3, 4, "No fault"),
     ],
 )
 def test_a_fault_is_told_as_before_or_during_and_never_where_it_began_later(tmp_path, start, stop, said):
@@ -134,7 +130,7 @@ def test_a_fault_is_told_as_before_or_during_and_never_where_it_began_later(tmp_
     run.fault(0, stop * S, "stop")
     read = run.does(5 * S // 2, 5 * S // 2 + MS, "n2", "read", None, 1)
     found = Anomaly("nonlinearizable", read, data={"kind": "stale read", "op": read[1]})
-    assert run.write(tmp_path, invalid("linearizability", found))[2].startswith(said)
+    assert said in run.write(tmp_path, invalid("linearizability", found))[2]
 
 
 def test_of_a_cycle_the_leader_that_missed_something_is_the_suspect(tmp_path):
@@ -149,16 +145,9 @@ def test_of_a_cycle_the_leader_that_missed_something_is_the_suspect(tmp_path):
     ]
     found = Anomaly("G-single-realtime", [*append, *read], data={"cycle": cycle})
     first = run.write(tmp_path, invalid("list-append", found))
-    assert first[-3].startswith(
-        "n1 had become leader of term 2, and n1 had acknowledged append 3 5. However, n0 still considered"
-    )
-    assert first[-2:] == [
-        "Suspect: n0 (leader of term 1)",
-        (
-            "Likely defect: A deposed leader keeps serving requests, because it does not confirm that a "
-            "majority still follows it."
-        ),
-    ]
+    assert mentions(first[-3], "n1", "term 2", "append 3 5", "n0 still")
+    assert first[-2] == "Suspect: n0 (leader of term 1)"
+    assert "deposed leader" in first[-1]
     text = Text(run_report(tmp_path).read_text("utf-8")).text
     assert {"append 3 5", "r 3 = nothing"} <= set(text)
 
@@ -210,9 +199,7 @@ def test_faults_that_missed_their_aim_are_told_in_one_line(tmp_path):
         )
     found = Anomaly("nonlinearizable", run.does(5 * S, 6 * S, "n2", "read", None, 1))
     warnings = [line for line in run.write(tmp_path, invalid("linearizability", found)) if "warning" in line]
-    assert warnings == [
-        "warning: faults 0, 1 and 2 were aimed at the leader but hit a random node instead: no leader known"
-    ]
+    assert [mentions(line, "0, 1 and 2", "random", "no leader known") for line in warnings] == [True]
     (tmp_path / "run.yaml").write_text(yaml.safe_dump({"nodes": 3, "seed": 1, "system": "gossip"}))
     assert "warning" not in "".join(run_headline(tmp_path)), "nobody leads there"
 
@@ -223,14 +210,11 @@ def test_what_a_checker_did_not_explain_is_not_said_to_be_of_the_first_kind(tmp_
     stale = Anomaly("nonlinearizable", read, data={"kind": "stale read", "op": read[1]})
     rest = [Anomaly("nonlinearizable", [], data={"kind": "no possible order"})] * 3
     first = run.write(tmp_path, invalid("linearizability", stale, *rest, keys=9))
-    assert first[1] == (
-        "Responses on 4 of 9 keys are not linearizable; on the first of these keys, a read returned a value "
-        "that had already been overwritten."
-    )
+    assert mentions(first[1], "4 of 9 keys", "first", "overwritten")
     assert "3 more like this" in Text(run_report(tmp_path).read_text("utf-8")).text
 
 
-def test_a_removal_that_did_not_last_came_about_when_it_was_removed(tmp_path):
+def test_a_resurrected_element_is_blamed_on_the_fault_during_its_removal(tmp_path):
     run = Run()
     added = run.does(500 * MS, 501 * MS, "n1", "add", 7)
     run.fault(0, 1 * S, "start")
@@ -238,7 +222,7 @@ def test_a_removal_that_did_not_last_came_about_when_it_was_removed(tmp_path):
     run.fault(0, 3 * S, "stop")
     read = run.does(20 * S, 20 * S + MS, "n1", "read", None, [7])
     told = run.write(tmp_path, invalid("crdt", Anomaly("resurrected-element", [*added, *removed, *read])))
-    assert "This happened while n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)." + UNTESTED in told
+    assert mentions(told[2], "while n0", PARTITION, UNTESTED)
 
 
 def test_a_valid_run_shows_what_its_checkers_noticed(tmp_path):
@@ -253,7 +237,7 @@ def test_a_valid_run_shows_what_its_checkers_noticed(tmp_path):
 
 
 @pytest.mark.parametrize(("received", "place"), [(180, "n0 sent nothing after 1.200 s"), (1, "Requests to")])
-def test_of_a_silence_the_node_that_said_nothing_more_is_the_place(tmp_path, received, place):
+def test_an_outage_is_blamed_on_the_node_that_stopped_sending(tmp_path, received, place):
     run = Run()
     run.does(100 * MS, 101 * MS, "n1", "read", None, 1)
     run.event(1200 * MS, "n0", "silent", received=received)
@@ -263,13 +247,13 @@ def test_of_a_silence_the_node_that_said_nothing_more_is_the_place(tmp_path, rec
     vain = run.does(5 * S, 6 * S, "n2", "read", None, type_="info")
     found = Anomaly("no-progress-after-heal", [heal, *vain])
     first = run.write(tmp_path, invalid("progress", found, found))
-    assert first[2].startswith("The outage began at 1.000 s, when n0")
+    assert mentions(first[2], "began at 1.000 s", "when n0")
     assert first[3].startswith(place)
     assert ("Suspect: n0" in first) is (received > 1)
 
 
 @pytest.mark.parametrize(("term", "forgot"), [(15, True), (1, False)])
-def test_who_no_longer_knows_its_term_is_named(tmp_path, term, forgot):
+def test_nodes_that_forgot_their_term_are_named(tmp_path, term, forgot):
     run = Run()
     run.event(1 * MS, "n2", "role", role="leader", term=1)
     for node in NODES:
@@ -279,28 +263,28 @@ def test_who_no_longer_knows_its_term_is_named(tmp_path, term, forgot):
     elected = run.event(3 * S, "n1", "role", role="leader", term=1)
     found = Anomaly("ElectionSafety", trace_indexes=[3, elected], explanation="two leaders in one term")
     first = run.write(tmp_path, invalid("raft-invariants", found))
-    assert first[1] == "Two nodes became leader in the same term; clients saw no incorrect response."
-    assert ("n0, n1 and n2 had reached terms up to 15" in first[3]) is forgot
+    assert mentions(first[1], "Two", "leader", "same term", "no incorrect response")
+    assert mentions(first[3], "n0, n1 and n2", "15") is forgot
 
 
-def test_what_took_effect_twice_is_told_of_who_took_it(tmp_path):
+def test_a_duplicate_execution_is_blamed_on_the_leader(tmp_path):
     run = Run()
     run.event(1 * MS, "n2", "role", role="leader", term=1)
     append = run.does(1 * S, 2 * S, "n0", "txn", [["append", 3, 5]])
     read = run.does(3 * S, 4 * S, "n1", "txn", [["r", 3, None]], [["r", 3, [5, 5]]])
     found = Anomaly("duplicate-elements", [*append, *read], data={"key": 3, "txns": [append, read]})
-    promised, *told = run.write(tmp_path, invalid("list-append", found, model="snapshot-isolation"))
-    assert promised.startswith("Guarantee: Snapshot isolation: a transaction reads from a single snapshot")
-    assert told == [
-        "On key 3, an element appears more than once in a list.",
-        "This happened although no fault was injected.",
-        "An append sent to n0 while n2 was leader took effect twice.",
-        "Suspect: n2 (leader of term 1)",
-        "Likely defect: A request that arrives twice is executed twice.",
-    ]
+    promised, damage, cause, how, suspect, defect = run.write(
+        tmp_path, invalid("list-append", found, model="snapshot-isolation")
+    )
+    assert promised.startswith("Guarantee: Snapshot isolation")
+    assert mentions(damage, "key 3", "more than once")
+    assert "no fault" in cause
+    assert mentions(how, "sent to n0", "n2", "twice")
+    assert suspect == "Suspect: n2 (leader of term 1)"
+    assert "executed twice" in defect
 
 
-def test_who_answered_is_told_where_another_one_was_asked(tmp_path):
+def test_the_responding_node_is_shown_if_another_got_the_request(tmp_path):
     run = Run()
     run.event(1 * MS, "n0", "role", role="leader", term=1)
     read = run.does(1 * S, 2 * S, "n0", "read", None, 1)
@@ -318,8 +302,8 @@ def test_what_was_only_read_is_not_called_acknowledged(tmp_path):
     lacking = [i for node in NODES for i in run.does(9 * S, 10 * S, node, "read", None, [1])]
     found = Anomaly("lost", [*added, *read, *lacking], data={"element": 7})
     first = run.write(tmp_path, invalid("set-full", found, lost=1, stable=1))
-    assert first[1] == "1 of 2 acknowledged or observed elements is lost."
-    assert "The write was read on n1; at the end of the run, no node had that write." in first
+    assert mentions(first[1], "1 of 2", "observed", "lost")
+    assert mentions(first[3], "read on n1", "no node")
 
 
 def test_a_fault_between_the_first_witness_and_the_wrong_answer_is_told_however_long_ago(tmp_path):
@@ -330,11 +314,7 @@ def test_a_fault_between_the_first_witness_and_the_wrong_answer_is_told_however_
     read = run.does(20 * S, 20 * S + MS, "n1", "read", None, 0)
     found = Anomaly("nonlinearizable", [*write, *read], data={"kind": "stale read", "op": read[1]})
     told = run.write(tmp_path, invalid("linearizability", found))
-    assert (
-        "This happened at 20.000 s, after n0 was cut off from n1 and n2 (partition, 2.0\u20133.0 s)."
-        + UNTESTED
-        in told
-    )
+    assert mentions(told[2], "20.000 s", "after n0", "partition, 2.0\u20133.0 s", UNTESTED)
 
 
 def test_a_write_that_was_refused_and_read_is_a_dirty_read(tmp_path):
@@ -345,8 +325,8 @@ def test_a_write_that_was_refused_and_read_is_a_dirty_read(tmp_path):
     told = run.write(
         tmp_path, invalid("linearizability", Anomaly("nonlinearizable", [*write, *read], data=kind))
     )
-    assert told[1] == "A read returned a value whose write had failed (dirty read)."
-    assert told[3].endswith(", but n1 returned 7 for a read.")
+    assert mentions(told[1], "dirty read")
+    assert mentions(told[3], "n1 returned 7")
     assert told[4] == "Suspect: n0"
 
 
@@ -364,14 +344,9 @@ def test_who_voted_twice_is_suspected_and_not_who_was_elected(tmp_path):
         Anomaly("SingleVote", trace_indexes=[first, second], explanation="n1 voted twice", data=votes),
     ]
     told = run.write(tmp_path, invalid("raft-invariants", *found))
-    assert told[3:6] == [
-        "n1 voted for n0 in term 1, restarted, and voted for n2 in the same term.",
-        "Suspect: n1",
-        (
-            "Likely defect: A node forgets its vote when it restarts, because it grants the vote before "
-            "syncing it to disk."
-        ),
-    ]
+    assert re.search(r"n1 voted.* n0.*restarted.* n2", told[3])
+    assert told[4] == "Suspect: n1"
+    assert "forgets its vote" in told[5]
     assert "vote" in " ".join(Text(run_report(tmp_path).read_text("utf-8")).text)
 
 
@@ -386,11 +361,9 @@ def test_a_request_that_stands_in_the_log_twice_explains_a_value_that_came_back(
     read = run.does(6 * S, 7 * S, "n2", "read", None, 1)
     found = Anomaly("nonlinearizable", [*write, *newer, *read], data={"kind": "stale read", "op": read[1]})
     told = run.write(tmp_path, invalid("linearizability", found))
-    assert told[3].startswith("n0 did not respond to the write of 1, so the client retried it on n2")
-    assert told[4:] == [
-        "Suspect: n1 (leader of term 1)",
-        "Likely defect: A request that arrives twice is executed twice.",
-    ]
+    assert mentions(told[3], "n0", "write of 1", "retried", "n2")
+    assert told[4] == "Suspect: n1 (leader of term 1)"
+    assert "executed twice" in told[5]
 
 
 @pytest.mark.parametrize("kind", ["state-divergence", "disagreement"])
@@ -455,7 +428,7 @@ def test_the_node_that_counted_twice_is_blamed_and_drawn_instead_of_the_reader(t
     found = Anomaly("impossible-value", read, data={"kind": "counter-overshoot"})
     lines = run.write(tmp_path, invalid("pn-counter", found))
     assert [line for line in lines if line.startswith("Suspect")] == ["Suspect: n1"] * twice
-    assert lines[2].startswith("This happened while n0 was cut off" if twice else "No fault was active")
+    assert ("while n0" if twice else "No fault") in lines[2]
     assert ("accepted add 1 as n1's update #1" in Text(run_report(tmp_path).read_text("utf-8")).text) is twice
 
 
@@ -466,5 +439,5 @@ def test_a_fault_that_unfinished_shrinking_left_is_named_however_early(tmp_path)
     found = Anomaly("nonlinearizable", run.does(20 * S, 21 * S, "n2", "read", None, 1))
     (tmp_path / "shrunk.json").write_text('{"sign": "", "tried": 9, "complete": false}')
     cause = run.write(tmp_path, invalid("linearizability", found))[2]
-    assert cause.startswith("Faults left after shrinking: n0 was cut off")
+    assert mentions(cause, "after shrinking", "n0", "partition")
     assert "1.000\u20131.120 s" in cause

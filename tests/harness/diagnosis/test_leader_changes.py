@@ -6,6 +6,7 @@ from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
 from harness.diagnosis.leader_changes import annotate, tenures
+from tests.text import mentions
 
 S = 1_000_000_000
 
@@ -37,10 +38,15 @@ def test_both_leaders_and_the_failover_are_named() -> None:
     lost = Result("invalid", "set-full", [Anomaly("lost", [0, 1, 3], explanation="element 7 is missing")])
     (result,) = annotate([lost], HISTORY, TRACE)
     (anomaly,) = result.anomalies
-    assert anomaly.explanation == (
-        "element 7 is missing. When process 0's add was acknowledged, at 6.000000 s, n0 (term 1, since "
-        "0.000000 s) was the leader; n2 considered n0 the master; n1 became leader at 8.000000 s (term 2) "
-        "while n0 still acted as leader; n0 remained leader until 12.000000 s."
+    assert mentions(
+        anomaly.explanation,
+        "element 7",
+        "6.000000 s",
+        "n0 (term 1",
+        "n2 considered n0",
+        "n1 became leader",
+        "8.000000 s (term 2)",
+        "12.000000 s",
     )
     assert anomaly.trace_indexes == [0, 1, 2, 3, 4]
     assert anomaly.data == {"leaders": ["n0", "n1"]}

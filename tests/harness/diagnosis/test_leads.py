@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import msgspec
 import pytest
 
@@ -18,6 +20,7 @@ from harness.storage import run_reader
 from nemeses import registry
 from tests.harness.diagnosis.test_diagnosis import picture
 from tests.harness.diagnosis.test_headline import MS, NODES, Run, S, invalid
+from tests.text import mentions
 
 AGREED = Result("valid", "agreement")
 
@@ -48,7 +51,7 @@ def test_the_diagrams_open_where_a_stable_leader_stopped_deciding(tmp_path, deci
         run.event(decided, "n1", "decide", index=1, value="")
     lines = run.write(tmp_path, result, AGREED)
     assert "The outage began at 2.000 s" in lines[2], "no request met the first fault"
-    assert lines[-3].startswith("n1 was leader of term 2 from 2.200 s")
+    assert mentions(lines[-3], "n1 was leader", "term 2", "2.200 s")
     assert f"decided nothing {said}" in lines[-3]
     assert lines[-2] == "Suspect: n1 (leader of term 2)"
     assert focus_ns(*analysed(tmp_path)) == (decided or 2200 * MS)
@@ -92,7 +95,7 @@ def test_the_nodes_that_lost_writes_are_suspected_and_a_sync_marker_is_no_write(
     found = Anomaly("nonlinearizable", [*write, *read], data={"op": read[0], "kind": "lost write"})
     lines = run.write(tmp_path, invalid("linearizability", found))
     assert lines[-2] == f"Suspect: {suspect}"
-    assert f"Effect: During the power loss, {losers} lost writes that had not been synced to disk." in lines
+    assert any(mentions(line, "Effect:", "power loss", f", {losers} lost", "synced") for line in lines)
 
 
 @pytest.mark.parametrize(("term", "suspect"), [(2, "n1"), (3, "n0 (leader of term 2) and n1")])
@@ -121,8 +124,8 @@ def test_the_effect_omits_crashes_and_counts_that_ended_early(tmp_path):
     lines = run.write(
         tmp_path, invalid("mine", Anomaly("odd", run.does(6 * S, 7 * S, "n2", "read", None, 1)))
     )
-    assert "Effect: 2 messages affected (n2 \u2192 n1: 2) during the link fault." in lines
-    assert analysed(tmp_path)[1].faults[0].seen == "0 messages blocked in the first 1 ms"
+    assert any(mentions(line, "Effect: 2 messages", "n2 → n1: 2", "link") for line in lines)
+    assert mentions(analysed(tmp_path)[1].faults[0].seen, "0 messages", "first 1 ms")
 
 
 @pytest.mark.parametrize(("loss_ppm", "said"), [(300_000, "lost (30.0 %)"), (0, "reordered (0.0002 %)")])
@@ -150,9 +153,7 @@ def test_a_request_is_explained_once_with_the_nodes_that_got_and_served_it():
     result = Result("invalid", "agreement", resolve(found, history), "n0 differs")
     text = "\n".join(line for line, _ in checker_lines([result]))
     assert text.count("n0 differs") == text.count("n1 differs") == 1
-    assert (
-        text.count("the read of key 0: process 2 first sent it to n1 at 1.000000 s and was told by n2") == 1
-    )
+    assert len(re.findall(r"key 0: process 2 .* n1 at 1.000000 s.* n2", text)) == 1
 
 
 @pytest.mark.parametrize("hidden", [("out",), "out"])

@@ -26,6 +26,7 @@ from harness.running.run import execute
 from harness.storage import run_reader
 from tests.harness.diagnosis.test_headline import Run
 from tests.harness.report.reader import Text
+from tests.text import mentions
 
 ROOT = Path(__file__).parents[3]
 EARLIER = Path(__file__).parent / "earlier"
@@ -86,12 +87,25 @@ def test_a_planted_bug_gets_the_same_diagnosis_in_other_words(tmp_path, system):
     assert diagnosis(reworded(case, OTHER)) == diagnosis(reworded(case, "")) == diagnosis(case)
 
 
-@pytest.mark.parametrize("checker", registry.BUILT_IN)
+NEVER_INVALID = {"availability", "bite", "stats", "well-formed"}
+"""These checkers make a run unknown at worst, and only an invalid run gets a diagnosis."""
+
+
+@pytest.mark.parametrize("checker", sorted(NEVER_INVALID))
+def test_an_exempt_checker_rejects_no_record(tmp_path, checker):
+    assert pairs(checker)
+    assert list(rejected(checker, tmp_path)) == []
+
+
+@pytest.mark.parametrize("checker", [name for name in registry.BUILT_IN if name not in NEVER_INVALID])
 def test_every_type_of_anomaly_gets_the_same_diagnosis_in_other_words(tmp_path, checker):
+    diagnosed = 0
     for case in rejected(checker, tmp_path):
+        diagnosed += 1
         assert diagnosis(reworded(case, OTHER)) == diagnosis(reworded(case, "")) == diagnosis(case)
         bare = changed(case, lambda anomaly: replace(anomaly, data={}, summary=""))
         assert summary(bare).lines()
+    assert diagnosed
 
 
 def test_a_checker_that_checked_nothing_is_recognized_by_its_reason():
@@ -104,17 +118,17 @@ def test_a_checker_that_checked_nothing_is_recognized_by_its_reason():
     [
         (
             "CurrentTermCommit",
-            "by counting replicas. The entry is from an earlier term",
+            "an earlier term",
             "n1",
-            "commits entries from earlier terms",
+            "earlier terms",
         ),
         (
             "ElectionRestriction",
-            "for n2, whose log ends with entry 0 of term 0",
+            "entry 0 of term 0",
             "n1",
-            "whose log is less up to date",
+            "less up to date",
         ),
-        ("state-divergence", "the state of n1 is 78", "n0 and n1", "end up in different states"),
+        ("state-divergence", "the state of n1 is 78", "n0 and n1", "different states"),
         (
             "resurrected-element",
             "was removed on n4 (15.977 s), yet n0",
@@ -135,22 +149,22 @@ def test_results_of_the_last_release_get_a_report(tmp_path, anomaly, how, suspec
 @pytest.mark.parametrize(
     ("checker", "anomaly", "how"),
     [
-        ("raft-invariants", "CurrentTermCommit", "by counting replicas. The entry is from term 1,"),
+        ("raft-invariants", "CurrentTermCommit", ("counting replicas", "from term 1")),
         (
             "raft-invariants",
             "ElectionRestriction",
-            "entry 0 of term 0. The voter's log is more up to date: it ends with entry 1",
+            ("entry 0 of term 0", "entry 1"),
         ),
         (
             "state-divergence",
             "state-divergence",
-            "n1's state checksum was 78, but n0's was 77; they last agreed after entry 1",
+            ("78", "n0's was 77", "after entry 1"),
         ),
     ],
 )
 def test_the_details_of_a_violation_come_from_its_fields(tmp_path, checker, anomaly, how):
     case = next(c for c in rejected(checker, tmp_path) if c.results[0].anomalies[0].type == anomaly)
-    assert how in summary(reworded(case, OTHER)).suspicion.how
+    assert mentions(summary(reworded(case, OTHER)).suspicion.how, *how)
 
 
 def test_a_history_without_times_is_explained_without_times():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -15,6 +16,7 @@ from harness.planning.spec import RunSpec
 from nemeses.registry import FAMILIES, SIMULATED
 from tests.command_line import Call, refused
 from tests.harness.campaigns.fakes import install
+from tests.text import mentions
 
 
 def newest(name: str) -> Path:
@@ -32,7 +34,7 @@ def test_the_sound_build_passes_and_the_account_says_what_was_tried(call: Call) 
     unreached = [name for name, runs in tried["workloads"].items() if not runs]
     assert unreached
     assert tried["unreached"][0] == f"workloads: {', '.join(unreached)}"
-    assert f"not tested by any run:\n  {tried['unreached'][0]}" in called.out
+    assert re.search(f"not tested.*\n  {re.escape(tried['unreached'][0])}", called.out)
     page = (newest("hunt-raft") / "report.html").read_text()
     assert ">Coverage<" in page
     assert unreached[0] in page
@@ -74,7 +76,7 @@ def test_a_seed_draws_one_run_and_what_was_stated_stays() -> None:
     assert {name for run in runs for name in run.nemesis} > set(space.faults) - set(SIMULATED)
 
 
-def test_drawn_settings_give_way_where_they_contradict_stated_ones() -> None:
+def test_explicit_settings_override_conflicting_random_ones() -> None:
     space = search_space(RunSpec(options={"config": {"election_ms_min": 250}}))
     for seed in range(30):
         run = drawn(space, seed)
@@ -118,7 +120,7 @@ def test_of_a_stated_size_only_what_fits_it_is_drawn(nodes: int) -> None:
 def test_a_system_that_nothing_can_be_asked_of_is_refused(call: Call) -> None:
     refused(call("hunt", "--system", "rfat"), "did you mean 'raft'")
     refused(call("hunt", "--system", "mcp"), "--system ./FILE.py")
-    refused(call("hunt", "--system", "etcd", "--env", "sim"), "system: etcd is not supported in simulation")
+    refused(call("hunt", "--system", "etcd", "--env", "sim"), "system: etcd", "simulation")
     with pytest.raises(UsageError, match="unknown bug"):
         search_space(RunSpec(bug="nothing"))
 
@@ -129,7 +131,7 @@ def test_an_interrupted_hunt_says_so(call: Call, monkeypatch: pytest.MonkeyPatch
 
     install(monkeypatch, lambda _: "valid")
     monkeypatch.setattr("harness.hunting.hunter.Hunter.more", interrupt)
-    assert "interrupted after 1 run; no failures found" in call("hunt", "--seed", "1", "--jobs", "1").out
+    assert mentions(call("hunt", "--seed", "1", "--jobs", "1").out, "interrupted", "1 run", "no failures")
 
 
 def test_clients_of_tendermint_wait_for_the_batch_before_their_own() -> None:

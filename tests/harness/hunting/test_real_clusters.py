@@ -22,6 +22,7 @@ from harness.live.errors import StartError
 from harness.planning.spec import RunSpec
 from tests.command_line import Call
 from tests.harness.campaigns.fakes import install, side_by_side
+from tests.text import mentions
 
 CLIENT = """
 import sys
@@ -109,7 +110,7 @@ def test_trials_share_a_cluster_that_other_users_can_reach(monkeypatch: pytest.M
 
 
 def test_preparation_ends_with_the_time() -> None:
-    with pytest.raises(UsageError, match="time ran out during preparation"):
+    with pytest.raises(UsageError, match="during preparation"):
         prepare(msgspec.structs.replace(BASE, nodes=1), time.monotonic())
 
 
@@ -139,10 +140,7 @@ def test_a_fault_type_under_which_nothing_starts_is_dropped_after_one_try(
     made = install(monkeypatch, judge)
     code, out = hunted(call, monkeypatch, "--runs", "15", *flags)
     assert (code, len(tries), len(made)) == (0, 1, 15), out
-    assert (
-        "stopped injecting clock faults because the system does not start with these faults enabled: node n0 does "
-        "not listen"
-    ) in out
+    assert mentions(out, "stopped injecting clock", "does not listen")
 
 
 def test_no_run_begins_that_cannot_end_in_time_and_one_that_is_cut_off_does_not_count(

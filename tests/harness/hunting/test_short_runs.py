@@ -59,7 +59,7 @@ def test_a_run_in_memory_is_the_run_with_files(seed, tmp_path):
     assert recording.summary(recording.results())["world"] == outcome.summary["world"]
 
 
-def test_what_is_drawn():
+def test_short_runs_cover_every_fault_type_mostly_on_three_nodes():
     space = search_space(RunSpec())
     runs = [short_run(space, seed) for seed in range(600)]
     drawn_faults = [fault for run in runs for fault in run.faults]

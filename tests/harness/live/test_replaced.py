@@ -16,7 +16,7 @@ GAP_MS_MAX = 5000
 
 @pytest.mark.nightly
 @pytest.mark.needs("docker")
-def test_five_containers_give_way_to_five_others_and_nothing_is_lost(
+def test_replacing_all_five_containers_loses_nothing(
     tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     fault = Fault(start_ms=3000, stop_ms=15_000, family="membership", shape="turnover", target="all")

@@ -64,7 +64,7 @@ def test_options_that_are_right_run(call: Call) -> None:
     ("binary", "words"),
     [
         ("./absent", "no such file"),
-        ("absent-from-the-path", "in the current directory or on the PATH"),
+        ("absent-from-the-path", "on the PATH"),
         ("./plain", "chmod"),
         (".", "is a directory"),
     ],

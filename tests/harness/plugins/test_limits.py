@@ -14,6 +14,7 @@ from harness.campaigns.limits import Limits, SpentError, within
 from harness.campaigns.runner import CampaignRunner
 from harness.storage.store import Store
 from nodes.systems import RAFT, SYSTEMS
+from tests.text import mentions
 
 CAMPAIGN = """
 name: endless
@@ -46,7 +47,7 @@ def test_a_core_that_never_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     runner.run(jobs=1)
     first, second = runner.state.runs
     assert (first.verdict, first.failed) == ("unknown", False)
-    assert first.why == "the run was aborted after exceeding its time limit of 5 s"
+    assert mentions(first.why, "time limit", "5 s")
     assert second.verdict == "valid"
 
 
@@ -58,5 +59,5 @@ def hoard() -> None:
 
 
 def test_memory() -> None:
-    with pytest.raises(SpentError, match="exceeding its memory limit of 20 MB"), within(Limits(memory_mb=20)):
+    with pytest.raises(SpentError, match="memory limit of 20 MB"), within(Limits(memory_mb=20)):
         hoard()

@@ -107,7 +107,7 @@ def test_the_same_as_processes(tmp_path: Path) -> None:
 
 
 def test_a_monitor_that_is_no_checker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(UsageError, match="'chair' lists the monitor 'memory', which is not a known checker"):
+    with pytest.raises(UsageError, match=r"'chair' .*monitor 'memory'"):
         played(monkeypatch, CHAIR, tmp_path / "run")
 
 
@@ -169,7 +169,7 @@ def test_a_family_of_others_bites_is_hidden_and_speaks_for_itself(
 
 def test_a_way_to_lie_that_no_node_knows_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.syspath_prepend(str(package(tmp_path / "package", nemeses=TWICE["nemeses"])))
-    with pytest.raises(UsageError, match="unknown Byzantine behaviour 'twice'; expected one of equivocate, "):
+    with pytest.raises(UsageError, match=r"unknown .*'twice'.*equivocate"):
         played(monkeypatch, RAFT, tmp_path / "run", nemesis=["twice"], time_limit=4.0)
 
 

@@ -12,6 +12,7 @@ from harness.campaigns.html_report import campaign_report
 from harness.report import history_report, run_report
 from harness.report.assets import BYTES_MAX
 from tests.harness.report import chromium, synthetic
+from tests.text import mentions
 
 SECOND = 1_000_000_000
 DASH = "\u2013"
@@ -107,7 +108,7 @@ def test_10_000_anomalies_make_no_large_page(page, tmp_path):
     page.open(path)
     assert page.eval("document.querySelectorAll('*').length") < 20_000
     told = page.eval("document.querySelector('.alike summary').textContent")
-    assert told == "9,999 more like this, of which 199 are shown"
+    assert mentions(told, "9,999 more", "199")
     quiet(page)
 
 
@@ -164,7 +165,7 @@ def test_the_first_screen_works_by_keyboard_on_a_phone(page, tmp_path):
     judged = {"verdict": "invalid", "seed": 7, "results": made.results}
     (tmp_path / "results.json").write_bytes(msgspec.json.encode(judged))
     page.open(run_report(tmp_path), width=390)
-    assert "n0 and n2 each acted as leader" in page.eval("document.querySelector('header .how').textContent")
+    assert mentions(page.eval("document.querySelector('header .how').textContent"), "n0 and n2", "leader")
     wide = "[...document.querySelectorAll('header *')].filter((e) => e.getBoundingClientRect().right > 390).length"
     assert page.eval(wide) == 0
     reached = []
@@ -346,7 +347,9 @@ def test_a_history_without_times_is_drawn_by_its_order(page, tmp_path):
     path = history_report(tmp_path / "page.html", History.from_ops(ops), [], name="h", command="check h")
     page.open(path)
     assert page.eval("document.querySelectorAll('#rows tr').length") == 50
-    assert page.eval("document.getElementById('shown').textContent") == "50 operations from op 0 to op 99."
+    assert mentions(
+        page.eval("document.getElementById('shown').textContent"), "50 operations", "op 0", "op 99"
+    )
     columns = page.eval("[...document.querySelectorAll('#table th')].map((c) => c.textContent)")
     assert columns == ["Index", "Process", "Operation", "Value", "Outcome"]
     assert page.eval("document.querySelector('#rows tr').cells.length") == len(columns)

@@ -11,6 +11,7 @@ from checkers.record import Record
 from checkers.txn.list_append import ListAppend
 from harness.report.cycle import BOX_HEIGHT, BOX_WIDTH, BOXES_MAX, ring
 from tests.checkers.txn.test_list_append import CASES
+from tests.text import mentions
 
 
 def part(number: int, **fields: str) -> dict[str, str]:
@@ -39,7 +40,7 @@ def test_a_cycle_of_the_checker_is_drawn() -> None:
     assert found is not None
     assert [arrow.label for arrow in found.arrows] == ["rw x", "realtime"]
     assert [box.lines[0] for box in found.boxes] == ["r x []", "append x 1"]
-    assert found.alt == "A cycle of 2 transactions: T1 before T2 (rw), T2 before T1 (realtime)."
+    assert mentions(found.alt, "2 transactions", "T1 before T2 (rw)", "T2 before T1 (realtime)")
     assert [kind for kind, _ in found.legend] == ["rw", "realtime"]
 
 

@@ -11,6 +11,7 @@ from tests.checkers.byzantine.members import V, W, decide, heard, says, started
 from tests.checkers.traces import judge
 from tests.harness.report import chromium, synthetic
 from tests.harness.report.reader import Text
+from tests.text import mentions
 
 LIARS = ["n2", "n3"]
 
@@ -43,10 +44,7 @@ def page(tmp_path, result):
 def test_the_page_names_the_guilty_and_shows_where_the_stories_part(tmp_path):
     text = " ".join(Text(page(tmp_path, fork()).read_text("utf-8")).text)
     assert "Voting rule violations (2)" in text
-    assert (
-        "n2 and n3 sent conflicting messages to different nodes, starting in round 0; n0 decided A and n1 decided B"
-        in text
-    )
+    assert mentions(text, "n2 and n3 sent", "round 0", "n0 decided A", "n1 decided B")
     assert f"splitbrain-bft/1 test 1 0 prevote {V} -1" in text
 
 

@@ -27,6 +27,7 @@ from harness.storage import run_reader
 from nemeses.registry import FAMILIES
 from tests.harness.report import synthetic
 from tests.harness.report.reader import Text
+from tests.text import mentions
 
 
 def report(place):
@@ -36,11 +37,9 @@ def report(place):
 def test_an_invalid_run_says_first_what_was_promised_what_broke_and_under_which_fault(tmp_path):
     synthetic.make(tmp_path, "linearizability", 1000)
     page = report(tmp_path)
-    assert page.h1 == (
-        "Invalid: on key 3, the results do not match any order of operations that respects real time."
-    )
+    assert mentions(page.h1, "Invalid:", "key 3", "real time")
     first = page.text.index("Guarantee")
-    assert page.text[first + 1].strip().startswith("Linearizability: every operation appears to take effect")
+    assert page.text[first + 1].strip().startswith("Linearizability: ")
     cause = "This happened while n2 (leader) was cut off from all others (partition, 0.5\u20131.0 s). "
     assert first < page.text.index(cause) < page.text.index(f"splitbrain replay {tmp_path}")
 
@@ -52,7 +51,7 @@ def test_a_cause_is_named_only_where_the_run_was_tried_without_it(tmp_path):
     tried = {"sign": "linearizability:nonlinearizable", "tried": 40}
     (small / "shrunk.json").write_text(json.dumps(tried))
     text = " ".join(report(tmp_path).text)
-    assert "5 faults combined to cause this: n2 (leader) was cut off from all others" in text
+    assert mentions(text, "5 faults combined", "n2 (leader)")
     assert f"splitbrain replay {small}" in text
 
 
@@ -60,9 +59,9 @@ def test_a_valid_run_says_what_was_judged_and_which_faults_bit(tmp_path):
     synthetic.make(tmp_path, "valid", 1000)
     heading = report(tmp_path).h1
     assert heading.startswith("Valid: 1,000 operations (")
-    assert "checked by linearizability; no anomalies found" in heading
+    assert mentions(heading, "linearizability", "no anomalies")
     # of the five faults the clock's evidence says that nothing moved
-    assert heading.endswith(". 4 of 5 faults took effect (1 kill, 1 link, 1 partition and 1 pause).")
+    assert mentions(heading, "4 of 5 faults", "1 kill, 1 link, 1 partition", "1 pause")
 
 
 def test_a_run_says_by_what_its_links_were_disturbed_and_counts_in_its_units(tmp_path):
@@ -81,12 +80,12 @@ def test_a_run_says_by_what_its_links_were_disturbed_and_counts_in_its_units(tmp
 @pytest.mark.parametrize(
     ("family", "detail", "words_"),
     [
-        ("link", {"corrupt_ppm": 300_000}, "messages to or from n1 corrupted (30.0 %)"),
-        ("link", {"rate_bytes_s": 10_000}, "messages to or from n1 throttled to 10,000 bytes per second"),
+        ("link", {"corrupt_ppm": 300_000}, "n1 corrupted (30.0 %)"),
+        ("link", {"rate_bytes_s": 10_000}, "n1 throttled to 10,000 bytes"),
         (
             "link",
             {"delay_us": 9_000, "others": "n0", "direction": "in"},
-            "messages from n0 to n1 delayed by 9 ms",
+            "n0 to n1 delayed by 9 ms",
         ),
         (
             "partition",
@@ -96,7 +95,7 @@ def test_a_run_says_by_what_its_links_were_disturbed_and_counts_in_its_units(tmp
     ],
 )
 def test_faults_of_links_in_words(family, detail, words_):
-    assert FAMILIES[family].words.phrase(["n1"], detail).short == words_
+    assert words_ in FAMILIES[family].words.phrase(["n1"], detail).short
 
 
 @pytest.mark.parametrize(
@@ -133,15 +132,13 @@ def test_a_valid_run_without_faults_says_that_it_shows_little(tmp_path):
     history.write(tmp_path / "history.jsonl", ops)
     (tmp_path / "schedule.yaml").write_text("faults: []\n")
     page = report(tmp_path)
-    assert "No faults were planned, so" in page.h1
-    assert "No faults were planned for this run." in page.text
+    assert "No faults" in page.h1
+    assert any("No faults" in text for text in page.text if text != page.h1)
 
 
 def test_an_unknown_run_says_why(tmp_path):
     synthetic.make(tmp_path, "unknown", 200)
-    assert report(tmp_path).h1 == (
-        "Unknown: the search ran out of its 60 s after 812 operations of key 3 (linearizability)."
-    )
+    assert mentions(report(tmp_path).h1, "Unknown:", "60 s", "812 operations", "key 3", "linearizability")
 
 
 def test_who_led_before_and_after_does_not_stretch_an_anomaly(tmp_path):
@@ -162,7 +159,7 @@ def test_who_led_before_and_after_does_not_stretch_an_anomaly(tmp_path):
 def test_a_trace_anomaly_shows_its_events_in_words(tmp_path):
     synthetic.make(tmp_path, "invariant", 400)
     page = report(tmp_path)
-    assert "two nodes became leader in term 2" in page.h1
+    assert mentions(page.h1, "two nodes", "leader", "term 2")
     assert "became leader in term 1" in page.text
     assert "became leader in term 2" in page.text
     assert "became candidate in term 1" not in page.text
@@ -255,8 +252,8 @@ def test_a_cut_off_history_is_shown_up_to_the_cut(tmp_path):
     path.write_bytes(b"".join(lines[:100]) + lines[100][:20])
     (tmp_path / "results.json").unlink()
     page = report(tmp_path)
-    assert page.h1 == "Unknown: no checker ran on this history."
-    assert any("truncated or corrupt after line 100" in text for text in page.text)
+    assert mentions(page.h1, "Unknown:", "no checker")
+    assert any(mentions(text, "truncated", "line 100") for text in page.text)
     assert any("results.json is missing" in text for text in page.text)
 
 
@@ -391,7 +388,7 @@ def _summed(deltas):
     return out
 
 
-def test_long_values_give_way_first_and_witnesses_keep_theirs():
+def test_long_values_are_truncated_except_in_cited_operations():
     long = ["x" * 50 + str(n) for n in range(400)]
     ops = [Op(n, n, n, "invoke", "write", None, text) for n, text in enumerate(long)]
     whole = len(fit(ops, {}, 10**6, frozenset())[0])

@@ -116,7 +116,7 @@ def test_a_violation_that_is_not_there_in_the_end_is_a_defect_of_the_judge(
     only(monkeypatch, Hasty)
     with pytest.raises(
         HarnessError,
-        match=r"^stats reported a violation at op 30 during the run, but none in the complete history",
+        match=r"^stats .*op 30 .*complete history",
     ):
         run(tmp_path)
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness.report import run_report
 from harness.serving.server import Server
-from tests.harness.comparing.made import campaign, run
+from tests.harness.comparing.fake_campaigns import campaign, run
 from tests.harness.report import chromium, synthetic
 
 pytestmark = pytest.mark.needs("chromium")

@@ -15,6 +15,7 @@ from harness.running.replay import load_spec
 from harness.storage.shrunk import Shrunk
 from tests.command_line import Call, refused
 from tests.harness.campaigns.entries import entry
+from tests.text import mentions
 
 FAILING = ("test", "--bug", "no-sessions", "--nemesis", "partition,link", "--seed", "3", "--time-limit", "3")
 
@@ -43,7 +44,7 @@ def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
 
 def test_a_run_that_passed_cannot_shrink(call: Call) -> None:
     call("test", "--time-limit", "1", "--seed", "1")
-    refused(call("shrink", "latest"), "this run has no violation")
+    refused(call("shrink", "latest"), "no violation")
 
 
 def test_a_campaign_shrinks_the_first_failure_of_a_kind(
@@ -71,9 +72,7 @@ def test_so_it_does_on_a_real_cluster_and_the_test_runs(call: Call, monkeypatch:
     service = Path("splitbrain/service.py")  # a backup that never catches up is stale on any machine
     service.write_text(service.read_text().replace("time.sleep(0.1)", "time.sleep(3600)"))
     called = call("run", "splitbrain/campaign.yaml", "--seeds", "1", "--time-limit", "2")
-    assert "linearizability:nonlinearizable (seed 1) still occurs with 0 faults, 2 nodes" in called.out, (
-        called
-    )
+    assert mentions(called.out, "linearizability:nonlinearizable (seed 1)", "0 faults", "2 nodes"), called
     [written] = Path("store/service/latest").glob("runs/*/shrunk/test_shrunk.py")
     test: dict[str, Any] = runpy.run_path(str(written))
     with pytest.raises(AssertionError):

@@ -137,7 +137,7 @@ def test_every_fork_has_its_guilty_and_nobody_is_framed(tmp_path):
 
 @pytest.mark.nightly
 @pytest.mark.splitbrain(seeds=ATTACKS)
-def test_as_many_liars_as_a_chain_bears_do_no_harm(tmp_path, seed):
+def test_a_tolerated_number_of_byzantine_nodes_does_no_harm(tmp_path, seed):
     way = WAYS[seed % len(WAYS)]
     results, guilty = attack(tmp_path, seed, 1, way)
     del results["stats"]  # some runs have one compare-and-set, and it may fail: then "stats" is unknown

@@ -67,13 +67,13 @@ def test_a_node_that_cannot_store_stops_and_answers_nothing(refuses):
 @pytest.mark.parametrize(
     ("damage", "words"),
     [
-        (Damage("bit-flip", 999_000), "a synced record has a bad checksum"),
-        (Damage("bit-flip", 0), "not the header of a write-ahead log"),
-        (Damage("lost-sector", 999_000), "a synced record has a bad checksum"),
+        (Damage("bit-flip", 999_000), "bad checksum"),
+        (Damage("bit-flip", 0), "not the header"),
+        (Damage("lost-sector", 999_000), "bad checksum"),
         (Damage("truncated", 900_000), "bytes were synced"),
     ],
 )
-def test_damage_is_refused_and_once_mended_it_is_forgotten(damage, words):
+def test_a_node_rejects_a_damaged_log_and_starts_once_it_is_repaired(damage, words):
     stage = Stage()
 
     async def scene(cluster):

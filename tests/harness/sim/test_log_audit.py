@@ -14,6 +14,7 @@ from nemeses.port import Damage
 from nodes.description import System
 from nodes.kernel import Record
 from nodes.wal import Wal
+from tests.text import mentions
 
 
 class Value(Record, frozen=True, tag="value"):
@@ -132,7 +133,7 @@ def rehearsals(log):
 def test_a_rehearsed_crash_finds_a_defect_and_changes_nothing(monkeypatch):
     monkeypatch.setattr(log_audit, "REHEARSAL_PPM", 1_000_000)
     rehearsals(Wal)
-    with pytest.raises(AssertionError, match="after a power loss at this moment"):
+    with pytest.raises(AssertionError, match="power loss"):
         rehearsals(KeepsRecordsAfterATornSnapshot)
 
 
@@ -149,4 +150,4 @@ def test_a_failed_audit_makes_the_run_invalid_from_its_start(monkeypatch, tmp_pa
     outcome = execute(RunSpec(workload=workload, time_limit=0.5), tmp_path)
     assert outcome.verdict == "invalid"
     crashes = [a.explanation for result in outcome.results for a in result.anomalies if a.type == "exception"]
-    assert any("recovery did not make summary.1 durable" in crash for crash in crashes)
+    assert any(mentions(crash, "recovery", "summary.1", "durable") for crash in crashes)

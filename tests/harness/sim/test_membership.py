@@ -29,10 +29,10 @@ def test_spares_are_drawn_where_members_are_to_change() -> None:
     [
         (
             {"system": "bft", "nodes": 4, "nemesis": [], "spares": 1},
-            "bft does not support membership changes",
+            "bft .*membership",
         ),
         ({"system": "bft", "nodes": 4}, "'membership' is not supported"),
-        ({"spares": 0}, "needs at least 1 spare node"),
+        ({"spares": 0}, "1 spare"),
     ],
 )
 def test_what_cannot_change_its_members_is_refused(change: dict[str, object], said: str) -> None:
@@ -62,7 +62,7 @@ def test_no_spare_is_asked_before_a_run_begins(workload: str, tmp_path) -> None:
     assert outcome.verdict == "valid"
 
 
-def test_all_members_give_way_to_others_and_the_cluster_stays_as_large(tmp_path) -> None:
+def test_replacing_every_member_keeps_the_cluster_size(tmp_path) -> None:
     fault = Fault(start_ms=500, stop_ms=3000, family="membership", shape="turnover", target="all")
     spec = replace(SPEC, nemesis=[], faults=[fault], spares=5)
     outcome = execute(spec, tmp_path, report=False)

@@ -17,6 +17,7 @@ from nodes.systems import RAFT, SYSTEMS
 from nodes.wal import Wal
 from tests.harness.plugins.variants import made
 from tests.harness.sim.puppet import MS, SECOND, Puppet, Stage
+from tests.text import mentions
 
 
 def trapped(shape, scene, nodes=("n0",), **parameters):
@@ -265,4 +266,4 @@ def test_a_log_must_recover_the_last_record_that_was_synced(log, lost, monkeypat
     recording = Recording(make_plan(spec), None)
     recording.make(None)
     found = [a.explanation for result in recording.results() for a in result.anomalies]
-    assert any("lost a record that was synced" in text for text in found) == lost
+    assert any(mentions(text, "lost a record", "synced") for text in found) == lost

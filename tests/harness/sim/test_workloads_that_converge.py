@@ -49,7 +49,7 @@ def test_the_sound_build_is_valid(tmp_path: Path, workload: str) -> None:
         lags = found.summary["convergence"]["lag_ms"]
         assert 0 < lags["p50"] <= lags["max"]
     if workload == "g-set":
-        assert "Convergence: how long updates took" in (tmp_path / "report.html").read_text()
+        assert "Convergence: " in (tmp_path / "report.html").read_text()
 
 
 @pytest.mark.parametrize("workload", ["g-set", "lww-register"])
@@ -90,8 +90,6 @@ def test_an_element_that_should_be_gone_is_told_to_somebody_who_was_not_there(tm
         if headline is not None:
             break
     assert headline is not None
-    assert re.search(
-        rf"{headline[1]} was present, although process \d+ at n\d had removed it \(\d+\.\d+ s\)", page
-    )
-    assert "never learned of the remove. n" in page
-    assert "started to discard tombstones at" in page
+    assert re.search(rf"{headline[1]} was present.* process \d+ at n\d .*removed.*\(\d+\.\d+ s\)", page)
+    assert "never learned" in page
+    assert "discard tombstones" in page

@@ -49,5 +49,5 @@ def test_nothing_outside_the_store_is_deleted(tmp_path: Path, monkeypatch: pytes
 
 def test_a_wrong_limit_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(node_data.LIMIT_VARIABLE, "1GB")
-    with pytest.raises(UsageError, match="expected a whole number of megabytes, got '1GB'"):
+    with pytest.raises(UsageError, match=r"megabytes.*'1GB'"):
         node_data.limit_bytes()

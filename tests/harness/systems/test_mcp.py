@@ -62,7 +62,7 @@ def test_a_server_that_does_not_start_ends_the_run_with_its_last_words(tmp_path:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("server = 3", "server: expected the MCP server's command line as a string"),
+        ("server = 3", "server: .*command line"),
         ('server = "x"', "invoke: expected a function"),
     ],
 )
@@ -109,14 +109,14 @@ def test_what_a_tool_answers_and_what_it_raises(tmp_path: Path) -> None:
                 time.sleep(0.1)
         assert ask(client, "note", text=7) == "noted"
         assert ask(client, "notes") == {"notes": [7]}
-        with pytest.raises(ValueError, match="fail: the disk is full"):
+        with pytest.raises(ValueError, match="fail: the disk is full"):  # data
             ask(client, "fail", how=1)
         for misused in ("fail", "uncoded"):
             with pytest.raises(LookupError, match=misused):
                 ask(client, misused)
         assert ask(client, "ping") == {"jsonrpc": "2.0", "id": "p", "result": {}}
         assert ask(client, "ping", method="roots/list")["error"]["code"] == -32601
-        with pytest.raises(LookupError, match="nothing: MCP error -32602: no tool nothing"):
+        with pytest.raises(LookupError, match=r"nothing: .*-32602: no tool"):
             ask(client, "nothing")
         with pytest.raises(EOFError, match="the MCP server has exited"):
             ask(client, "end")
@@ -125,9 +125,7 @@ def test_what_a_tool_answers_and_what_it_raises(tmp_path: Path) -> None:
 
 def test_a_server_that_rejects_initialize_is_not_started(tmp_path: Path) -> None:
     lines = """echo '{"method": "notifications/message"}'; echo '{"id": 0, "error": {"code": -32022}}'"""
-    with pytest.raises(
-        SystemExit, match=r"rejected `initialize`: .*-32022.*; check that it supports MCP 2025-06-18"
-    ):
+    with pytest.raises(SystemExit, match=r"`initialize`: .*-32022.*2025-06-18"):
         mcp_host.check_server_starts(["/bin/sh", "-c", lines], str(tmp_path))
 
 

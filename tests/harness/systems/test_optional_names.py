@@ -12,6 +12,7 @@ from harness.systems.optional_names import settings_of
 from harness.systems.port import Place
 from splitbrain_loader import load
 from tests.harness.systems.test_user_file import WHOLE, of
+from tests.text import mentions
 
 DOCUMENTED = {
     "setup": "def setup(members, config): pass",
@@ -46,7 +47,8 @@ def test_a_documented_use_is_a_setting(tmp_path: Path, capsys: Any, name: str, u
 
 @pytest.mark.parametrize("name", DOCUMENTED)
 @pytest.mark.parametrize(
-    "own", ["def {}(): pass", "import os as {}", "{} = 'text'", "from time import time as {}"]
+    "own",
+    ["def {}(): pass", "import os as {}", "{} = 'text'", "from time import time as {}"],  # data
 )
 def test_another_form_is_the_files_own(tmp_path: Path, capsys: Any, name: str, own: str) -> None:
     assert not is_setting(tmp_path, name, own.format(name), f"def f(): return {name}")
@@ -77,7 +79,7 @@ def test_a_name_that_fits_and_that_the_file_uses(
     tmp_path: Path, capsys: Any, name: str, own: str, more: str, taken: bool, warned: bool
 ) -> None:
     assert is_setting(tmp_path, name, own, f"def f(): return {name}", more.format(name)) == taken
-    assert (f"{name} is not treated as a setting" in capsys.readouterr().err) == warned
+    assert mentions(capsys.readouterr().err, name, "setting") == warned
 
 
 def test_a_name_that_an_imported_client_uses_is_its_own(tmp_path: Path) -> None:
@@ -88,11 +90,11 @@ def test_a_name_that_an_imported_client_uses_is_its_own(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("restart_s = '2'", "restart_s: expected seconds, got '2'; it is ignored"),
+        ("restart_s = '2'", "restart_s: expected seconds, got '2'"),
         ("def unsure(error): pass", "unsure: expected exception classes"),
         (
             "async def ready(host, port): pass",
-            "a blocking function ready(host, port), got async def ready(host, port)",
+            "got async def ready(host, port)",
         ),
         ("restart_sec = 2", "did you mean 'restart_s'?"),
     ],

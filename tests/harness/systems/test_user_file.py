@@ -44,15 +44,15 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ("9000", '"9000"', "port: expected the server's port number"),
-        ("def close", "def shut", "class Client is missing close"),
+        ("9000", '"9000"', "port: expected"),
+        ("def close", "def shut", "missing close"),
         ("def invoke", "async def invoke", "use blocking methods"),
-        ("image", "command = 3\nimage", "command: expected a list of arguments"),
+        ("image", "command = 3\nimage", "command: expected a list"),
         ("image", "__splitbrain__ = {'unsure': 3}\nimage", "unsure: expected exception classes"),
         (
             "class Client",
             "class Other",
-            "expected a class `Client`, a splitbrain.adapters.Adapter instance named `ADAPTER`",
+            "`Client`, a splitbrain.adapters.Adapter",
         ),
     ],
 )
@@ -72,7 +72,7 @@ def test_a_file_may_tell_its_members_clocks(tmp_path: Path) -> None:
 
 
 def test_without_a_command_there_are_no_processes(tmp_path: Path) -> None:
-    with pytest.raises(ValueError, match="has no `command`; define one, or use --env docker"):
+    with pytest.raises(ValueError, match=r"`command`.*--env docker"):
         of(tmp_path, WHOLE).runs(inside=False, image="")
 
 

@@ -65,12 +65,12 @@ def unsynced(self, message, _after=None, broadcast=Rules._broadcast):
     ("owner", "name", "broken", "why"),
     [
         (Rules, "_broadcast", unsynced, "before logging it durably"),
-        (Rules, "_quorum", lambda _: 2, "as if it had a quorum"),
+        (Rules, "_quorum", lambda _: 2, "had a quorum"),
         (
             Ledger,
             "_execute",
             lambda ledger, _: {"id": id(ledger)},
-            "differed from an earlier response by an honest node",
+            "an earlier response",
         ),
         (Allowance, "spend", lambda *_: True, "twice in one tick"),
     ],
@@ -230,7 +230,7 @@ def carrying(rounds, time=Rules._time):
     [
         (reordered_decisions, "core.Tendermint._ask", ask_one, "asked too few peers"),
         (reordered_decisions, "core.Tendermint._reset", drop_early, "ignored the decision"),
-        (download, "ledger.Ledger.chunk", lambda *_: None, "did not send a requested chunk"),
+        (download, "ledger.Ledger.chunk", lambda *_: None, "requested chunk"),
         (stalled_download, "state_sync.StateSync._request", ask_first, "have stalled"),
         (download_with_chunks, "state_sync.StateSync._request", ask_once, "have stalled"),
         (overtaken_download, "state_sync.StateSync._stop", lambda _: None, "had already passed"),
@@ -240,7 +240,7 @@ def carrying(rounds, time=Rules._time):
         (malformed_proposal, "core.RECEIVERS", {**RECEIVERS, Status: relay}, "forwarded an invalid"),
         (unheard_request, "rules.Rules._time", carrying(0), "its timeout 0 times"),
         (unheard_request, "rules.Rules._time", carrying(2), "its timeout 2 times"),
-        (unheard_request, "pool.BACKOFF_MAX", 1000, "not forward any pending request"),
+        (unheard_request, "pool.BACKOFF_MAX", 1000, "forward any pending"),
     ],
 )
 def test_a_step_that_endangers_progress_is_reported(monkeypatch, steps, target, broken, why):

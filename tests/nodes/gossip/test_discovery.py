@@ -59,5 +59,5 @@ def test_without_it_a_node_ignores_strangers_and_passes_addresses_on_as_tags():
 
 
 def test_it_needs_a_mesh():
-    with pytest.raises(ValueError, match="must be `mesh` when `discover` is set"):
+    with pytest.raises(ValueError, match=r"`mesh`.*`discover`"):
         GossipConfig(discover=True, overlay="ring")

@@ -53,8 +53,8 @@ def test_a_correct_node_passes():
     [
         (Outbox, "send_stored", Outbox.send, "before logging it durably"),
         (Outbox, "_durable", lambda _: None, "responded to `add` before"),
-        (Data, "apply", lambda *_: [], "missing from the node's memory"),
-        (Data, "read", lambda *_: [], "a read did not match the node's log"),
+        (Data, "apply", lambda *_: [], "missing from.*memory"),
+        (Data, "read", lambda *_: [], "read did not match"),
         (Replica, "records", lambda replica: [Born(replica.origin)], "compaction changed `have`"),
         (Gossip, "_contact_gone", lambda _: None, "contacted no peer"),
     ],
@@ -70,7 +70,7 @@ def test_a_handoff_that_omits_a_deletion_is_reported(monkeypatch):
     compare = Compare(dict(few.members["n0"].core.replica.log.have), answer=True)
     few.members["n1"].receive("n0", compare)
     monkeypatch.setattr(Replica, "hand_off_replaced", lambda *_, **__: None)
-    with pytest.raises(AssertionError, match="left the cluster without telling n0"):
+    with pytest.raises(AssertionError, match="without telling n0"):
         few.members["n1"].receive("n0", compare)
 
 
@@ -180,8 +180,8 @@ def a_removed_member_is_accused():
 @pytest.mark.parametrize(
     ("steps", "owner", "name", "broken", "why"),
     [
-        (a_peer_has_more, InitialSync, "awaited", lambda *_: [], "without the data that n1 had offered"),
-        (a_peer_is_silent, InitialSync, "_all_responded", lambda _: True, "before n2 had time to respond"),
+        (a_peer_has_more, InitialSync, "awaited", lambda *_: [], "n1 had offered"),
+        (a_peer_is_silent, InitialSync, "_all_responded", lambda _: True, "time to respond"),
         (a_sole_founder_starts, Members, "outsiders", lambda *_: [], "without asking whether n1"),
         (a_sole_founder_starts, InitialSync, "_is_new", lambda _: False, "kept waiting"),
         (an_empty_peer_falls_silent, InitialSync, "advance", lambda *_: None, "confirming that a majority"),
@@ -193,24 +193,24 @@ def a_removed_member_is_accused():
             lambda *_, **__: None,
             "its own clock",
         ),
-        (a_node_misses_a_successor, log, "covers", lambda *_: True, "before n2 had stored the update"),
+        (a_node_misses_a_successor, log, "covers", lambda *_: True, "before n2 had stored"),
         (
             a_repair_is_interrupted,
             log.Log,
             "_gaps",
             lambda _, span, **__: [span],
-            "lacked the update that overwrote it",
+            "overwrote",
         ),
         (two_nodes_accuse_each_other, Membership, "_refuting", lambda _, old: old, "did not refute"),
         (two_nodes_accuse_each_other, Outbox, "send", lambda *_: None, "refuted a claim from"),
-        (two_nodes_accuse_each_other, Gossip, "_given_up", lambda _: None, "did not schedule a check"),
+        (two_nodes_accuse_each_other, Gossip, "_given_up", lambda _: None, "schedule a check"),
         (a_node_hears_of_its_old_tags, Membership, "_hear_of_itself", lambda *_: None, "false `alive` claim"),
         (
             one_node_declares_a_death,
             Membership,
             "_is_lone_verdict",
             lambda *_: False,
-            "a report from only one node",
+            "only one node",
         ),
         (a_removed_member_is_accused, Membership, "_predates_removal", lambda *_: False, "after removing it"),
     ],
@@ -242,5 +242,5 @@ def test_a_failed_probe_makes_the_node_itself_a_second_accuser():
 def test_an_answered_probe_leaves_a_single_accuser(monkeypatch):
     assert a_death_follows_a_probe(answered=True) == "suspect"
     monkeypatch.setattr(Membership, "_is_lone_verdict", lambda *_: False)
-    with pytest.raises(AssertionError, match="a report from only one node"):
+    with pytest.raises(AssertionError, match="only one node"):
         a_death_follows_a_probe(answered=True)

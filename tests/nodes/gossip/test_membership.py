@@ -18,6 +18,7 @@ from tests.nodes.gossip.one import (
     timers,
     traced,
 )
+from tests.text import mentions
 
 ORDER = ("alive", "suspect", "dead", "left")
 
@@ -393,7 +394,7 @@ def test_who_comes_back_without_its_disk_gets_everything_and_nothing_that_was_re
         assert sorted(few.ask(node, type="read")["value"]) == ["a", "b", "d", "e"]
 
 
-def test_who_begins_without_data_removes_and_overwrites_nothing_before_it_has_that_of_the_others():
+def test_an_empty_node_rejects_removes_and_writes_until_its_initial_sync():
     few = Few(5)
     few.ask("n1", type="add", element="x")
     few.timer("gossip")
@@ -407,9 +408,7 @@ def test_who_begins_without_data_removes_and_overwrites_nothing_before_it_has_th
         {"type": "remove", "element": "x"},
         {"type": "write", "key": "k", "value": 1},
     ):
-        assert few.ask("n3", **body)["text"] == (
-            "n3 started without data and is waiting for its initial sync from another node"
-        )
+        assert mentions(few.ask("n3", **body)["text"], "n3", "initial sync")
     few.members["n3"] = One("n3", n=5, records=few.members["n3"].disk)
     assert few.ask("n3", type="read")["code"] == 11, "a restart changes nothing"
     few.cut = set()

@@ -98,7 +98,7 @@ def test_of_many_overwrites_the_last_ones_are_kept_and_sent(keys):
     assert other.log.standing == one.log.standing
 
 
-def test_what_is_joined_is_taken_together():
+def test_joined_updates_are_applied_together():
     one, other = replica("n0"), replica("n1")
     for key, value in (("a", 1), ("b", 1), ("a", 2)):
         one.update("write", key, value, 1)

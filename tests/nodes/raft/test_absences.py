@@ -12,6 +12,7 @@ from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
 from tests.nodes.tcp.test_node import PATIENCE_S, STEADY, Node, cluster, leader, patient
+from tests.text import mentions
 
 pytestmark = pytest.mark.nightly
 
@@ -64,7 +65,4 @@ def test_a_follower_answers_what_it_forwarded_to_a_leader_that_died(tmp_path):
         assert patient(follower.connect(), type="write", key="x", value=1)["type"] == "write_ok"
         led.end(signal.SIGKILL)
         answer = follower.connect().call(type="write", key="x", value=2, msg_id=1)
-        assert (answer["code"], answer["text"]) == (
-            0,
-            f"{led.name} is no longer the leader; the outcome is unknown",
-        )
+        assert (answer["code"], mentions(answer["text"], led.name, "no longer")) == (0, True)

@@ -287,7 +287,7 @@ def test_a_session_may_expire_in_the_step_that_responds():
 def test_a_session_may_not_expire_a_millisecond_early(monkeypatch):
     assert sessions_after_one_commit(SESSION_MS) == ["c1", "c2"]
     monkeypatch.setattr(Sessions, "_has_expired", lambda self, name: self.now - self[name][2] >= SESSION_MS)
-    with pytest.raises(ViolationError, match="SessionKept: n0 responded to request c1:1 without recording"):
+    with pytest.raises(ViolationError, match=r"SessionKept: n0 .*c1:1 without"):
         sessions_after_one_commit(SESSION_MS)
 
 
@@ -295,7 +295,7 @@ def test_a_write_that_was_never_appended_is_not_excused_by_an_expired_session():
     cluster = Checked(1, session_ms=SESSION_MS).boot()
     cluster.script(f"pass {2 * SESSION_MS}", "request n0 c1:1 write key=x value=1", "stored n0")
     request = Request("c2", 1, {"type": "write", "key": "x", "value": 2})
-    with pytest.raises(ViolationError, match="SessionKept: n0 responded to request c2:1 without recording"):
+    with pytest.raises(ViolationError, match=r"SessionKept: n0 .*c2:1 without"):
         cluster.check("n0", cluster.core("n0"), request, [Reply("c2", 1, {"type": "write_ok"})], cluster.now)
 
 

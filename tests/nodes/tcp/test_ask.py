@@ -28,7 +28,7 @@ def line(body):
         ([line(LONG), line(OTHER), b"\n", b'{"body": 5}\n'], [None]),
     ],
 )
-def test_what_enough_members_say_is_believed(said, believed):
+def test_a_response_from_enough_nodes_is_accepted(said, believed):
     async def answer(number, reader, writer):
         await reader.readline()
         writer.write(said[number])

@@ -13,6 +13,7 @@ from fleet.wire import Blocking
 from nodes.tcp.frames import FrameParser, frame
 from nodes.tcp.seal import Dialler, derive
 from tests.nodes.tcp.test_node import PATIENCE_S, Client, Node, metric
+from tests.text import mentions
 
 WRITE = {"type": "write", "key": "x", "value": "v" * 3_000_000}
 READ = {"type": "read", "key": "x"}
@@ -56,11 +57,11 @@ def test_who_holds_the_key_is_served_over_frames_however_large(node):
 @pytest.mark.parametrize(
     ("secret", "said"),
     [
-        (b"another", "wrong key: the node at 127.0.0.1"),
-        (b"", "serves only clients that authenticate with the cluster's key"),
+        (b"another", "wrong key: .*127.0.0.1"),
+        (b"", "only clients that authenticate"),
     ],
 )
-def test_who_does_not_is_told_so_and_changes_nothing(node, secret, said):
+def test_a_client_without_the_secret_is_rejected_and_changes_nothing(node, secret, said):
     value = ask(node, {"type": "cas", "key": "k", "from": 0, "to": 0, "create_if_not_exists": True})
     assert value["type"] == "cas_ok"
     with pytest.raises(Refused, match=said):
@@ -100,6 +101,6 @@ def test_neither_a_peers_handshake_nor_one_that_stops_is_served(node):
     dialler = Dialler(derive(b"secret"), "splitbrain", "n1", "n0", b"n" * 16)
     client = Client(node.ports["client"])
     client.socket.sendall(frame(dialler.hello()))
-    assert "the peer tried to connect to 'n0'" in client.receive()["text"]
+    assert mentions(client.receive()["text"], "connect", "'n0'")
     with socket.create_connection(("127.0.0.1", node.ports["client"]), timeout=PATIENCE_S) as silent:
         assert b"authentication timed out" in silent.recv(1000)

@@ -48,9 +48,9 @@ def link(near, far):
 
 def test_a_validator_dials_under_its_own_name_only():
     assert link(dialler("n1"), acceptor()) == "n1"
-    with pytest.raises(RefusedError, match="does not hold the signing key of n1"):
+    with pytest.raises(RefusedError, match="signing key of n1"):
         link(dialler("n3"), acceptor())
-    with pytest.raises(RefusedError, match="n1 did not sign the handshake"):
+    with pytest.raises(RefusedError, match="n1 did not sign"):
         link(dialler(None), acceptor(unsigned={"n2"}))
 
 

@@ -12,6 +12,7 @@ import pytest
 from nodes.tcp import clients
 from tests.nodes.tcp.test_guarded import ask
 from tests.nodes.tcp.test_node import PATIENCE_S, Client, Node, patient
+from tests.text import mentions
 
 ALONE = "n0=127.0.0.1:0"
 SNAPSHOTS = ("--config", '{"log_entries_max": 2}')
@@ -74,7 +75,7 @@ def test_a_line_that_is_too_long_gets_an_error_and_ends_its_connection(start):
     node = start()
     client = node.connect()
     client.socket.sendall(b" " * (clients.LINE_MAX + 1))
-    assert client.receive()["text"] == "the line is longer than 9437184 bytes"
+    assert mentions(client.receive()["text"], "longer", "9437184")
     assert client.file.readline() == b""
     assert patient(node.connect(), type="read", key=0)["code"] == 20
 

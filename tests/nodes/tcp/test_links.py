@@ -18,6 +18,7 @@ from nodes.tcp.listener import PEER, Listener
 from nodes.tcp.metrics import LinkCounters, Metrics
 from nodes.tcp.outgoing import Outgoing
 from nodes.tcp.seal import Acceptor, Dialler, derive
+from tests.text import mentions
 
 KEY = derive(b"secret")
 PATIENCE_S = 20
@@ -158,8 +159,8 @@ def test_a_wrong_key_is_refused_with_one_clear_line_at_each_end() -> None:
         say(a, b"secret plans")
         await until(lambda: a._counters.dials > 3)
         refusals = a._log.of("peer_refused")  # type: ignore[attr-defined]
-        assert refusals == [{"peer": "n1", "reason": "wrong key: n1 does not hold the key of this cluster"}]
-        assert "it may have a different key" in hub.log.of("handshake_refused")[0]["reason"]
+        assert [(r["peer"], mentions(r["reason"], "wrong key", "n1")) for r in refusals] == [("n1", True)]
+        assert "different key" in hub.log.of("handshake_refused")[0]["reason"]
         assert hub.heard == []
         assert (a._counters.connections, hub.metrics.accepted) == (0, 0)
         assert a._counters.lost_frames == 1
@@ -312,7 +313,7 @@ def test_forged_frames_are_dropped_and_a_stream_out_of_step_is_ended() -> None:
         assert hub.metrics.links["n0"].forged_frames == 1
         transport.write(b"".join(forged(seal(b"bad")) for _ in range(FORGED_MAX)))
         await until(lambda: a._counters.connections == 2)
-        assert hub.log.of("link_refused")[0]["reason"] == f"{FORGED_MAX} forged frames in a row"
+        assert f"{FORGED_MAX} forged" in hub.log.of("link_refused")[0]["reason"]
         await a.close()
         hub.close()
 

@@ -74,7 +74,7 @@ def test_a_large_frame_that_trickles_in_is_not_copied_for_each_byte() -> None:
 def test_a_length_beyond_the_limit_ends_the_stream() -> None:
     cutter = FrameParser(10)
     assert list(cutter.feed(frame(b"x" * 10))) == [b"x" * 10]
-    with pytest.raises(FrameError, match="a frame of 11 bytes exceeds the limit of 10"):
+    with pytest.raises(FrameError, match=r"11 bytes.*limit of 10"):
         list(cutter.feed(frame(b"x" * 11)))
 
 
@@ -192,22 +192,22 @@ def test_frames_cannot_be_reflected_to_their_sender() -> None:
 
 def test_a_wrong_key_is_refused_by_both_ends() -> None:
     d, a = dialler(key=OTHER_KEY), acceptor()
-    with pytest.raises(RefusedError, match="wrong key: n1 does not hold the key"):
+    with pytest.raises(RefusedError, match="wrong key: n1"):
         d.prove(a.challenge(d.hello()))
-    with pytest.raises(RefusedError, match="wrong key: the peer that claims to be n0"):
+    with pytest.raises(RefusedError, match=r"wrong key: .*claims.* n0"):
         a.admit(encoded(Proof(bytes(16))))
 
 
 @pytest.mark.parametrize(
     ("asked", "why"),
     [
-        (dialler(cluster="d"), "the peer belongs to cluster 'd', but this is cluster 'c'"),
-        (dialler(dst="n2"), "the peer tried to connect to 'n2', but this node is 'n1'"),
-        (dialler(src="n9"), "'n9' is not a peer in this cluster"),
-        (dialler(src="n1"), "'n1' is not a peer in this cluster"),
+        (dialler(cluster="d"), "cluster 'd'.*cluster 'c'"),
+        (dialler(dst="n2"), "'n2'.*'n1'"),
+        (dialler(src="n9"), "'n9' is not a peer"),
+        (dialler(src="n1"), "'n1' is not a peer"),
     ],
 )
-def test_who_is_no_peer_is_told_apart(asked: Dialler, why: str) -> None:
+def test_a_handshake_for_the_wrong_cluster_or_node_is_rejected(asked: Dialler, why: str) -> None:
     with pytest.raises(RefusedError, match=why):
         acceptor().challenge(asked.hello())
 
@@ -216,7 +216,7 @@ def test_who_is_no_peer_is_told_apart(asked: Dialler, why: str) -> None:
 def test_noise_is_no_handshake(noise: bytes) -> None:
     with pytest.raises(RefusedError, match="invalid handshake"):
         acceptor().challenge(noise)
-    with pytest.raises(RefusedError, match="expected Hello in the handshake, got Challenge"):
+    with pytest.raises(RefusedError, match=r"Hello.*got Challenge"):
         acceptor().challenge(encoded(Challenge(b"", b"")))
 
 

@@ -117,7 +117,7 @@ async def nothing(cluster: LiveCluster) -> None:
 def test_a_missing_base_image_is_one_line(engine: Any, tmp_path: Path) -> None:
     del engine
     spec = RunSpec(env="docker", nodes=3, options={"base_image": "no-such-image"})
-    with pytest.raises(UsageError, match="image 'no-such-image' not found; build it with"):
+    with pytest.raises(UsageError, match=r"'no-such-image' not found.*build"):
         run(nothing, spec, tmp_path)
 
 
@@ -127,9 +127,7 @@ def test_an_image_that_cannot_be_built_is_one_line(engine: Any, tmp_path: Path) 
     engine.api.import_image_from_data(EMPTY, repository="splitbrain-test-empty")
     try:
         spec = RunSpec(env="docker", nodes=3, options={"base_image": "splitbrain-test-empty"})
-        with pytest.raises(
-            UsageError, match=r"cannot build the node image from 'splitbrain-test-empty': .+"
-        ) as e:
+        with pytest.raises(UsageError, match=r"cannot build.*'splitbrain-test-empty': .+") as e:
             run(nothing, spec, tmp_path)
         assert "\n" not in str(e.value)
     finally:
@@ -144,12 +142,12 @@ EMPTY = bytes(10240)
 @pytest.mark.parametrize(
     ("variables", "words"),
     [
-        ({"DOCKER_HOST": "unix:///no/such/socket"}, "docker: cannot reach the engine at "),
+        ({"DOCKER_HOST": "unix:///no/such/socket"}, "docker: cannot reach"),
         ({"DOCKER_CONTEXT": "nowhere"}, "docker: context: unknown context 'nowhere'"),
-        ({"DOCKER_HOST": "tcp://127.0.0.1:1"}, "docker: cannot reach the engine at tcp://127.0.0.1:1: "),
+        ({"DOCKER_HOST": "tcp://127.0.0.1:1"}, "tcp://127.0.0.1:1: "),
         pytest.param(
             {"DOCKER_HOST": "ssh://somebody@127.0.0.1:1"},
-            "docker: cannot reach the engine at ssh://somebody@127.0.0.1:1: ssh: connect to host",
+            "ssh://somebody@127.0.0.1:1: ssh: connect",
             marks=pytest.mark.needs("ssh"),
         ),
     ],

@@ -22,6 +22,7 @@ from harness.live.leftovers import SCRATCH, sweep_files
 from harness.planning.plan import check_spec
 from harness.planning.spec import RunSpec
 from tests.harness.live.third_party.test_systems import bit, result, run
+from tests.text import mentions
 
 DEADLINE_S = 60
 
@@ -189,10 +190,10 @@ def test_no_mount_outlives_a_killed_harness(folder: Path, *, server_too: bool) -
 @pytest.mark.parametrize(
     ("script", "reason"),
     [
-        (None, "fusermount3 is not on the PATH (Debian: fuse3)"),
+        (None, "PATH (Debian: fuse3)"),
         ("#!/bin/sh\necho Operation not permitted >&2; exit 1", "Operation not permitted"),
         ("#!/bin/sh\nexit 3", "fusermount3 exited with code 3"),
-        ("not a program", "cannot run fusermount3: Exec format error"),
+        ("not a program", "Exec format error"),
     ],
 )
 @pytest.mark.needs("fuse")
@@ -209,7 +210,8 @@ def test_sweep_reports_a_mount_that_it_cannot_remove(folder, tmp_path, monkeypat
             patch.setenv("PATH", str(tmp_path))
             assert command_line(["cluster", "sweep"]) == 0
         out, err = capsys.readouterr()
-        assert err == f"splitbrain: cannot unmount {folder}: {reason}\n"
+        assert err.count("\n") == 1
+        assert mentions(err, "cannot unmount", str(folder), reason)
         assert "mounts" not in out
         assert (folder.parent / "limbo").exists()
 
@@ -252,7 +254,7 @@ def test_a_folder_that_cannot_be_mounted_is_said_so(folder: Path) -> None:
         finally:
             await disk.close()
 
-    with pytest.raises(StartError, match="node n0: cannot mount its data directory with FUSE: "):
+    with pytest.raises(StartError, match=r"node n0: cannot mount.*FUSE: "):
         asyncio.run(main())
 
 

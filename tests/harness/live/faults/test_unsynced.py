@@ -1,4 +1,4 @@
-"""What survives a power loss and what does not: the model of the file system beside a dumb twin that copies all."""
+"""Compares what the file system keeps after a power loss with an oracle that copies everything."""
 
 from __future__ import annotations
 
@@ -196,7 +196,7 @@ NAMES = st.sampled_from(["a", "b", "d/a", "e/a"])
 FOLDERS = st.sampled_from(["d", "e", "d/c"])
 
 
-class Twin(RuleBasedStateMachine):
+class Oracle(RuleBasedStateMachine):
     """The folder, and a copy of all that is durable: paths with their inodes, and the inodes' contents."""
 
     def __init__(self) -> None:
@@ -263,7 +263,7 @@ class Twin(RuleBasedStateMachine):
         inode = self.tree.get(path)
         if inode is None:
             return
-        # whether contents changed to what they were is nothing that the twin can see: it asks for a change
+        # whether contents changed to what they were is nothing that the oracle can see: it asks for a change
         fd = self.disk.open(path, os.O_RDWR)
         self.disk.write(fd, b"!", 0)
         self.disk.sync(fd)
@@ -339,5 +339,5 @@ class Twin(RuleBasedStateMachine):
         assert folders == {path for path, inode in self.tree.items() if inode is None}
 
 
-Twin.TestCase.settings = settings(max_examples=sized(40, 150), stateful_step_count=30, deadline=None)
-TestTwin = Twin.TestCase
+Oracle.TestCase.settings = settings(max_examples=sized(40, 150), stateful_step_count=30, deadline=None)
+TestOracle = Oracle.TestCase

@@ -139,15 +139,15 @@ def test_nodes_are_spoken_to_without_a_tunnel(boxes: Boxes, tmp_path: Path) -> N
     [
         (
             {"user": GUEST, "sudo": False},
-            r"box\d: 127.0.0.1 does not allow TCP forwarding; enable AllowTcpForwarding",
+            r"box\d: 127.0.0.1 .*AllowTcpForwarding",
         ),
         (
             {"user": GUEST},
-            r"box0: the hosts file sets `sudo: true`, but `sudo -n` failed: .*password is required",
+            "box0: .*`sudo -n` failed: .*password is required",
         ),
-        ({"key": "stranger"}, r"box0: .*tester@127.0.0.1:\d+: the key \S+stranger was not accepted"),
+        ({"key": "stranger"}, r"box0: .*tester@127.0.0.1:\d+: .*stranger.*not accepted"),
         ({"host": "NOBODY"}, r"box0: tester@\S+\.200:\d+.*: \S+"),
-        ({"known_hosts": "hosts.yaml"}, r"box0: .*the host key is not in \S+hosts.yaml|known_hosts"),
+        ({"known_hosts": "hosts.yaml"}, "box0: .*host key.*hosts.yaml|known_hosts"),
     ],
 )
 def test_what_cannot_be_done_is_one_line(

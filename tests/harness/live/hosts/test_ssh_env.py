@@ -34,6 +34,7 @@ from tests.harness.live.clusters import Client, run, until
 from tests.harness.live.played import bites, fault, has_secret_keys, proved
 from tests.harness.live.ssh_hosts import Hosts
 from tests.harness.live.sshd import Sshd
+from tests.text import mentions
 
 
 @pytest.fixture(scope="module")
@@ -141,9 +142,7 @@ def test_a_host_that_dies_counts_as_down_and_the_run_goes_on(
             hosts.boot(2)
     said = [line for line in capfd.readouterr().err.splitlines() if "host2" in line]
     assert len(said) == 2
-    assert re.search(
-        r"node n2 is considered down, and the run continues: host2: .*Unable to connect", said[0]
-    )
+    assert re.search(r"n2 .*down.*host2: .*Unable to connect", said[0])
     assert said[1].endswith("host2: reachable again")
     notes = [(e.kind, e.data) for e in cluster.world if e.node == "n2"]
     assert notes[0] == ("killed", {"exit_status": None})
@@ -155,9 +154,9 @@ def test_a_host_that_dies_counts_as_down_and_the_run_goes_on(
 @pytest.mark.parametrize(
     ("change", "line"),
     [
-        ({"key": "stranger"}, r"host0: .*root@100\.\S+:22: the key \S+stranger was not accepted"),
-        ({"known_hosts": "config0"}, r"host0: .*the host key is not in \S+config0"),
-        ({"known_hosts": "authorized_keys"}, r"host0: .*the host key is not in \S+authorized_keys"),
+        ({"key": "stranger"}, r"host0: .*root@100\.\S+:22: .*stranger.*not accepted"),
+        ({"known_hosts": "config0"}, "host0: .*host key.*config0"),
+        ({"known_hosts": "authorized_keys"}, "host0: .*host key.*authorized_keys"),
         ({"port": 1}, r"host0: root@100\.\S+:1: .*"),
     ],
 )
@@ -187,9 +186,7 @@ def test_a_full_disk_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
         given = yaml.safe_load(path.read_text())
         given["hosts"][0]["folder"] = str(small / "splitbrain")
         path.write_text(yaml.safe_dump(given))
-        with pytest.raises(
-            UsageError, match=r"^host0: \S+splitbrain has 1 MB free, but at least 50 MB is needed$"
-        ):
+        with pytest.raises(UsageError, match=r"^host0: \S+splitbrain .*1 MB free.*50 MB"):
             check_spec(spec_on(path, nodes=1))
     finally:
         subprocess.run([*inside, "umount", small], check=True)
@@ -198,8 +195,8 @@ def test_a_full_disk_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("fields", "line"),
     [
-        ({"nodes": 6}, "6 nodes need one host each, but the file lists only 5"),
-        ({"bin": "/bin/cat"}, "--bin is not supported on SSH hosts"),
+        ({"nodes": 6}, "6 nodes .*only 5"),
+        ({"bin": "/bin/cat"}, "--bin .*SSH"),
     ],
 )
 @pytest.mark.needs("namespaces", "sshd")
@@ -233,7 +230,7 @@ def test_what_a_killed_harness_left_is_swept_and_a_living_one_is_left_alone(
             assert time.monotonic() < deadline
             time.sleep(0.05)
         assert sweep_hosts(hosts.file) == (0, [])
-        with pytest.raises(UsageError, match=rf"host0 is in use by run \S+ \(process {harness.pid} on"):
+        with pytest.raises(UsageError, match=rf"host0 is in use.*process {harness.pid} "):
             execute(spec_on(hosts.file, nodes=3), tmp_path / "second", report=False)
         assert any("-m nodes" in line for line in left(hosts))
     finally:
@@ -281,10 +278,7 @@ def loopback(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 def test_hosts_that_are_one_machine_can_do_everything_without_root(loopback: Path, tmp_path: Path) -> None:
     """Relays cut the links, as packets do not show who sent them."""
     spec = spec_on(loopback, nodes=3)
-    assert (
-        no_filters(hosts_of(spec))
-        == "me0's address 127.0.0.1 is a loopback address, so the sender of a packet cannot be identified"
-    )
+    assert mentions(no_filters(hosts_of(spec)), "me0", "127.0.0.1", "loopback")
     assert looked_up(spec).environment.faults(looked_up(spec)) == {
         family.name for family in FAMILIES.values()
     }

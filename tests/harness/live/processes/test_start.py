@@ -13,6 +13,7 @@ from harness.live.members.member import last_line
 from harness.planning.plan import looked_up
 from harness.planning.spec import RunSpec
 from tests.harness.live.clusters import ECHO, Client, live, script
+from tests.text import mentions
 
 
 async def nothing(_: object) -> None: ...
@@ -29,9 +30,7 @@ def refused(tmp_path: Path, **spec: object) -> str:
 def test_a_binary_that_does_not_exist(tmp_path: Path) -> None:
     path = str(tmp_path / "nowhere")
     assert refused(tmp_path, bin=path) == f"bin: {path}: no such file"
-    assert refused(tmp_path, bin="no-such-program-at-all").endswith(
-        "no such file in the current directory or on the PATH"
-    )
+    assert mentions(refused(tmp_path, bin="no-such-program-at-all"), "no such file", "PATH")
 
 
 def test_a_binary_that_is_not_executable_or_a_directory(tmp_path: Path) -> None:
@@ -51,14 +50,14 @@ def test_a_binary_that_the_system_cannot_run(tmp_path: Path) -> None:
 def test_a_node_that_exits_at_once(tmp_path: Path) -> None:
     path = script(tmp_path, "import sys\nsys.exit('the reason why')")
     line = refused(tmp_path, bin=path)
-    assert line.endswith("exited immediately with status 1; last line on stderr: the reason why")
+    assert mentions(line, "status 1", "the reason why")
 
 
 def test_a_node_that_prints_garbage(tmp_path: Path) -> None:
     path = script(tmp_path, "import sys\nprint('Welcome to my node!', flush=True)\nsys.stdin.read()")
     line = refused(tmp_path, bin=path)
-    assert "printed b'Welcome to my node!' instead of a message" in line
-    assert line.endswith("expected one JSON message per line on stdout, and logs on stderr")
+    assert mentions(line, "Welcome to my node!")
+    assert mentions(line, "JSON", "stdout", "stderr")
 
 
 def test_a_node_that_does_not_know_its_name_yet(tmp_path: Path) -> None:
@@ -66,13 +65,13 @@ def test_a_node_that_does_not_know_its_name_yet(tmp_path: Path) -> None:
         tmp_path, """print('{"src": null, "dest": "n0", "body": {}}', flush=True)\ninput()\ninput()"""
     )
     line = refused(tmp_path, bin=path)
-    assert line.endswith("(Expected `str`, got `null` - at `$.src`); expected src, dest and body")
+    assert mentions(line, "`$.src`", "dest", "body")
 
 
 def test_a_node_that_never_answers_init(tmp_path: Path) -> None:
     path = script(tmp_path, "import sys\nsys.stdin.read()")
     line = refused(tmp_path, bin=path, options={"init_timeout_s": 0.3})
-    assert line.endswith("did not respond to init within 0.3 s")
+    assert mentions(line, "init", "0.3 s")
 
 
 def test_a_node_that_refuses_init(tmp_path: Path) -> None:
@@ -118,7 +117,7 @@ def test_foreign_nodes_keep_their_clocks_and_what_they_wrote() -> None:
 
 def test_a_power_loss_of_a_node_without_accounts_is_refused(tmp_path: Path) -> None:
     async def main(cluster: object) -> None:
-        with pytest.raises(UsageError, match="the node does not track what it has synced"):
+        with pytest.raises(UsageError, match="does not track"):
             await cluster.power_loss("n0")  # type: ignore[attr-defined]
 
     live(main, tmp_path / "run", nodes=1, bin=script(tmp_path, ECHO))

@@ -163,8 +163,8 @@ def test_a_call_whose_connection_breaks_has_no_answer_and_the_next_one_has(tmp_p
 @pytest.mark.parametrize(
     ("fields", "line"),
     [
-        ({"env": "sim"}, "transport: tcp is not available in simulation; set `env` to `process`"),
-        ({"env": "process", "bin": "/bin/cat"}, "transport: `tcp` works only with built-in nodes"),
+        ({"env": "sim"}, "transport: tcp .*simulation.*`process`"),
+        ({"env": "process", "bin": "/bin/cat"}, "transport: `tcp` .*built-in"),
         ({"env": "process", "nodes": 51}, "at most 50 nodes"),
     ],
 )

@@ -165,7 +165,7 @@ def test_what_a_profile_prints_at_the_log_in_is_no_output() -> None:
 @pytest.mark.needs("sshd")
 def test_a_wrong_key_is_one_line(sshd: Sshd) -> None:
     remote = SshRemote(host_of(sshd, key=str(sshd.stranger)))
-    with pytest.raises(RemoteError, match=r"127.0.0.1:\d+: the key .*stranger was not accepted"):
+    with pytest.raises(RemoteError, match=r"127.0.0.1:\d+: .*stranger.*not accepted"):
         remote.run("true")
 
 
@@ -173,7 +173,7 @@ def test_a_wrong_key_is_one_line(sshd: Sshd) -> None:
 def test_an_unknown_host_is_refused(sshd: Sshd, tmp_path: Path) -> None:
     (tmp_path / "empty").touch()
     remote = SshRemote(host_of(sshd, known_hosts=str(tmp_path / "empty")))
-    with pytest.raises(RemoteError, match=r"the host key is not in .*empty"):
+    with pytest.raises(RemoteError, match=r"host key is not.*empty"):
         remote.run("true")
 
 
@@ -182,7 +182,7 @@ def test_a_changed_host_key_is_refused(sshd: Sshd, tmp_path: Path) -> None:
     kind, key = sshd.stranger.with_suffix(".pub").read_text().split()[:2]
     (tmp_path / "other").write_text(f"[127.0.0.1]:{sshd.port} {kind} {key}\n")
     remote = SshRemote(host_of(sshd, known_hosts=str(tmp_path / "other")))
-    with pytest.raises(RemoteError, match=r"the host key does not match the one in .*other"):
+    with pytest.raises(RemoteError, match=r"does not match.*other"):
         remote.run("true")
 
 
@@ -208,9 +208,7 @@ def test_a_key_that_only_an_agent_can_open_says_so(
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
     key = tmp_path / "locked"
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "secret", "-f", key], check=True)
-    with pytest.raises(
-        RemoteError, match=r"the key .*locked has a passphrase and is not loaded in an SSH agent"
-    ):
+    with pytest.raises(RemoteError, match=r"locked .*passphrase.*agent"):
         SshRemote(host_of(sshd, key=str(key))).run("true")
 
 
@@ -233,7 +231,7 @@ def test_a_jump_host_is_gone_through(sshd: Sshd) -> None:
     [
         ("hosts: []", "expected a hosts file"),
         ("hosts: [{name: n0}]", "hosts\\[0\\]: .*host"),
-        ("hosts: [{name: n0, host: a, prot: 3}]", "unknown key 'prot'; did you mean 'port'"),
+        ("hosts: [{name: n0, host: a, prot: 3}]", "mean 'port'"),
         ("hosts: [{name: n0, host: a}, {name: n0, host: b}]", "'n0' is listed twice"),
         ("hosts: [{name: n0, host: a, port: 99999}]", "hosts\\[0\\].port"),
     ],

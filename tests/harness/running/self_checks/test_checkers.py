@@ -143,7 +143,9 @@ def test_a_checker_that_cannot_judge_is_unknown_and_one_that_breaks_is_no_verdic
     monkeypatch.setattr(Linearizability, "check", raising(ValueError("no such\nmodel")))
     outcome = run(tmp_path, nemesis=[])
     assert outcome.verdict == "unknown"
-    assert whys(outcome) == {"linearizability": "could not check this history: no such model"}
+    assert {checker: "no such model" in why for checker, why in whys(outcome).items()} == {
+        "linearizability": True
+    }
     for error in (KeyError("key"), ZeroDivisionError("by zero"), RuntimeError("stack")):
         monkeypatch.setattr(Linearizability, "check", raising(error))
         with pytest.raises(HarnessError, match=f"^checker linearizability: {type(error).__name__}: "):

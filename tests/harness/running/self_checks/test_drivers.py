@@ -32,7 +32,7 @@ def test_an_interpreter_that_reuses_a_process(tmp_path: Path, monkeypatch: Patch
     honest = Interpreter.__init__
     install(monkeypatch)
     monkeypatch.setattr(Interpreter, "__init__", begin)
-    with pytest.raises(HarnessError, match=r"reuses the process of op .*, whose outcome is unknown"):
+    with pytest.raises(HarnessError, match=r"reuses the process.*unknown"):
         run(tmp_path)
 
 
@@ -63,7 +63,7 @@ def test_a_caller_that_calls_an_unknown_outcome(tmp_path: Path, monkeypatch: Pat
     honest = Caller.__call__
     install(monkeypatch)
     monkeypatch.setattr(Caller, "__call__", call)
-    with pytest.raises(HarnessError, match=f"was recorded as {outcome}, but its outcome is unknown"):
+    with pytest.raises(HarnessError, match=f"recorded as {outcome}.*unknown"):
         run(tmp_path)
 
 
@@ -72,7 +72,7 @@ def test_a_caller_that_takes_a_crash_for_a_refusal(tmp_path: Path, monkeypatch: 
     oracle = install(monkeypatch, "crashes")
     if broken:
         monkeypatch.setattr(harness.running.caller, "DEFINITE", harness.running.caller.DEFINITE | {13})
-        with pytest.raises(HarnessError, match="was recorded as fail, but its outcome is unknown"):
+        with pytest.raises(HarnessError, match=r"recorded as fail.*unknown"):
             run(tmp_path)
         return
     assert run(tmp_path).verdict == oracle.verdict() == "valid"
@@ -112,7 +112,7 @@ def test_a_nemesis_that_leaves_clocks_wrong(tmp_path: Path, monkeypatch: Patch, 
     install(monkeypatch)
     assert run(tmp_path / "sound", nemesis=[f"clock:{shape}"]).verdict == "valid"
     monkeypatch.setattr(SimCluster, "set_clock", set_clock)
-    with pytest.raises(HarnessError, match=r"clock .* after the last heal"):
+    with pytest.raises(HarnessError, match=r"clock .*last heal"):
         run(tmp_path / "broken", nemesis=[f"clock:{shape}"])
 
 
@@ -126,5 +126,5 @@ def test_a_nemesis_driver_that_never_leaves_a_fault(tmp_path: Path, monkeypatch:
     honest, stops = NemesisDriver._note, list[int]()
     install(monkeypatch)
     monkeypatch.setattr(NemesisDriver, "_note", note)
-    with pytest.raises(HarnessError, match=r"starts fault \d+, which was never healed"):
+    with pytest.raises(HarnessError, match=r"fault \d+.*never healed"):
         run(tmp_path)

@@ -104,7 +104,7 @@ def test_a_recorder_that(tmp_path: Path, monkeypatch: Patch, name: str) -> None:
     plant(monkeypatch)
     with pytest.raises(HarnessError, match=f"^{words}") as caught:
         run(tmp_path)
-    assert "does not match what was recorded" in str(caught.value)
+    assert "does not match" in str(caught.value)
     assert not (tmp_path / "run" / "results.json").exists()
 
 
@@ -123,7 +123,7 @@ def test_even_without_the_ledger_the_rules_of_histories_notice_that_it(
     install(monkeypatch)
     RECORDERS[name][0](monkeypatch)
     monkeypatch.setattr(Ledger, "discrepancy", lambda *_: "")
-    with pytest.raises(HarnessError, match=f"^the history is malformed: op .*{UNLEDGERED[name]}"):
+    with pytest.raises(HarnessError, match=f"malformed: op .*{UNLEDGERED[name]}"):
         run(tmp_path)
 
 

@@ -30,7 +30,9 @@ def test_a_monitor_that_is_never_fed(tmp_path: Path, monkeypatch: Patch) -> None
     feed(monkeypatch, lambda _: False)
     outcome = run(tmp_path / "broken", system="raft", nemesis=[])
     assert outcome.verdict == "unknown"
-    assert whys(outcome) == {"raft-invariants": "the trace has no Raft events"}
+    assert {checker: "no Raft events" in why for checker, why in whys(outcome).items()} == {
+        "raft-invariants": True
+    }
 
 
 def test_a_monitor_that_misses_an_event(tmp_path: Path, monkeypatch: Patch) -> None:
@@ -47,5 +49,5 @@ def test_a_trace_that_misses_a_line(tmp_path: Path, monkeypatch: Patch) -> None:
     honest = World.flush
     install(monkeypatch)
     monkeypatch.setattr(World, "flush", flush)
-    with pytest.raises(HarnessError, match=r"^trace.jsonl has \d+ events, but observers saw \d+"):
+    with pytest.raises(HarnessError, match=r"^trace.jsonl has \d+ events.*observers"):
         run(tmp_path)

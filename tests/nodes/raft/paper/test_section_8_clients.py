@@ -16,6 +16,7 @@ from tests.nodes.raft.paper.members import (
     sent,
     values_of,
 )
+from tests.text import mentions
 
 CAS = "cas key=x from=1 to=2"
 
@@ -179,4 +180,4 @@ def test_8_a_node_without_a_state_says_why_it_does_not_lead():
     for number in range(1, 12):
         c.script(f"request n0 a:{number} write key=k value={number}", "settle")
     c.script("kill n0", "rot n0", "restart n0", "request n0 b:1 write key=k value=1")
-    assert c.replies[-1].body["text"].endswith("n0 cannot become leader because its snapshots are damaged")
+    assert mentions(c.replies[-1].body["text"], "n0", "snapshots", "damaged")

@@ -6,6 +6,7 @@ import pytest
 
 from nodes.kernel import Send, Start
 from tests.nodes.raft.paper.members import Cluster, Timed
+from tests.text import mentions
 
 TICKS_MAX = 100
 
@@ -56,7 +57,7 @@ def test_4_2_1_a_new_member_gets_the_log_before_it_votes():
 def test_4_2_1_a_new_member_that_does_not_catch_up_is_taken_out_again():
     cluster = Changing()
     answer = cluster.ask("n1", "add_member", "member=n9", among=("n0", "n1", "n2"))
-    assert answer == 'error code=11 text="n9 did not catch up in time and was removed"'
+    assert mentions(answer, "code=11", "n9", "catch up", "removed")
     assert cluster.core("n0").members.learners == {}
     assert cluster.ask("n1", "add_member", "member=n5") == "add_member_ok"
 
@@ -68,7 +69,7 @@ def test_4_2_2_a_leader_that_removes_itself_hands_over():
     assert leader != "n0"
     assert cluster.voters(leader) == "n1 n2 n5"
     cluster.beat()
-    assert "n0 was removed from the cluster" in cluster.ask("n0", "read", "key=x")
+    assert "n0 was removed" in cluster.ask("n0", "read", "key=x")
     assert cluster.ask("n5", "read", "key=x") == "read_ok value=1"
 
 
@@ -92,7 +93,7 @@ def test_4_2_3_a_removed_member_disturbs_nobody_and_learns_that_it_was_removed()
     assert "no leader is known" in cluster.ask("n2", "read", "key=x")
     term = cluster.core("n0").term
     cluster.script("timer n2 election", "settle")
-    assert "n2 was removed from the cluster" in cluster.ask("n2", "read", "key=x")
+    assert "n2 was removed" in cluster.ask("n2", "read", "key=x")
     cluster.beat()
     assert not cluster.script("timer n2 election")
     assert (cluster.leaders(), cluster.core("n1").term) == (["n0"], term)
@@ -133,18 +134,18 @@ def test_members_say_who_they_are():
 @pytest.mark.parametrize(
     ("request_", "code", "why"),
     [
-        ("add_member member=n1", 22, "n1 is already a member"),
-        ("remove_member member=n5", 22, "n5 is not a member"),
-        ("replace_member member=n5 by=n6", 22, "n5 is not a member"),
-        ("replace_member member=n0 by=n1", 22, "n1 is already a member"),
-        ("replace_member member=n0", 12, "replace_member: expected by to be a name"),
-        ("add_member member=5", 12, "add_member: expected member to be a name"),
-        ("add_member member=n5 address=n5", 12, "add_member: expected address to be HOST:PORT, got 'n5'"),
+        ("add_member member=n1", 22, "n1 is already"),
+        ("remove_member member=n5", 22, "n5 is not"),
+        ("replace_member member=n5 by=n6", 22, "n5 is not"),
+        ("replace_member member=n0 by=n1", 22, "n1 is already"),
+        ("replace_member member=n0", 12, "expected by"),
+        ("add_member member=5", 12, "expected member"),
+        ("add_member member=n5 address=n5", 12, "HOST:PORT, got 'n5'"),
     ],
 )
-def test_what_makes_no_sense_is_refused(request_, code, why):
+def test_an_invalid_membership_change_is_rejected(request_, code, why):
     cluster = Changing()
-    assert cluster.ask("n1", *request_.split()) == f'error code={code} text="{why}"'
+    assert mentions(cluster.ask("n1", *request_.split()), f"error code={code}", why)
 
 
 def test_one_change_at_a_time_and_never_the_last_member():

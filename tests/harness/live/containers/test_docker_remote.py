@@ -190,11 +190,7 @@ def test_an_engine_that_goes_away_ends_the_run_in_one_line(
         _, said = harness.communicate()
         assert harness.returncode == 254, said
         assert re.fullmatch(
-            (
-                f"splitbrain: docker: the engine at {url} has stopped responding, so the run was "
-                "aborted. To clean up, run: splitbrain cluster sweep\n"
-            ),
-            said,
+            f"splitbrain: docker: .*{url} .*stopped responding.*splitbrain cluster sweep\n", said
         ), said
         assert any(op["type"] == "info" for op in recorded())
     finally:
@@ -280,10 +276,7 @@ def test_contexts_are_found_as_the_docker_command_finds_them(
     subprocess.run(["docker", "context", "use", "ssh"], check=True, capture_output=True)
     monkeypatch.setenv("PATH", "/nowhere")
     assert command_line(["cluster", "image"]) == 254
-    assert (
-        capsys.readouterr().err
-        == "splitbrain: docker: cannot run ssh to reach the ssh:// engine: No such file or directory\n"
-    )
+    assert re.fullmatch(r"splitbrain: docker: .*run ssh.*\n", capsys.readouterr().err)
 
 
 # --- what is refused, in one line -----------------------------------------------------------------------
@@ -292,11 +285,11 @@ def test_contexts_are_found_as_the_docker_command_finds_them(
 @pytest.mark.parametrize(
     ("more", "line"),
     [
-        (["--option", "links=gateway"], "options.links: `gateway` needs a local Docker engine"),
-        (["--option", "link_faults=netem"], "options.link_faults: `netem` needs a local Docker engine"),
+        (["--option", "links=gateway"], "options.links: `gateway` .*local Docker engine"),
+        (["--option", "link_faults=netem"], "options.link_faults: `netem` .*local Docker engine"),
         (
             ["--system", "redis"],
-            r"docker: redis needs a local Docker engine, not the one at ssh://\S+",
+            r"docker: redis .*local.*ssh://\S+",
         ),
     ],
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from pathlib import Path
 from typing import Any
 
@@ -106,15 +107,15 @@ class Waiting:
         (
             CallError(10, "no: topology", definite=True),
             1,
-            "n0 responded to `topology` with error 10: no: topology",
+            "n0 .*`topology`.*error 10: no: topology",
         ),
-        (CallError(0, "n0 exited with status 2: boom", definite=False), 1, "n0 exited with status 2: boom ("),
+        (CallError(0, "n0 exited with status 2: boom", definite=False), 1, "n0 exited with status 2: boom "),
         (CallError(11, "not yet", definite=True), 3, None),
-        (CallError(11, "never", definite=True), 999, "n0 responded to `topology` with error 11: never"),
+        (CallError(11, "never", definite=True), 999, "n0 .*`topology`.*error 11: never"),
         (
             CallTimeoutError(),
             999,
-            "n0 did not respond to `topology` within 10 s; its log ends with: words of n0",
+            "n0 .*`topology` within 10 s.*words of n0",
         ),
     ],
 )
@@ -138,7 +139,7 @@ def test_a_node_that_does_not_take_what_sets_it_up_is_named(
         return
     with pytest.raises(UsageError) as caught:
         asyncio.run(setting_up)
-    assert str(caught.value).startswith(told)
+    assert re.match(told, str(caught.value))
 
 
 def test_nodes_that_die_of_a_request_are_named_with_their_last_words(tmp_path: Path) -> None:

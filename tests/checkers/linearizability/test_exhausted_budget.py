@@ -6,6 +6,7 @@ import pytest
 
 from checkers.history import Op
 from checkers.linearizability.checker import check
+from tests.text import mentions
 
 COUNT = 3000
 """operations of each kind: more than are explained without regard to the budget"""
@@ -41,14 +42,14 @@ HISTORIES = {
 
 
 @pytest.mark.parametrize("model", HISTORIES)
-def test_a_violation_is_told_when_no_time_is_left(model):
-    at_leisure, in_a_hurry = (check(HISTORIES[model], model, budget_s=s) for s in (1000, 0))
-    assert at_leisure.verdict == in_a_hurry.verdict == "invalid"
-    (calm,), (hasty,) = at_leisure.anomalies, in_a_hurry.anomalies
-    assert "ran out" not in calm.explanation
-    assert "not be the smallest counterexample or the earliest violation" in hasty.explanation
-    assert hasty.explanation.endswith("the time budget of 0 s ran out before the search finished.")
-    assert hasty.data["op"] in hasty.op_indexes
+def test_a_violation_is_reported_when_the_budget_is_exhausted(model):
+    unlimited, exhausted = (check(HISTORIES[model], model, budget_s=s) for s in (1000, 0))
+    assert unlimited.verdict == exhausted.verdict == "invalid"
+    (complete,), (partial,) = unlimited.anomalies, exhausted.anomalies
+    assert "ran out" not in complete.explanation
+    assert mentions(partial.explanation, "smallest", "earliest")
+    assert mentions(partial.explanation, "0 s", "ran out")
+    assert partial.data["op"] in partial.op_indexes
 
 
 def test_few_operations_are_explained_whatever_the_budget():

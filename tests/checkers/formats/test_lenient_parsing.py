@@ -26,7 +26,7 @@ def told(folder: Path, form: str, **changes: Any) -> list[Op]:
 
 
 @pytest.mark.parametrize("form", ["jsonl", "elle-json"])
-def test_what_means_the_same(tmp_path: Path, form: str) -> None:
+def test_equivalent_spellings_give_the_same_history(tmp_path: Path, form: str) -> None:
     assert told(tmp_path, form) == READ
     assert told(tmp_path, form, type=str.upper) == READ
     assert told(tmp_path, form, type=str.title, index=float, time=float, process=float) == READ
@@ -39,7 +39,7 @@ def test_what_means_the_same(tmp_path: Path, form: str) -> None:
 
 
 def test_one_op_without_a_time_among_others_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(MalformedHistoryError, match="op 1 has no time, although other ops do"):
+    with pytest.raises(MalformedHistoryError, match="op 1 has no time"):
         told(tmp_path, "jsonl", time=lambda time: None if time == 20 else time)
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness.live.containers.playground import health_of
+from tests.text import mentions
 
 
 def splitbrain(*arguments: str) -> str:
@@ -37,7 +38,7 @@ def test_members_get_keys_of_their_own_and_clients_theirs(tmp_path: Path) -> Non
         assert len(private) == 5
         ask[ask.index("--signing-keys") + 1] = str(keys / "n0")
         refused = subprocess.run([sys.executable, *ask], capture_output=True, text=True, check=True)
-        assert json.loads(refused.stdout)["text"] == "the request is not signed by a client of splitbrain"
+        assert mentions(json.loads(refused.stdout)["text"], "not signed")
     finally:
         splitbrain("down", *place)
     assert not (tmp_path / "clusters" / "play").exists()

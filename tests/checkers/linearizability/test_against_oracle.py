@@ -1,8 +1,8 @@
-"""Every model and every engine against the brute-force twin: all small histories, many random ones, other names.
+"""Every model and every engine against the brute-force oracle: all small histories, many random ones, other names.
 
 110,000 random histories each time; others, or more of them, with
 
-    TWIN_SEED=2 TWIN_SAMPLES=50000 pytest -n auto tests/checkers/linearizability/test_against_twin.py
+    ORACLE_SEED=2 ORACLE_SAMPLES=50000 pytest -n auto tests/checkers/linearizability/test_against_oracle.py
 """
 
 from __future__ import annotations
@@ -24,15 +24,15 @@ from checkers.linearizability.objects import grouped
 from checkers.models import MODELS, Model
 from checkers.record import Record
 from tests.checkers.linearizability.batches import batch
+from tests.checkers.linearizability.oracle import Oracle, Step
 from tests.checkers.linearizability.shapes import all_small, drawn
 from tests.checkers.linearizability.specs import SPECS
-from tests.checkers.linearizability.twin import Step, Twin
 
 pytestmark = pytest.mark.nightly
 
-SAMPLES = int(os.environ.get("TWIN_SAMPLES", "5000"))
+SAMPLES = int(os.environ.get("ORACLE_SAMPLES", "5000"))
 """random histories of each spec"""
-SEED = os.environ.get("TWIN_SEED", "")
+SEED = os.environ.get("ORACLE_SEED", "")
 BATCH = 1000
 FORCED_ONE_IN = 10
 """one in so many histories of four operations is also given to each engine alone"""
@@ -50,12 +50,12 @@ def decided(model: Model, history: Any, engines: tuple[str, ...]) -> tuple[Decid
 
 
 def disagreements(
-    model: Model, twin: Twin, histories: list[list[Step]], truth: list[bool], engines: tuple[str, ...]
+    model: Model, oracle: Oracle, histories: list[list[Step]], truth: list[bool], engines: tuple[str, ...]
 ) -> tuple[list[Any], dict[str, int], int]:
     """Return (histories judged wrongly, keys decided by each engine, keys that all engines declined)."""
-    found, keys = decided(model, batch(twin.kinds, histories), engines)
+    found, keys = decided(model, batch(oracle.kinds, histories), engines)
     wrong = [
-        ([(*twin.kinds[s.kind], s.begin, s.end) for s in histories[key]], int(status))
+        ([(*oracle.kinds[s.kind], s.begin, s.end) for s in histories[key]], int(status))
         for key, status in zip(keys, found.status.tolist(), strict=True)
         if status != DECLINED and status != (VALID if truth[key] else INVALID)
     ]
@@ -65,27 +65,29 @@ def disagreements(
 @pytest.mark.parametrize("name", SPECS)
 def test_agrees_on_every_history_of_up_to_four_operations(name):
     spec, model = SPECS[name], model_of(name)
-    twin = Twin(spec)
+    oracle = Oracle(spec)
     crashed_max = (1, 2, 3, 2 if len(spec.kinds) < 6 else 1)
-    histories = [steps for n in (1, 2, 3, 4) for steps in all_small(twin, spec.kinds, n, crashed_max[n - 1])]
-    truth = [twin.linearizable(steps) for steps in histories]
+    histories = [
+        steps for n in (1, 2, 3, 4) for steps in all_small(oracle, spec.kinds, n, crashed_max[n - 1])
+    ]
+    truth = [oracle.linearizable(steps) for steps in histories]
     assert 0.05 < sum(truth) / len(truth) < 0.95
     some = [i for i, steps in enumerate(histories) if len(steps) < 4 or i % FORCED_ONE_IN == 0]
-    wrong, _, declined = disagreements(model, twin, histories, truth, model.engines)
+    wrong, _, declined = disagreements(model, oracle, histories, truth, model.engines)
     assert not wrong[:3]
     assert not declined
     for engine in model.engines:
         alone, _, _ = disagreements(
-            model, twin, [histories[i] for i in some], [truth[i] for i in some], (engine,)
+            model, oracle, [histories[i] for i in some], [truth[i] for i in some], (engine,)
         )
         assert not alone[:3], engine
 
 
 @cache
-def samples(name: str) -> tuple[Twin, list[list[Step]], list[bool]]:
-    twin = Twin(SPECS[name])
-    pairs = list(drawn(Random(name + SEED), twin, SAMPLES))
-    return twin, [steps for steps, _ in pairs], [truth for _, truth in pairs]
+def samples(name: str) -> tuple[Oracle, list[list[Step]], list[bool]]:
+    oracle = Oracle(SPECS[name])
+    pairs = list(drawn(Random(name + SEED), oracle, SAMPLES))
+    return oracle, [steps for steps, _ in pairs], [truth for _, truth in pairs]
 
 
 def test_there_are_a_hundred_thousand_samples():
@@ -96,7 +98,7 @@ def test_there_are_a_hundred_thousand_samples():
 @pytest.mark.parametrize("name", SPECS)
 def test_agrees_on_random_histories_of_five_to_seven_operations(name):
     model = model_of(name)
-    twin, histories, truth = samples(name)
+    oracle, histories, truth = samples(name)
     assert len(histories) == SAMPLES
     assert {len(steps) for steps in histories} == {5, 6, 7}
     assert truth.count(False) / SAMPLES >= 0.2
@@ -104,13 +106,13 @@ def test_agrees_on_random_histories_of_five_to_seven_operations(name):
     ran: dict[str, int] = {}
     for low in range(0, SAMPLES, BATCH):
         part, expected = histories[low : low + BATCH], truth[low : low + BATCH]
-        wrong, counts, declined = disagreements(model, twin, part, expected, model.engines)
+        wrong, counts, declined = disagreements(model, oracle, part, expected, model.engines)
         assert not wrong[:3]
         assert not declined
         for engine, keys in counts.items():
             ran[engine] = ran.get(engine, 0) + keys
         for engine in model.engines:
-            alone, _, _ = disagreements(model, twin, part, expected, (engine,))
+            alone, _, _ = disagreements(model, oracle, part, expected, (engine,))
             assert not alone[:3], engine
     assert sum(ran.values()) == SAMPLES
     assert ran.keys() >= set(SPECS[name].engines) & set(model.engines)
@@ -119,9 +121,9 @@ def test_agrees_on_random_histories_of_five_to_seven_operations(name):
 @pytest.mark.parametrize("name", SPECS)
 def test_a_check_says_which_engines_decided_how_many_keys(name):
     model = model_of(name)
-    twin, histories, truth = samples(name)
+    oracle, histories, truth = samples(name)
     low = next(i for i, linearizable in enumerate(truth) if not linearizable)
-    history = batch(twin.kinds, histories[low : low + 20])
+    history = batch(oracle.kinds, histories[low : low + 20])
     found, _ = decided(model, history, model.engines)
     result = Linearizability(model).check(Record(history))
     assert result.coverage["engines"] == found.counts()
@@ -134,12 +136,12 @@ def test_a_check_says_which_engines_decided_how_many_keys(name):
 @pytest.mark.parametrize("name", SPECS)
 def test_other_names_of_values_keys_and_processes_change_nothing(name):
     model = model_of(name)
-    twin, histories, _ = samples(name)
+    oracle, histories, _ = samples(name)
     some = histories[:BATCH]
-    kinds = twin.kinds
+    kinds = oracle.kinds
     if not name.startswith(("counter", "versioned")):  # numbers in them are no names
         kinds = [(f, renamed(asked), renamed(answer)) for f, asked, answer in kinds]
-    first, keys = decided(model, batch(twin.kinds, some), model.engines)
+    first, keys = decided(model, batch(oracle.kinds, some), model.engines)
     other, names = decided(model, batch(kinds, some[::-1], first_process=10**9), model.engines)
     assert names == keys == list(range(BATCH))
     assert np.array_equal(first.status, other.status[::-1])

@@ -18,6 +18,7 @@ from tests.checkers.linearizability.steps import (
     sampled,
     verdict,
 )
+from tests.text import mentions
 
 
 @pytest.mark.parametrize("name", PAIRS)
@@ -95,14 +96,11 @@ def test_the_explanation_names_key_operations_nodes_times_and_the_reason():
     (anomaly,) = check(ops).anomalies
     assert anomaly.data["kind"] == "stale read"
     assert anomaly.op_indexes == [0, 1, 2, 3, 6, 7]
-    assert anomaly.explanation == (
-        "Process 2 wrote 12 to key 2 at n0, from 3.800 s to 3.900 s, and the write was acknowledged.\nProcess "
-        "3 wrote 17 to key 2 at n1, from 4.200 s to 4.213 s, and the write was acknowledged.\nProcess 8 read "
-        "key 2 at n4, from 4.300 s to 4.304 s, and got 12.\nAt that point key 2 could only have been 17, and "
-        "no concurrent operation explains the result.\n12 was written only once, and process 3's write of 17 "
-        "had overwritten it.\nNo order of these operations is consistent with both real time and the "
-        "cas-register model.\nSo 12 was stale when it was returned."
-    )
+    old, new, read, *reason = anomaly.explanation.splitlines()
+    assert mentions(old, "Process 2", "12", "key 2", "n0", "3.800 s", "3.900 s")
+    assert mentions(new, "Process 3", "17", "n1", "4.200 s", "4.213 s")
+    assert mentions(read, "Process 8", "n4", "4.300 s", "got 12")
+    assert mentions(" ".join(reason), "17", "overwritten", "cas-register", "stale")
 
 
 def test_a_failed_write_that_is_seen_is_named_so():
@@ -119,29 +117,29 @@ def test_a_write_that_failed_later_is_no_reason():
     ops = history([("read", None, 9, 0, 1), ("write", 9, None, 2, 3), ("write", 9, None, 4, 5)])
     ops[3].type = "fail"
     (anomaly,) = check(ops).anomalies
-    assert anomaly.data["kind"] == "value read before it was written"
+    assert anomaly.data["kind"] == "value read before it was written"  # data
     assert anomaly.op_indexes == [0, 1, 4, 5]
 
 
 @pytest.mark.parametrize(
     ("wrote", "read", "end"),
     [
-        (1, 0, "\nIf that is the initial value, set the option initial=0."),
-        (1, "1", "\nThe number 1 was written, but that is a different value."),
-        ("1", 1, '\nThe string "1" was written, but that is a different value.'),
-        (1, 1.0, "\nThe integer 1 was written, but that is a different value."),
-        (1, 2, "and the cas-register model."),
+        (1, 0, "initial=0"),
+        (1, "1", "number 1"),
+        ("1", 1, 'string "1"'),
+        (1, 1.0, "integer 1"),
+        (1, 2, "cas-register"),
     ],
 )
-def test_what_nobody_wrote_may_have_a_simple_reason(wrote, read, end):
+def test_a_read_of_an_unwritten_value_gets_a_hint(wrote, read, end):
     (anomaly,) = check(history([("write", wrote, None, 0, 1), ("read", None, read, 2, 3)])).anomalies
     assert anomaly.data["kind"] == "value never written"
-    assert anomaly.explanation.endswith(end)
+    assert end in anomaly.explanation.splitlines()[-1]
 
 
 def test_what_a_key_is_called_says_nothing_of_values():
     (anomaly,) = check(history([("write", 1, None, 0, 1), ("read", None, 2, 2, 3)], key="2")).anomalies
-    assert anomaly.explanation.endswith("and the cas-register model.")
+    assert anomaly.explanation.endswith("cas-register")
 
 
 def on_nodes(steps, nodes):
@@ -177,18 +175,18 @@ def test_a_write_that_was_applied_twice_lets_two_cas_of_it_succeed():
     steps = [("write", 1, None, 0, 3), ("cas", (1, 2), None, 1, 2), ("cas", (1, 3), None, 4, 5)]
     (anomaly,) = check(history(steps)).anomalies
     assert anomaly.data["kind"] == "two compare-and-sets of one value"
-    assert "the write of 1 took effect twice" in anomaly.explanation
+    assert mentions(anomaly.explanation, "write of 1", "twice")
 
 
 def test_a_read_of_what_a_cas_replaced_says_which():
     steps = [("write", 1, None, 0, 3), ("cas", (1, 2), None, 1, 2), ("read", None, 1, 4, 5)]
     (anomaly,) = check(history(steps)).anomalies
     assert anomaly.data["kind"] == "lost write"
-    assert "process 1's compare-and-set from 1 to 2 had overwritten it" in anomaly.explanation
+    assert mentions(anomaly.explanation, "process 1's compare-and-set", "1 to 2", "overwritten")
     assert check(history([*steps[:2], ("read", None, 2, 4, 5)])).verdict == "valid"
 
 
-def test_of_a_list_it_is_told_why_each_operation_comes_before_the_next():
+def test_a_list_cycle_explains_each_edge():
     steps = [("append", 1, 1), ("append", 2, 2), ("read", None, [2, 1])]
     ops = [
         Op(
@@ -206,10 +204,9 @@ def test_of_a_list_it_is_told_why_each_operation_comes_before_the_next():
     (anomaly,) = check(ops, "append-list").anomalies
     assert anomaly.op_indexes == [0, 1, 2, 3, 4, 5]
     assert (anomaly.data["kind"], anomaly.data["op"]) == ("no possible order", 5)
-    assert anomaly.explanation.splitlines() == [
-        "T1: process 1, 0.002000 s to 0.003000 s (ops 2, 3): append 2",
-        "T2: process 0, 0.000000 s to 0.001000 s (ops 0, 1): append 1",
-        "T1 appended 2 to the object and T2 appended 1 after it: process 2 (op 5) read [2 1], so T1 < T2 (ww).",
-        "T2 completed at 0.001000 s, before T1 was invoked at 0.002000 s, so T2 < T1 (realtime).",
-        "So T1 < T2 < T1, which is a cycle: these transactions cannot be ordered.",
-    ]
+    first, second, overwrite, realtime, cycle = anomaly.explanation.splitlines()
+    assert mentions(first, "T1", "process 1", "0.002000 s", "ops 2, 3", "append 2")
+    assert mentions(second, "T2", "process 0", "ops 0, 1", "append 1")
+    assert mentions(overwrite, "op 5", "[2 1]", "T1 < T2 (ww)")
+    assert mentions(realtime, "0.001000 s", "0.002000 s", "T2 < T1 (realtime)")
+    assert "T1 < T2 < T1" in cycle

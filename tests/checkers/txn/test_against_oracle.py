@@ -1,4 +1,4 @@
-"""List-append against a twin that enumerates every cycle, on thousands of small random histories."""
+"""List-append against an oracle that enumerates every cycle, on thousands of small random histories."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from checkers.history import Op
 from checkers.record import Record
 from checkers.txn.isolation import FORBIDDEN
 from checkers.txn.list_append import ListAppend
-from tests.checkers.txn.txn_twins import Lists, serial, told
+from tests.checkers.txn.oracle import Lists, serial, told
 
 pytestmark = pytest.mark.nightly
 
@@ -119,10 +119,10 @@ MODELS = (
 
 
 def explained(ops: list[Op], model: str) -> set[str]:
-    """Return the anomalies that the twin finds and the model forbids."""
+    """Return the anomalies that the oracle finds and the model forbids."""
     forbidden = FORBIDDEN[model]
-    twin = Lists(ops, contradictions="internal" not in forbidden, dirty="G1a" not in forbidden)
-    found = (twin.found & forbidden) | told(twin.txns, twin.edges, forbidden)
+    oracle = Lists(ops, contradictions="internal" not in forbidden, dirty="G1a" not in forbidden)
+    found = (oracle.found & forbidden) | told(oracle.txns, oracle.edges, forbidden)
     if "dirty-update" not in forbidden:
         found -= {"G1a"}
     return found - ({"G-cursor"} if "G-single" in forbidden else set())

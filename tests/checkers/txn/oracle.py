@@ -1,4 +1,4 @@
-"""A brute-force twin of the transaction checkers: an explicit graph, all simple cycles, every definition spelled out.
+"""An oracle for the transaction checkers: an explicit graph, all simple cycles, every definition spelled out.
 
 Slow and plain on purpose, it uses nothing of the checkers but the names of models.
 """

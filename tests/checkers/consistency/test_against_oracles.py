@@ -6,6 +6,7 @@ from itertools import chain, combinations, pairwise, permutations
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from checkers import registry
 from checkers.collections.counters import Sums
@@ -14,7 +15,7 @@ from checkers.history import Op
 from checkers.kernels.ordering import AGAINST, KNOWN, Order
 from checkers.operations import Operation, operations
 from checkers.record import Record
-from tests.checkers.scrambles import Draw, scramble
+from tests.checkers.random_histories import Draw, scramble
 from tests.kernels import uncompiled
 from tests.sample_size import sized
 
@@ -59,7 +60,7 @@ def small_registers(seed: int) -> list[Op]:
     return ops
 
 
-def explained(ops: list[Op], demanded: set[str]) -> bool:
+def explained(ops: list[Op], demanded: set[str], *, by_value: bool = False) -> bool:
     """Return whether one total order of the versions satisfies every guarantee that is demanded."""
     done = [o for o in operations(ops) if o.type == "ok"]
     happened = {o.invoke.value for o in done if o.invoke.f == "write"}
@@ -74,7 +75,7 @@ def explained(ops: list[Op], demanded: set[str]) -> bool:
         ("write", "read"): "read-your-writes",
         ("read", "read"): "monotonic-reads",
     }
-    for order in permutations(sorted(happened)):
+    for order in [sorted(happened)] if by_value else permutations(sorted(happened)):
         place = {None: -1, **{v: i for i, v in enumerate(order)}}
         if all(
             place[one[1]] <= place[two[1]]
@@ -98,13 +99,24 @@ def test_sessions_against_every_order_of_the_versions() -> None:
 
 
 @pytest.mark.parametrize("guarantee", GUARANTEES)
-def test_one_guarantee_alone_is_never_demanded_too_much(guarantee: str) -> None:
+def test_each_guarantee_alone_against_every_order_of_the_versions(guarantee: str) -> None:
+    """In an unknown version order, only some guarantees can be violated alone, so this also orders them by value."""
+    verdicts = []
     for seed in range(700):
         ops = small_registers(seed)
-        result = judge("sessions", ops, guarantees=[guarantee])
+        if judge("sessions", ops, guarantees=[guarantee]).verdict == "invalid":
+            assert not explained(ops, {guarantee}), ops
+        ops = [replace(op, value=op.value and op.value * (1 + seed % 6) % 7) for op in ops]
+        result = judge("sessions", ops, guarantees=[guarantee], version_order="value")
         if result.verdict == "invalid":
             assert {a.type for a in result.anomalies} == {guarantee}
-            assert not explained(ops, {guarantee}), ops
+            assert not explained(ops, {guarantee}, by_value=True), ops
+        elif result.verdict == "valid" and not explained(ops, {guarantee}, by_value=True):
+            # The checker looks back only to a session's last read, which is exact if reads are monotonic.
+            assert guarantee != "monotonic-reads", ops
+            assert not explained(ops, {"monotonic-reads"}, by_value=True), ops
+        verdicts.append(result.verdict)
+    shares(verdicts)
 
 
 # --- causality ------------------------------------------------------------------------------------------------
@@ -273,7 +285,7 @@ def test_counters_against_every_subset_of_the_additions() -> None:
     shares(bounds)
 
 
-def test_what_a_counter_may_show_is_said_as_runs() -> None:
+def test_possible_counter_values_are_shown_as_ranges() -> None:
     sums = Sums().with_(5).with_(1).with_(-10)
     assert [n for n in range(-20, 20) if sums.has(n)] == [-10, -9, -5, -4, 0, 1, 5, 6]
     assert sums.shown(10) == "0 to 1, 5 to 6, 10 to 11, 15 to 16"
@@ -331,7 +343,7 @@ def test_causal_reverse_against_all_pairs_of_writes() -> None:
 
 
 @pytest.mark.parametrize("make", [Order, uncompiled("ordering").Order])
-def test_an_order_takes_what_closes_no_cycle(make: type[Order]) -> None:
+def test_an_order_accepts_exactly_the_edges_that_close_no_cycle(make: type[Order]) -> None:
     for seed in range(sized(60, 300)):
         draw = Draw(seed)
         order = make()

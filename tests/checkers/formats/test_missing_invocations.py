@@ -46,7 +46,7 @@ def test_all_of_them_had_begun_before_one_ended(tmp_path: Path) -> None:
     assert ListAppend().check(Record(history)).verdict == "valid", "nobody knows when the read began"
 
 
-def test_what_no_order_explains_is_found(tmp_path: Path) -> None:
+def test_an_unserializable_history_is_invalid(tmp_path: Path) -> None:
     history = formats.read(ended(tmp_path, "[:r :x [2]]"))
     result = ListAppend().check(Record(history))
     assert result.verdict == "invalid"

@@ -16,7 +16,7 @@ class Step(NamedTuple):
     end: int | None
 
 
-class Twin:
+class Oracle:
     """A brute-force judge for one specification. ``kinds`` numbers the possible (f, asked, answer)."""
 
     def __init__(self, spec: Spec) -> None:

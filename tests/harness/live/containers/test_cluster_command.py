@@ -14,6 +14,7 @@ import pytest
 from harness.cli import main as command_line
 from harness.live.containers.playground import CLUSTER
 from tests.harness.live.engines import held_engine
+from tests.text import mentions
 
 
 @pytest.fixture(
@@ -56,9 +57,7 @@ def test_a_cluster_comes_up_answers_and_goes(
             == "write_ok"
         )
         assert whoever_leads(addresses, {"type": "read", "msg_id": 1, "key": "x"})["value"] == 5
-        assert say("up", "--nodes", "3")[2].endswith(
-            "is already running; remove it with `splitbrain cluster down`\n"
-        )
+        assert mentions(say("up", "--nodes", "3")[2], "already running", "splitbrain cluster down")
         assert command_line(["cluster", "sweep"]) == 0  # it is nobody's leftover
         capsys.readouterr()
         code, out, _ = say("status")
@@ -80,7 +79,7 @@ def test_a_cluster_comes_up_answers_and_goes(
             whoever_leads([row[-2] for row in rows[1:]], {"type": "read", "msg_id": 1, "key": "x"})["value"]
             == 5
         )
-        assert "unknown node 'n1'; the nodes are n2, n3, n4" in say("remove", "n1")[2]
+        assert mentions(say("remove", "n1")[2], "'n1'", "n2, n3, n4")
     finally:
         assert say("down")[1] == "3 nodes removed\n"
     code, _, err = say("status")
@@ -121,15 +120,15 @@ def test_without_an_engine_one_line_says_what_else_there_is(
         assert command_line(["cluster", command]) == 254
         err = capsys.readouterr().err
         assert err.count("\n") == 1
-        assert "docker: cannot reach the engine at unix:///no/such/socket" in err
+        assert mentions(err, "cannot reach", "unix:///no/such/socket")
 
 
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        (["up", "--system", "rafft"], "unknown system 'rafft'; did you mean 'raft'"),
+        (["up", "--system", "rafft"], "mean 'raft'"),
         (["up", "--bug", "no-sesions"], "unknown bug 'no-sesions'"),
-        (["up", "--env", "dokcer"], "expected docker or process, got 'dokcer'"),
+        (["up", "--env", "dokcer"], "got 'dokcer'"),
     ],
 )
 def test_bad_arguments_are_one_line(

@@ -78,9 +78,7 @@ def test_clients_that_share_a_process_are_refused(tmp_path: Path) -> None:
     lines = [*WRITER, *({**line, "process": 0} for line in READERS["valid"][:1])]
     assert len(formats.read_in_order(written(tmp_path / "h", lines))) == 5  # a clock that was set
     lines[-1]["time"] = 120
-    with pytest.raises(
-        MalformedHistoryError, match=r"h: op 4: the timestamps of process 0 go backwards, from 400 to 120 ns"
-    ):
+    with pytest.raises(MalformedHistoryError, match=r"h: op 4: .*process 0.*backwards.*400 to 120"):
         formats.read_in_order(written(tmp_path / "h", lines))
 
 

@@ -13,38 +13,38 @@ import pytest
 from checkers.linearizability.checker import check
 from checkers.models import thaw
 from tests.checkers.linearizability.batches import batch
+from tests.checkers.linearizability.oracle import Oracle, Step
 from tests.checkers.linearizability.shapes import drawn
 from tests.checkers.linearizability.specs import SPECS
-from tests.checkers.linearizability.test_against_twin import model_of
-from tests.checkers.linearizability.twin import Step, Twin
+from tests.checkers.linearizability.test_against_oracle import model_of
 from tests.sample_size import sized
 
 HISTORIES = sized(600, 1500)
 
 
 def violations(name, engine):
-    """Yield (twin, steps, anomaly) of the random histories that this engine finds invalid."""
-    twin = Twin(SPECS[name])
-    for drawn_steps, possible in drawn(Random(name), twin, HISTORIES):
-        if possible or not any(twin.kinds[step.kind][0] in ("append", "add") for step in drawn_steps):
+    """Yield (oracle, steps, anomaly) of the random histories that this engine finds invalid."""
+    oracle = Oracle(SPECS[name])
+    for drawn_steps, possible in drawn(Random(name), oracle, HISTORIES):
+        if possible or not any(oracle.kinds[step.kind][0] in ("append", "add") for step in drawn_steps):
             continue  # puts and gets alone are a register
         # positions as the history has them
         moments = sorted(at for s in drawn_steps for at in (s.begin, s.end) if at is not None)
         steps = [
             Step(k, moments.index(b), None if e is None else moments.index(e)) for k, b, e in drawn_steps
         ]
-        result = check(batch(twin.kinds, [steps]), model_of(name))
+        result = check(batch(oracle.kinds, [steps]), model_of(name))
         if [*result.coverage["engines"]] == [engine]:
             (anomaly,) = result.anomalies
-            yield twin, steps, anomaly
+            yield oracle, steps, anomaly
 
 
-def left(twin, steps, kept, position):
+def left(oracle, steps, kept, position):
     """Return the history known at a position, with every operation uncertain except those that are kept."""
     some = []
     for number, (kind, begin, end) in enumerate(steps):
         known = number in kept and end is not None and end <= position
-        if known or twin.kinds[kind][0] not in twin.spec.reads:
+        if known or oracle.kinds[kind][0] not in oracle.spec.reads:
             some.append(Step(kind, begin if number in kept else -1, end if known else None))
     return some
 
@@ -57,30 +57,30 @@ def left(twin, steps, kept, position):
         ("set, read whole", "set"),
     ],
 )
-def test_what_is_told_has_no_order_and_none_of_it_can_go(name, engine):
+def test_a_counterexample_is_nonlinearizable_and_minimal(name, engine):
     sizes = set()
-    for twin, steps, anomaly in violations(name, engine):
+    for oracle, steps, anomaly in violations(name, engine):
         first = anomaly.data["first_impossible"]
         told = [n for n, s in enumerate(steps) if s.begin in anomaly.op_indexes]
         everything = range(len(steps))
-        assert not twin.linearizable(left(twin, steps, everything, first))
-        assert twin.linearizable(left(twin, steps, everything, first - 1)), "it is the first"
-        assert not twin.linearizable(left(twin, steps, told, first))
+        assert not oracle.linearizable(left(oracle, steps, everything, first))
+        assert oracle.linearizable(left(oracle, steps, everything, first - 1)), "it is the first"
+        assert not oracle.linearizable(left(oracle, steps, told, first))
         for one in told:
             less = [number for number in told if number != one]
-            assert twin.linearizable(left(twin, steps, less, first)), (anomaly, one)
+            assert oracle.linearizable(left(oracle, steps, less, first)), (anomaly, one)
         sizes.add(len(told))
-        held = {str(thaw(state)) for state in twin.outcomes(left(twin, steps, everything, first - 1))}
+        held = {str(thaw(state)) for state in oracle.outcomes(left(oracle, steps, everything, first - 1))}
         assert {*map(str, anomaly.data["states"])} <= held
         assert anomaly.data["states"]
     assert sizes >= {2, 3}
 
 
-def test_the_cycle_or_the_read_that_is_told_of_a_list_has_no_order():
+def test_the_counterexample_for_a_list_is_nonlinearizable():
     kinds, sizes = set(), set()
-    for twin, steps, anomaly in violations("append-list", "append"):
+    for oracle, steps, anomaly in violations("append-list", "append"):
         told = [n for n, s in enumerate(steps) if s.begin in anomaly.op_indexes]
-        assert not twin.linearizable(left(twin, steps, told, anomaly.op_indexes[-1])), (steps, anomaly)
+        assert not oracle.linearizable(left(oracle, steps, told, anomaly.op_indexes[-1])), (steps, anomaly)
         kinds.add(anomaly.data["kind"])
         sizes.add(len(told))
     assert kinds >= {"incomplete read", "no possible order", "incompatible-order"}

@@ -11,7 +11,7 @@ from checkers.history import Op
 from checkers.kernels import memberships
 from checkers.operations import Operation, operations
 from checkers.record import Record
-from tests.checkers.scrambles import Draw
+from tests.checkers.random_histories import Draw
 from tests.kernels import uncompiled
 
 

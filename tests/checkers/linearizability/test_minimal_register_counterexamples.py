@@ -52,7 +52,7 @@ def known(objects, position):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_what_is_told_is_impossible_and_none_of_it_can_go(seed):
+def test_a_counterexample_is_nonlinearizable_and_minimal(seed):
     random = Random(seed)
     sizes = []
     for _ in range(600):
@@ -80,7 +80,7 @@ def test_what_is_told_is_impossible_and_none_of_it_can_go(seed):
     assert len(set(sizes)) > 2
 
 
-def test_a_stale_read_among_many_operations_on_few_values_takes_three():
+def test_a_stale_read_in_a_long_history_has_a_counterexample_of_three_operations():
     steps = []
     for i in range(0, 1200, 3):
         steps.append(("write", i % 5, None, 2 * i, 2 * i + 1))
