@@ -11,7 +11,7 @@ STEPS ?=
 BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo fleet-demo test nightly lint bench quick bugs wheel screenshot clean
+.PHONY: help setup demo fleet-demo test nightly lint bench quick bugs wheel reference screenshot clean
 
 help:
 	@echo "make demo [SEED=n]  inject faults into a cluster and check the results"
@@ -23,6 +23,7 @@ help:
 	@echo "make quick          run the quick campaign"
 	@echo "make bugs           check that each planted bug is caught"
 	@echo "make wheel          build two wheels in dist/: a compiled one for Linux and a pure-Python one"
+	@echo "make reference      regenerate the reference pages of faults, checkers and workloads"
 	@echo "make screenshot     regenerate the picture in the README (needs Chromium)"
 
 setup: $(STAMP)
@@ -74,6 +75,11 @@ wheel: $(STAMP)
 	rm -rf build/wheel build/lib*
 	SPLITBRAIN_PURE=1 $(BIN)/python -m pip wheel --quiet --no-deps --no-build-isolation --wheel-dir dist .
 	@ls dist
+
+reference: $(STAMP)
+	$(BIN)/splitbrain list nemeses --full --into docs/fault-reference.md
+	$(BIN)/splitbrain list checkers --full --into docs/checker-reference.md
+	$(BIN)/splitbrain list workloads --full --into docs/workload-reference.md
 
 screenshot: $(STAMP)
 	$(BIN)/python docs/screenshot.py docs/report.png

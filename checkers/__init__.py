@@ -9,7 +9,7 @@
 | history, columns, npz | ops; a whole history as columns; the file format of these columns |
 | formats | formats of histories: JSON, EDN, logs, columns |
 | record, result | the input of a checker; verdicts and anomalies |
-| registry, catalogue | lookup of built-in and third-party checkers; the table of all checkers |
+| registry | lookup of built-in and third-party checkers |
 | own | loading user-defined checkers from Python files |
 | declarations, options | what a checker declares about itself; shared options, and the validation of options |
 | functions | normalizes operation names (``Op.f``) and rejects unsupported ones |

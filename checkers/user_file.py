@@ -23,6 +23,7 @@ class FunctionChecker:
 
     def __init__(self, path: str, function: Callable[[Sequence[Operation]], Iterable[Any] | None]) -> None:
         self.name = Path(path).stem
+        self.summary = load(path).module.__doc__ or ""
         self.anomalies: tuple[str, ...] = ()
         self._path = path
         self._function = function

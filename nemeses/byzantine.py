@@ -132,7 +132,7 @@ FAMILY = Family(
         _shape(
             "replay", "a node resends old messages, and answers new requests with old responses", 2, _SHARE
         ),
-        _shape("corrupt", "a node corrupts a value in a message", 2, _SHARE),
+        _shape("corrupt", "a node changes a random value in a message", 2, _SHARE),
         _shape("censor", "a node ignores half of the clients, even when peers forward their requests", 1),
         _shape(
             "forge",
@@ -145,7 +145,7 @@ FAMILY = Family(
         _shape("twin", "a node runs as two instances, each talking to different peers", 1, by_name=True),
         _shape(
             "improvise",
-            "a node sends its peers arbitrary messages, signed with its own key",
+            "a node replaces messages with new ones that it builds from earlier traffic",
             12,
             _SHARE,
             by_name=True,

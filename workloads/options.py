@@ -24,6 +24,12 @@ class Option(msgspec.Struct, frozen=True):
     recoveries: int = 0
     """For a duration in ms: raise the default to at least this multiple of the system's failover time, if known."""
 
+    @property
+    def described_default(self) -> str:
+        return f"{self.default}" + (
+            f"; at least {self.recoveries} times recovery_s" if self.recoveries else ""
+        )
+
 
 def outlasting(options: Sequence[Option], recovery_s: float) -> dict[str, int]:
     """Return new defaults (option name -> ms) for durations too short to outlast a failover of ``recovery_s``."""

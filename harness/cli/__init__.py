@@ -7,7 +7,7 @@
 | `serve`, `compare` | commands that browse stored results and compare campaigns |
 | `init`, `cluster` | commands that create an example project or a cluster for experiments |
 | `board` | the commands `fleet` and `advise`, whose code is in the package `fleet` |
-| `catalogue` | the command `list` |
+| `catalogue`, `reference` | the command `list`, and its explanations |
 | `check_options`, `check_request` | the options of `check`, for typer and as a value |
 | `checker_choice` | selects and runs the checkers for `check` |
 | `inference`, `guesses` | infers the workload or model of a history; says what was guessed, and what else fits |

@@ -12,14 +12,14 @@ import typer
 from harness.cli.common import say
 from harness.errors import FAILED, UsageError, nearest, refused_file
 from harness.storage.store import write_atomic
-from workloads.options import Option
 
 Rows = list[tuple[str, ...]]
 
 
 def register(app: typer.Typer) -> None:
     app.command(
-        "list", help="List systems, workloads, nemeses (faults), checkers, models, bugs or campaigns."
+        "list",
+        help="List systems, workloads, nemeses (faults), checkers, models, bugs or campaigns, or explain one.",
     )(catalogue)
 
 
@@ -38,13 +38,8 @@ def _workloads() -> Rows:
     rows: Rows = []
     for workload in map(registry.get, registry.names()):
         rows.append((workload.name, f"checked by {', '.join(workload.checkers)}"))
-        rows += [("", f"  {o.name}: {o.doc} ({_default(o)})") for o in workload.options]
+        rows += [("", f"  {o.name}: {o.doc} ({o.described_default})") for o in workload.options]
     return rows
-
-
-def _default(option: Option) -> str:
-    more = f"; at least {option.recoveries} times recovery_s" if option.recoveries else ""
-    return f"{option.default}{more}"
 
 
 def _nemeses() -> Rows:
@@ -106,41 +101,55 @@ LISTINGS: dict[str, Callable[[], Rows]] = {
 
 def catalogue(
     what: Annotated[str, typer.Argument(help=", ".join(LISTINGS), metavar="WHAT")],
+    name: Annotated[
+        str | None,
+        typer.Argument(help="A fault type, variant, checker, workload or file to explain.", metavar="[NAME]"),
+    ] = None,
     selftest: Annotated[
         bool, typer.Option("--selftest", help="Test each checker on its valid and invalid example histories.")
     ] = False,
     markdown: Annotated[
-        bool, typer.Option("--markdown", help="Print the checkers and their anomalies as a Markdown table.")
+        bool, typer.Option("--markdown", help="Print the built-in faults, checkers or workloads as Markdown.")
     ] = False,
+    full: Annotated[bool, typer.Option("--full", help="Explain every built-in item, as Markdown.")] = False,
     into: Annotated[
         Path | None,
-        typer.Option(help="Replace the table of checkers in this Markdown file.", metavar="FILE"),
+        typer.Option(help="Replace the generated table in this Markdown file.", metavar="FILE"),
     ] = None,
 ) -> int:
-    """Print the available items of the category ``what``, one per line."""
+    """Print the available items of the category ``what``, one per line, or explain the item ``name``."""
     if what not in LISTINGS:
         raise UsageError(f"list: unknown category {what!r}{nearest(what, LISTINGS)}")
     if selftest:
         return _selftest(what)
-    if markdown or into is not None:
-        return _markdown(what, into)
+    if name is not None or markdown or full or into is not None:
+        return _explain(what, name, into, markdown=markdown, full=full)
     for line in columns(LISTINGS[what]()):
         say(line)
     return 0
 
 
-def _markdown(what: str, into: Path | None) -> int:
-    from checkers import catalogue as table  # noqa: PLC0415
+def _explain(what: str, name: str | None, into: Path | None, *, markdown: bool, full: bool) -> int:
+    from checkers.registry import UnknownCheckerError  # noqa: PLC0415
+    from harness.cli import reference  # noqa: PLC0415
 
-    if what != "checkers":
-        raise UsageError(f"list: --markdown applies only to checkers, not to {what}")
+    if what not in reference.CATEGORIES:
+        raise UsageError(
+            f"list: NAME and --markdown apply only to {', '.join(reference.CATEGORIES)}, not to {what}"
+        )
+    try:
+        parts = reference.CATEGORIES[what].explain(name) if name is not None else []
+    except (ValueError, UnknownCheckerError) as e:
+        raise UsageError(f"list: {e}") from e
+    content = reference.page(what, full=full) if name is None else reference.markdown(parts)
     if into is None:
-        say(table.markdown())
+        for line in content.splitlines() if name is None or markdown else reference.text(name, parts):
+            say(line)
         return 0
     try:
-        write_atomic(into, table.rewrite(into.read_text(encoding="utf-8")).encode())
+        write_atomic(into, reference.replaced(into.read_text(encoding="utf-8"), what, content).encode())
     except OSError as e:
-        raise refused_file(into, e, "a Markdown file with a table of checkers") from e
+        raise refused_file(into, e, f"a Markdown file with a table of {what}") from e
     except ValueError as e:
         raise UsageError(f"{into}: {e}") from e
     return 0
