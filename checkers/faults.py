@@ -18,8 +18,8 @@ KEPT = "kept"
 
 # Capabilities that a fault can take from its target nodes. "life": the process is killed. "perhaps life": it may
 # crash as a result. "motion": it is paused. Fault types may record further capabilities (docs/formats.md).
-LIFE, PERHAPS_LIFE = "life", "perhaps life"
-MOTION = "motion"
+LIFE, STABILITY = "life", "perhaps life"
+EXECUTION = "motion"
 MESSAGES, TIMELY_MESSAGES = "messages", "timely messages"
 CLOCK = "the clock"
 HONESTY = "honesty"
@@ -51,12 +51,14 @@ class Fault(msgspec.Struct):
         return _mapping(self.stop or self.kept, "evidence")
 
     @property
-    def bit(self) -> bool:
-        """Whether the fault had an observable effect on its targets ("bit" is the past tense of "bite")."""
+    def took_effect(self) -> bool:
+        """Whether the fault had an observable effect on its targets. Histories store this as ``bit``."""
         evidence = self.evidence
         if "bit" in evidence:
             return evidence["bit"] is True
-        return earlier.bit(self.family, evidence, self.detail)
+        return earlier.took_effect(self.family, evidence, self.detail)
+
+    bit = took_effect  # the name up to 0.4.0
 
     @property
     def idle(self) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from checkers.declarations import FOREVER_S, option_value
-from checkers.faults import PERHAPS_LIFE, Fault, faults
+from checkers.faults import STABILITY, Fault, faults
 from checkers.history import NEMESIS, MalformedHistoryError, Op
 from checkers.record import Record, TraceEvent
 from checkers.requests import resolved
@@ -123,7 +123,7 @@ class Disturbances:
         ``time``.
         """
         return any(
-            PERHAPS_LIFE in f.takes and node in f.targets and f.since <= time <= span(f, time)[1]
+            STABILITY in f.takes and node in f.targets and f.since <= time <= span(f, time)[1]
             for f in self.faults()
         )
 

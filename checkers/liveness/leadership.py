@@ -34,7 +34,7 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option
-from checkers.faults import CLOCK, LIFE, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES
+from checkers.faults import CLOCK, EXECUTION, LIFE, STABILITY, TIMELY_MESSAGES
 from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.honest_trace import LYING
@@ -49,9 +49,9 @@ CANDIDACIES_MAX = 3
 CLOCKS = frozenset({CLOCK})
 HEALING = SECOND
 """on a real network, a partition may already be healed this long before the history records its end"""
-DETAINING = frozenset({CLOCK, LIFE, MOTION, PERHAPS_LIFE})
+DETAINING = frozenset({CLOCK, LIFE, EXECUTION, STABILITY})
 """kinds of fault effects (clock skew, crash, pause) that excuse a deposed leader for stepping down late"""
-UNTIMELY = frozenset({CLOCK, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES})
+UNTIMELY = frozenset({CLOCK, EXECUTION, STABILITY, TIMELY_MESSAGES})
 """kinds of fault effects (clock skew, pause, delay) that can make followers wrongly suspect their leader"""
 UP_TO_DATE = (
     "A leader's responses are up to date: they reflect everything that was committed before the request."
@@ -302,7 +302,7 @@ class Leadership(Stepwise):
             return None
         for fault in self._nemesis.faults():
             severed = fault.severed(reign.node)
-            if not severed or not fault.bit:
+            if not severed or not fault.took_effect:
                 continue
             first, last = span(fault, self._end)
             if self._lease and self._in_force(CLOCKS, first, last, reign.node):
@@ -353,7 +353,7 @@ class Leadership(Stepwise):
             first, last = span(fault, self._end)
             for node, stood in self._stood.items():
                 severed = fault.severed(node)
-                if not severed or not fault.bit:
+                if not severed or not fault.took_effect:
                     continue
                 heard = {r.term: r.since for r in self._reigns if r.node not in (node, *severed)}
                 alone = [

@@ -20,7 +20,7 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
-from checkers.faults import LIFE, MESSAGES, MOTION, PHASE, Fault
+from checkers.faults import EXECUTION, LIFE, MESSAGES, PHASE, Fault
 from checkers.formatting import how_often, seconds
 from checkers.history import Op
 from checkers.liveness.held import Held
@@ -31,7 +31,7 @@ from checkers.runs.stats import answers, refused
 from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, number, span
 from checkers.voters import Voters
 
-LED = frozenset({LIFE, MESSAGES, MOTION})
+LED = frozenset({LIFE, MESSAGES, EXECUTION})
 """what a leader needs in order to lead: a running process that is not paused, and messages (checkers/faults.py)"""
 
 
@@ -156,7 +156,7 @@ class Takeover(Stepwise):
             self._led.append((event.time, event.node))
 
     def result(self) -> Result:
-        effective = [fault for fault in self._nemesis.faults() if fault.bit]
+        effective = [fault for fault in self._nemesis.faults() if fault.took_effect]
         hit = [fault for fault in effective if self._disabled_leader(fault) is not None]
         taken = [(since, time) for fault in hit for since, time in self._succession(fault)]
         coverage = {

@@ -29,7 +29,7 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import NUMBER, TEXTS, Anomalies, AnomalyType, Option, Severity
-from checkers.faults import HONESTY, LIFE, MESSAGES, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES, Fault
+from checkers.faults import EXECUTION, HONESTY, LIFE, MESSAGES, STABILITY, TIMELY_MESSAGES, Fault
 from checkers.formatting import how_often, listing, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
@@ -285,7 +285,7 @@ class Membership(Stepwise):
     def _lapses(self) -> list[Anomaly]:
         """Return an anomaly for each member that forgot a peer's rejoin after restarting with an intact disk."""
         found = []
-        damaged = {node for f in self._nemesis.faults() if PERHAPS_LIFE in f.takes for node in f.targets}
+        damaged = {node for f in self._nemesis.faults() if STABILITY in f.takes for node in f.targets}
         last = [known for _, known in sorted(self._returns.items()) if known.forgotten(self._last_event)]
         for known in (*self._forgotten, *last):
             if known.observer in damaged or known.lapse is None:
@@ -403,7 +403,7 @@ class Membership(Stepwise):
             if fault.since > claim.time or end < claim.since - self._standstill:
                 continue
             if claim.by in fault.targets:
-                slow = fault.targets == [claim.by] and fault.takes == (MOTION,)
+                slow = fault.targets == [claim.by] and fault.takes == (EXECUTION,)
                 if not slow or end - fault.since >= self._standstill:
                     return False
             elif not OF_THE_NETWORK.isdisjoint(fault.takes):

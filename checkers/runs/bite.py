@@ -20,9 +20,9 @@ from checkers.record import Record
 from checkers.result import Anomaly, Result, Verdict
 from checkers.runs.hidden import hidden
 
-BIT, MISSED, HIDDEN = "bit", "did_not_bite", "hidden"
+EFFECTIVE, MISSED, HIDDEN = "bit", "did_not_bite", "hidden"
 UNFIRED, UNHEALED = "unfired", "unhealed"
-OUTCOMES = (BIT, MISSED, HIDDEN, UNFIRED, UNHEALED)
+OUTCOMES = (EFFECTIVE, MISSED, HIDDEN, UNFIRED, UNHEALED)
 _WORDS = {
     MISSED: "had no effect",
     HIDDEN: "masked by other faults",
@@ -49,13 +49,13 @@ def outcome(fault: Fault) -> str:
         return UNFIRED
     if fault.stop is None and fault.kept is None:
         return UNHEALED
-    return BIT if fault.bit else MISSED
+    return EFFECTIVE if fault.took_effect else MISSED
 
 
 def outcomes(found: Sequence[Fault]) -> list[str]:
     """Classify each fault by whether it had an effect. A fault that was masked by other faults is ``hidden``."""
     each = [outcome(fault) for fault in found]
-    biting = [fault for fault, what in zip(found, each, strict=True) if what == BIT]
+    biting = [fault for fault, what in zip(found, each, strict=True) if what == EFFECTIVE]
     return [
         HIDDEN if what == MISSED and hidden(fault, biting) else what
         for fault, what in zip(found, each, strict=True)
@@ -94,7 +94,7 @@ class Bite:
                 idle[fault.family] = fault.idle
         coverage: dict[str, Any] = {
             "faults": len(found),
-            "bit": sum(row[BIT] for row in counts.values()),
+            "bit": sum(row[EFFECTIVE] for row in counts.values()),
             "families": {family: counts[family] for family in sorted(counts)},
             "shapes": {kind: shapes[kind] for kind in sorted(shapes)},
         }
@@ -110,9 +110,9 @@ class Bite:
 
 
 def _complaints(family: str, row: dict[str, int], planned: list[str], idle: str) -> list[str]:
-    applied = row[BIT] + row[MISSED]
+    applied = row[EFFECTIVE] + row[MISSED]
     remedy = REMEDY if family in ON_LINKS and row[MISSED] else ""
-    if family in planned and not row[BIT]:
+    if family in planned and not row[EFFECTIVE]:
         rest = ", ".join(f"{row[k]} {_WORDS[k]}" for k in OUTCOMES[1:] if row[k])
         rest = (
             rest

@@ -22,23 +22,23 @@ def _number(value: Any) -> int:
 def _counted(field: str) -> Callable[[State, State], bool]:
     """Return a predicate that is true if any of the per-link message counts in ``evidence[field]`` is positive."""
 
-    def bit(evidence: State, detail: State) -> bool:  # noqa: ARG001  all predicates share one signature
+    def took_effect(evidence: State, detail: State) -> bool:  # noqa: ARG001  all predicates share one signature
         counts = evidence.get(field)
         return isinstance(counts, dict) and any(_number(n) > 0 for n in counts.values())
 
-    return bit
+    return took_effect
 
 
 def _node(test: Callable[[State, State], bool]) -> Callable[[State, State], bool]:
     """Return a predicate that is true if ``test`` holds for at least one node in ``evidence["nodes"]``."""
 
-    def bit(evidence: State, detail: State) -> bool:
+    def took_effect(evidence: State, detail: State) -> bool:
         nodes = evidence.get("nodes")
         return isinstance(nodes, dict) and any(
             isinstance(s, dict) and test(s, detail) for s in nodes.values()
         )
 
-    return bit
+    return took_effect
 
 
 def _died(state: State, detail: State) -> bool:  # noqa: ARG001  all predicates share one signature
@@ -138,7 +138,7 @@ NEEDS: dict[str, tuple[str, ...]] = {
 """fault type -> what the targets must have for the effect of such a fault to be seen"""
 
 
-def bit(family: str, evidence: State, detail: State) -> bool:
+def took_effect(family: str, evidence: State, detail: State) -> bool:
     """Infer from its measurements whether a fault had an effect, for old records that do not state this."""
     judge = EVIDENCE.get(family)
     return judge is not None and judge(evidence, detail)

@@ -69,7 +69,9 @@ def test_each_shape_takes_effect_and_heals(family: str, shape: Shape) -> None:
         effect = run(play(fault, port, seed))
         assert judged(fault, effect) == "bit"
         if family != "membership" and f"{family}:{shape.name}" not in VARIANTS:  # not in earlier records
-            assert earlier.bit(family, effect.evidence, effect.detail), "earlier records are read alike"
+            assert earlier.took_effect(family, effect.evidence, effect.detail), (
+                "earlier records are read alike"
+            )
         assert effect.detail["shape"] == shape.name
         assert effect.targets
         assert port.healed()
@@ -81,7 +83,7 @@ def test_each_shape_shows_nothing_where_its_primitive_does_nothing(family: str, 
     fault = fault_of(family, shape)
     effect = run(play(fault, port))
     assert judged(fault, effect) == "did_not_bite"
-    assert not earlier.bit(family, effect.evidence, effect.detail)
+    assert not earlier.took_effect(family, effect.evidence, effect.detail)
 
 
 @pytest.mark.parametrize(("family", "shape"), SHAPES, ids=IDS)

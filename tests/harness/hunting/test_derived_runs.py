@@ -80,7 +80,9 @@ def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_tha
         if aimed == (start.ms, start.message, 1) and alone and start.ms * MS < parent.time_limit * 1e9:
             recording = Recording(make_plan(derived), None)
             recording.make(None)
-            struck += [f.bit for f in faults(recording.history) if f.number == len(derived.faults) - 1]
+            struck += [
+                f.took_effect for f in faults(recording.history) if f.number == len(derived.faults) - 1
+            ]
     assert all(struck)
 
 

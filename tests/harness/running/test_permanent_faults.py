@@ -92,7 +92,7 @@ def test_a_quorum_that_cannot_be_planned_is_rejected(fields: dict[str, Any]) -> 
 def test_the_remaining_nodes_serve_and_get_the_final_reads(fault: Fault, tmp_path: Path) -> None:
     outcome, history = run(tmp_path, fault)
     (recorded,) = faults(history)
-    assert (outcome.verdict, recorded.stop, recorded.bit) == ("valid", None, True)
+    assert (outcome.verdict, recorded.stop, recorded.took_effect) == ("valid", None, True)
     final = {op.node for op in history[phase_position(history, "final") :] if op.type == "invoke"}
     assert final == {"n0", "n1", "n2"} - away([recorded])
     assert len(final) == 2
