@@ -44,5 +44,5 @@ FAMILY = Family(
     takes=(LIFE,),
     needs=NEEDS,
     words=Words(_phrase, observed, rank=50),
-    details="Nodes get SIGKILL, and are restarted when the fault ends. Even unsynced writes survive.",
+    details="A node gets SIGKILL, and stays down until the fault ends. Even unsynced writes survive.",
 )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from textwrap import wrap
 from typing import NamedTuple
@@ -43,7 +44,6 @@ def fault(name: str) -> Explanation:
     """Explain a fault type, or one variant of it."""
     family, only = nemeses.parse(name)
     shapes = (only,) if only else family.shapes
-    parameters = dict.fromkeys((f"`{p.name}`", p.doc, _range(p)) for s in shapes for p in s.parameters)
     variants = [
         (f"`{s.name}`", s.doc, _names(_targets(s)), _names(p.name for p in s.parameters), _conditions(s))
         for s in shapes
@@ -52,8 +52,21 @@ def fault(name: str) -> Explanation:
         f"{family.doc[:1].upper()}{family.doc[1:].removesuffix('.')}. {family.details}" if family.doc else "",
         f"Environments: {_names(environments(family))}.",
         Table(("Variant", "Effect", "Targets", "Parameters", "Conditions"), variants),
-        Table(("Parameter", "Meaning", "Values"), list(parameters)),
+        Table(("Parameter", "Meaning", "Values"), _parameters(shapes)),
         *([] if family.liars else [_target_table(way for s in shapes for way in _targets(s))]),
+    ]
+
+
+def _parameters(shapes: Sequence[Shape]) -> list[tuple[str, ...]]:
+    """List each parameter once. If its meaning or values depend on the variant, the rows name their variants."""
+    users: dict[tuple[str, str, str], list[str]] = {}
+    for shape in shapes:
+        for parameter in shape.parameters:
+            users.setdefault((parameter.name, parameter.doc, _range(parameter)), []).append(shape.name)
+    uses = Counter(name for name, _, _ in users)
+    return [
+        (f"`{name}` of {_names(variants)}" if uses[name] > 1 else f"`{name}`", doc, values)
+        for (name, doc, values), variants in users.items()
     ]
 
 
@@ -190,12 +203,12 @@ def text(name: str, explanation: Explanation) -> Iterator[str]:
                 facts = [
                     f"{key.lower()}: {cell}" for key, cell in zip(part.header[2:], cells, strict=True) if cell
                 ]
-                yield from _wrapped(f"{term}: {meaning}" if meaning else term, 2)
-                yield from _wrapped(". ".join(facts), 6)
+                yield from _wrapped(term.replace("`", "") + (f": {meaning}" if meaning else ""), 2)
+                yield from _wrapped(" | ".join(facts).replace("`", ""), 6)
 
 
 def _wrapped(paragraph: str, indent: int) -> list[str]:
-    plain = " ".join(paragraph.replace("`", "").split())
+    plain = " ".join(paragraph.split())
     first, rest = " " * indent, " " * (6 if indent else 0)
     return wrap(plain, WIDTH, initial_indent=first, subsequent_indent=rest, break_on_hyphens=False)
 
