@@ -25,7 +25,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from importlib.metadata import entry_points
 from typing import Any, Protocol, TypeAlias, TypeGuard, TypeVar, runtime_checkable
 from zlib import crc32
 
@@ -162,6 +161,8 @@ class Liar:
 
 def _load_plugin(name: str, known: Iterable[str]) -> Way:
     """Load a Byzantine behaviour from a plug-in's entry point. Raises ValueError."""
+    from importlib.metadata import entry_points  # noqa: PLC0415 (slow to import)
+
     for point in entry_points(group=GROUP, name=name):
         try:
             way = point.load()

@@ -1,11 +1,23 @@
 """The commands ``splitbrain`` and ``splitbrain-mcp``. They start even if a user's modules hide our packages."""
 
+import atexit
+import gc
+import os
 import sys
 
 from splitbrain_loader.names import own_packages
 
 
+def _tune_for_check() -> None:
+    """Skip work that is a large part of a short check. Other commands pass their environment on to nodes."""
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # numpy would start a thread for each core
+    gc.set_threshold(30_000)  # imports make many objects and little garbage
+    atexit.register(gc.freeze)  # no last collection
+
+
 def main() -> int:
+    if sys.argv[1:2] == ["check"]:
+        _tune_for_check()
     with own_packages():
         from harness import cli  # noqa: PLC0415
 

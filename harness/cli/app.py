@@ -100,5 +100,5 @@ def _format_parser_error(error: Exception) -> str:
     known = getattr(getattr(context, "command", None), "commands", None)
     text = one_line(error.format_message())  # type: ignore[attr-defined]
     if known and text.endswith("."):
-        text = f"{text[:-1]}; available commands: {', '.join(known)}"
+        text = f"{text[:-1]}; available commands: {', '.join(known if path else COMMANDS)}"
     return f"{path}: {text}" if path else text

@@ -27,7 +27,6 @@ from harness.cli.aliases import checker_of_model
 from harness.cli.check_request import Found, Request
 from harness.cli.histories import opened
 from harness.errors import UsageError, refused_file
-from harness.storage.trace_file import load_trace
 
 RUN_CHECKERS = frozenset({"stats", "availability", "progress", "bite"})
 """Checkers that assess the quality of a run, not the correctness of responses. They are left out if there is only a
@@ -213,6 +212,8 @@ class _Trace:
         self._path = path
 
     def __iter__(self) -> Iterator[TraceEvent]:
+        from harness.storage.trace_file import load_trace  # noqa: PLC0415 (it imports the nodes)
+
         return iter(load_trace(self._path))
 
 

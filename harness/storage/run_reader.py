@@ -8,7 +8,6 @@ from typing import Any
 
 import msgspec
 import numpy as np
-import yaml
 
 from checkers import history
 from checkers.columns import History
@@ -18,7 +17,6 @@ from checkers.result import NOT_CHECKED, Result
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.history_cache import read_run
-from splitbrain_io import strict_yaml
 
 
 class Run(msgspec.Struct):
@@ -151,6 +149,10 @@ def _json(path: Path, notes: list[str]) -> dict[str, Any]:
 
 
 def _yaml(path: Path, notes: list[str]) -> Any:
+    import yaml  # noqa: PLC0415 (slow to import, and a lone history needs none)
+
+    from splitbrain_io import strict_yaml  # noqa: PLC0415
+
     try:
         return strict_yaml.load(path.read_text("utf-8"))
     except FileNotFoundError:

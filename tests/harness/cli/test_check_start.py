@@ -1,10 +1,37 @@
 """``check`` starts quickly: it parses its usual arguments itself, and imports only what it needs."""
 
+import json
+import subprocess
+import sys
+
 import pytest
 from typer.main import get_command
 
 from harness.cli import check_options, check_request
 from harness.cli.app import app_of, invoke
+
+SLOW = ("typer", "rich", "yaml", "fleet", "harness.sim", "harness.live", "harness.running", "harness.report")
+PROGRAM = "import sys, splitbrain.__main__ as m; code = m.main(); print(*sys.modules); sys.exit(code)"
+
+
+@pytest.mark.parametrize(
+    ("read", "code", "unwanted"),
+    [
+        (1, 0, ("nodes", "workloads", "harness.diagnosis")),
+        (2, 1, ("nodes.raft", "nodes.gossip", "nodes.bft")),
+    ],
+    ids=["valid", "invalid"],
+)
+def test_a_check_imports_no_protocol_simulator_or_parser(tmp_path, read, code, unwanted):
+    ops = [("invoke", "write", 1), ("ok", "write", 1), ("invoke", "read", None), ("ok", "read", read)]
+    lines = [json.dumps({"process": 0, "type": kind, "f": f, "value": value}) for kind, f, value in ops]
+    (history := tmp_path / "history.jsonl").write_text("\n".join(lines))
+    command = [sys.executable, "-c", PROGRAM, "check", history, "--model", "cas-register"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == code, done
+    modules = done.stdout.splitlines()[-1].split()
+    assert "checkers.linearizability" in modules
+    assert [name for name in modules if name.startswith(SLOW + unwanted)] == []
 
 
 def test_both_parsers_know_the_same_flags():
