@@ -128,71 +128,55 @@ def _works(parameters: Mapping[str, int | str]) -> bool:
 _RATE = Parameter("rate_bytes_s", 1, 1 << 30, lambda s: s.between(2_000, 50_000), doc="bytes per second")
 _TARGETS = (("all", 3), ("leader", 2), ("minority", 1), ("one", 1))
 
+
+def _shape(name: str, doc: str, weight: int, *parameters: Parameter, by_name: bool = False) -> Shape:
+    return Shape(name, doc, weight, _TARGETS, parameters, nodes_min=2, by_name=by_name)
+
+
 FAMILY = Family(
     "link",
     "messages are delayed, lost, duplicated or reordered",
     (
-        Shape(
+        _shape(
             "delay",
             "extra delay and jitter on top of the normal latency",
             2,
-            _TARGETS,
-            (_us("delay_us", 5_000, 250_000), _us("jitter_us", 0, 150_000)),
-            2,
+            _us("delay_us", 5000, 250000),
+            _us("jitter_us", 0, 150000),
         ),
-        Shape(
-            "loss", "a fraction of the messages is lost", 2, _TARGETS, (_ppm("loss_ppm", 50_000, 700_000),), 2
-        ),
-        Shape(
+        _shape("loss", "a fraction of the messages is lost", 2, _ppm("loss_ppm", 50000, 700000)),
+        _shape(
             "duplication",
             "a fraction of the messages is duplicated",
             1,
-            _TARGETS,
-            (_ppm("duplicate_ppm", 100_000, 500_000),),
-            2,
+            _ppm("duplicate_ppm", 100000, 500000),
         ),
-        Shape(
+        _shape(
             "reordering",
             "a fraction of the messages is delivered out of order",
             2,
-            _TARGETS,
-            (_ppm("reorder_ppm", 100_000, 500_000), _us("reorder_us_max", 20_000, 400_000)),
-            2,
+            _ppm("reorder_ppm", 100000, 500000),
+            _us("reorder_us_max", 20000, 400000),
         ),
-        Shape(
+        _shape(
             "mixed",
             "a mix of delay, loss, duplication and reordering",
             2,
-            _TARGETS,
-            (
-                _us("delay_us", 1_000, 100_000),
-                _us("jitter_us", 0, 100_000),
-                _ppm("loss_ppm", 10_000, 400_000),
-                _ppm("duplicate_ppm", 10_000, 200_000),
-                _ppm("reorder_ppm", 10_000, 300_000),
-                _us("reorder_us_max", 5_000, 200_000),
-            ),
-            2,
+            _us("delay_us", 1000, 100000),
+            _us("jitter_us", 0, 100000),
+            _ppm("loss_ppm", 10000, 400000),
+            _ppm("duplicate_ppm", 10000, 200000),
+            _ppm("reorder_ppm", 10000, 300000),
+            _us("reorder_us_max", 5000, 200000),
         ),
-        Shape(
+        _shape(
             "corruption",
-            "a fraction of the messages is corrupted in transit; receivers that verify messages drop "
-            "the corrupted ones",
+            "a fraction of the messages is corrupted in transit; receivers that verify messages drop those",
             1,
-            _TARGETS,
-            (_ppm("corrupt_ppm", 50_000, 500_000),),
-            2,
+            _ppm("corrupt_ppm", 50000, 500000),
             by_name=True,
         ),
-        Shape(
-            "throttle",
-            "bandwidth is limited, and excess traffic is queued",
-            1,
-            _TARGETS,
-            (_RATE,),
-            2,
-            by_name=True,
-        ),
+        _shape("throttle", "bandwidth is limited, and excess traffic is queued", 1, _RATE, by_name=True),
         Shape(
             "between",
             "messages between the named nodes and the nodes in `others` are delayed",

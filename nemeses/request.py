@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from nemeses.family import REACHABLE, Family, Shape, Words
@@ -22,34 +23,19 @@ def _phrase(_targets: list[str], detail: dict[str, Any]) -> Phrase:
     return _PHRASES.get(str(detail.get("shape")), Phrase("requests", "were", "sent"))
 
 
-_ALL = (("all", 1),)
+_shape = partial(Shape, targets=(("all", 1),))
 
 FAMILY = Family(
     "request",
     "requests arrive at critical moments (simulation only)",
     (
-        Shape(
-            NEW_LEADER, "a read and a write are sent to each new leader immediately", 3, _ALL, succession=True
-        ),
-        Shape(
-            OLD_LEADER,
-            "a read is sent to an old leader just after a write to another node",
-            3,
-            _ALL,
-            succession=True,
-        ),
-        Shape(
-            RETRY,
-            "a request that timed out arrives again later, at any node; needs `sessions=True`",
-            2,
-            _ALL,
-            if_tolerated=True,
-        ),
-        Shape(
+        _shape(NEW_LEADER, "each new leader immediately gets a read and a write", 3, succession=True),
+        _shape(OLD_LEADER, "an old leader gets a read just after a write elsewhere", 3, succession=True),
+        _shape(RETRY, "a timed-out request is resent to any node; needs `sessions`", 2, if_tolerated=True),
+        _shape(
             HAND_OVER,
             "the leader is asked to transfer leadership; needs `hand_over`",
             2,
-            _ALL,
             succession=True,
             if_tolerated=True,
         ),
