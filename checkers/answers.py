@@ -26,33 +26,20 @@ from checkers.formatting import canonical, listing
 from checkers.models.locks import token_in
 from checkers.models.returning import IGNORED, NEW, PREVIOUS, SUCCESS
 from checkers.operations import Pairs, pair
+from checkers.record import Checker
 from checkers.synonyms import spelled, usual
 from checkers.unused import ANY, INVALID, NOT_INVALID, Options, Then, Unused
 
 UPDATES = frozenset(
-    {
-        "acquire",
-        "add",
-        "append",
-        "broadcast",
-        "cas",
-        "dec",
-        "delete",
-        "enqueue",
-        "inc",
-        "push",
-        "release",
-        "transfer",
-    }
-    | {"write"}
+    {"write", "cas", "delete", "add", "inc", "dec", "append", "enqueue", "push"}
+    | {"acquire", "release", "broadcast", "transfer"}
 )
-"""the usual names of functions whose results a checker ignores, unless ``READ_ANSWERS`` has it"""
-READ_ANSWERS: dict[str, Collection[str]] = {
-    **dict.fromkeys(("crdt", "kafka", "leases", "long-fork", "tasks", "watch"), UPDATES),
+"""the usual names of functions whose results a checker ignores, unless it declares ``checked_results``"""
+CHECKED_BY_MODEL: dict[str | None, Collection[str]] = {
     **dict.fromkeys(("multi-register", "versioned-register"), UPDATES),
-    **dict.fromkeys(("lock", "fenced-mutex", "reentrant-fenced-mutex"), ("acquire",)),
+    **dict.fromkeys(("fenced-mutex", "reentrant-fenced-mutex"), ("acquire",)),
 }
-"""checker or model -> the updates whose results it checks"""
+"""model -> the updates whose results it checks"""
 REGISTERS = frozenset({"register", "cas-register", "cas-register-strict", "kv", "append-kv"})
 COUNTERS = frozenset({"counter", "pn-counter"})
 FENCED = {
@@ -68,15 +55,18 @@ SAMPLE_MAX = 1000
 
 
 def unused(
-    history: History, checkers: Sequence[str], model: str | None, options: Options, *, guessed: bool
+    history: History, checkers: Sequence[Checker], model: str | None, options: Options, *, guessed: bool
 ) -> list[Unused]:
     """Describe the values that the built-in ``checkers`` and ``model`` do not use.
 
     ``guessed`` is false if the user chose them. Then no other model is put in their place.
     """
     values = _Values(history, pair(history))
-    users = {*checkers, *([model] if model else [])}
-    read = {f for name in users for f in READ_ANSWERS.get(name, ())}
+    users = {*(checker.name for checker in checkers), *([model] if model else [])}
+    read = set(CHECKED_BY_MODEL.get(model, ()))
+    for checker in checkers:
+        checked = getattr(checker, "checked_results", ())
+        read.update(UPDATES if checked is True else checked)
     told = {usual(f) for f in (*options.get("returns", ()), *options.get("fs", ()))}
     found: list[Unused] = []
     for f in history.fs:

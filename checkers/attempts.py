@@ -72,9 +72,11 @@ def attempt(
         )
     try:
         is_built_in = isinstance(spec, Model) and MODELS.get(spec.name) is spec
-        if all(name in registry.BUILT_IN for name in names) and (is_built_in or LINEARIZABILITY not in names):
+        if all(registry.is_built_in(name) for name in names) and (
+            is_built_in or LINEARIZABILITY not in names
+        ):
             name = spec.name if isinstance(spec, Model) else None
-            unused += answers.unused(history, names, name, options, guessed=guessed)
+            unused += answers.unused(history, judges, name, options, guessed=guessed)
         fitted = functions.fitted(history, judges, model, passed, keys=meant_by(options).keys)
         results = run(fitted, passed)
         if is_start_open and name in answers.REGISTERS - {"append-kv"} and merge(results) == "invalid":

@@ -88,6 +88,10 @@ class AnomalyType(msgspec.Struct, frozen=True, omit_defaults=True):
     guarantee: str = ""
     kinds: dict[str, str] = {}
 
+    def __post_init__(self) -> None:
+        if not (isinstance(self.meaning, str) and isinstance(self.severity, Severity | None)):
+            raise TypeError(f"anomaly {self.name!r}: expected a meaning in words, and optionally a Severity")
+
 
 class Anomalies(tuple[str, ...]):  # noqa: SLOT001 (a tuple cannot have slots)
     """The names of a checker's anomalies, in the order of its results. ``types`` has their declarations."""
@@ -95,6 +99,8 @@ class Anomalies(tuple[str, ...]):  # noqa: SLOT001 (a tuple cannot have slots)
     types: tuple[AnomalyType, ...]
 
     def __new__(cls, *types: AnomalyType) -> Self:
+        if not all(isinstance(declared, AnomalyType) for declared in types):
+            raise TypeError(f"Anomalies: expected AnomalyType objects, got {types!r:.60}")
         self = super().__new__(cls, (declared.name for declared in types))
         self.types = types
         return self
@@ -124,7 +130,7 @@ class Description(NamedTuple):
 def description(checker: Any) -> Description:
     """Collect the declarations of a checker or its class.
 
-    All but the name are optional. An attribute of another type than expected is the checker's own, and is ignored.
+    All are optional. An attribute of another type than expected is the checker's own, and is ignored.
     """
 
     def declared(name: str, kind: Any, default: Any) -> Any:
@@ -132,17 +138,22 @@ def description(checker: Any) -> Description:
         return value if isinstance(value, kind) else default
 
     guarantee, severity = declared("guarantee", str, ""), declared("severity", Severity, Severity.SAFETY)
-    options = declared("accepts", tuple | list, None) if not _borrows_options(checker) else None
+    options = getattr(checker, "accepts", None)
     names = declared("anomalies", Iterable, ())
     types = names.types if isinstance(names, Anomalies) else [AnomalyType(name, "") for name in names]
     return Description(
-        checker.name,
+        declared("name", str, ""),
         declared("summary", str, ""),
         guarantee,
         severity,
-        tuple(options) if options is not None and all(isinstance(o, Option) for o in options) else None,
+        tuple(options or ()) if are_options(options) and not _borrows_options(checker) else None,
         tuple(replace(t, severity=t.severity or severity, guarantee=t.guarantee or guarantee) for t in types),
     )
+
+
+def are_options(value: Any) -> bool:
+    """Return whether ``value`` is a list or tuple of well-formed options."""
+    return LIST.fits(value) and all(isinstance(o, Option) and isinstance(o.type, OptionType) for o in value)
 
 
 def _borrows_options(checker: Any) -> bool:
@@ -150,6 +161,11 @@ def _borrows_options(checker: Any) -> bool:
     kind = checker if isinstance(checker, type) else type(checker)
     owner = next((base for base in kind.__mro__ if "accepts" in vars(base)), kind)
     return owner.__module__.startswith("checkers.") and not kind.__module__.startswith("checkers.")
+
+
+def final_violations(checker: Any) -> Any:
+    """Return a batch checker's ``final_violations`` (checkers/record.py), whose released name is ``lasting``."""
+    return getattr(checker, "lasting", getattr(checker, "final_violations", None))
 
 
 def option_value(checker: Any, options: Mapping[str, Any], name: str) -> Any:

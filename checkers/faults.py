@@ -160,9 +160,9 @@ def away(found: Iterable[Fault]) -> frozenset[str]:
 
     Nothing is demanded of these nodes at the end of a run.
     """
-    lasting = [fault for fault in found if fault.permanent and fault.family != "membership"]
-    nodes = {node for fault in lasting if fault.sides is None for node in fault.targets}
-    for fault in lasting:
+    permanent = [fault for fault in found if fault.permanent and fault.family != "membership"]
+    nodes = {node for fault in permanent if fault.sides is None for node in fault.targets}
+    for fault in permanent:
         if fault.sides is not None:
             nodes |= min(fault.sides, key=len)
     return frozenset(nodes)

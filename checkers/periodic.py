@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from checkers.columns import History, HistoryBuilder
+from checkers.declarations import final_violations
 from checkers.history import Op
 from checkers.record import Checker, Record
 from checkers.result import Result, Verdict
@@ -26,8 +27,7 @@ PAGE = 1000
 class Periodic:
     """An adapter that turns a batch checker into an online one by periodically re-running it on all ops so far.
 
-    The checker must declare ``lasting``, meaning that later ops cannot undo a violation (checkers/record.py). The
-    whole history is kept in memory.
+    The checker must declare ``final_violations`` (checkers/record.py). The whole history is kept in memory.
     """
 
     def __init__(
@@ -42,8 +42,8 @@ class Periodic:
         self.name = batch.name
         self._batch = batch
         self._options = dict(options or {})
-        lasting = getattr(batch, "lasting", True)
-        self._lasting: Iterable[str] | None = lasting(self._options) if callable(lasting) else None
+        final = final_violations(batch)
+        self._final_types: Iterable[str] | None = final(self._options) if callable(final) else None
         """types of the anomalies that no later op can undo; None: all"""
         self._clock = clock
         self._count = 0
@@ -104,7 +104,7 @@ class Periodic:
         self._next_check_count = self._count * 3 // 2 + 1
         began = clock() if clock else 0.0
         result = self._judged({"effort": EFFORT * self._count})
-        self._violated = self._lasts(result)
+        self._violated = self._is_final(result)
         if result.verdict == "valid":
             self._result = self._count, result
         if clock:
@@ -128,11 +128,11 @@ class Periodic:
         """Check all ops so far."""
         if self._result is None or self._result[0] != self._count:
             self._result = self._count, self._judged({})
-            self._violated = self._violated or self._lasts(self._result[1])
+            self._violated = self._violated or self._is_final(self._result[1])
         return self._result[1]
 
-    def _lasts(self, result: Result) -> bool:
+    def _is_final(self, result: Result) -> bool:
         """Return whether the result has a violation that no later op can undo."""
-        if self._lasting is None:
+        if self._final_types is None:
             return result.verdict == "invalid"
-        return any(anomaly.type in self._lasting for anomaly in result.anomalies)
+        return any(anomaly.type in self._final_types for anomaly in result.anomalies)

@@ -45,15 +45,20 @@ class Record(msgspec.Struct):
 class Checker(Protocol):
     """The interface of a checker, which returns a verdict on a recorded run. It is selected by ``name``.
 
-    A checker describes itself with ``summary``, ``guarantee``, ``severity``, ``accepts`` (its options) and
-    ``anomalies``; see checkers/declarations.py and docs/checkers.md.
+    ``anomalies`` lists every anomaly type that it can report, and ``checkers/pairs`` has a self-test for each. The
+    other attributes are optional for third-party checkers:
 
-    ``anomalies`` lists every anomaly type that it can report. Each type has a self-test in ``checkers/pairs``: a
-    valid and an invalid history that differ in one op (checkers/selftest.py).
+    | attribute | declares |
+    |---|---|
+    | ``summary``, ``guarantee`` | the question that it answers; the property that it tests |
+    | ``accepts`` | its options (checkers/declarations.py) |
+    | ``severity`` | that of its anomalies, unless they declare their own |
+    | ``functions``, ``bearing`` | the operations that it understands (checkers/functions.py) |
+    | ``checked_results`` | the updates whose results it checks (checkers/answers.py); True for all |
+    | ``initial_state`` | the state that it assumes at the start, in words |
+    | ``final_violations`` | True if later ops cannot undo a violation, which allows online checking |
 
-    A class may set ``lasting = True`` to declare that later ops cannot undo a violation, which allows online checking
-    (checkers/periodic.py). If that holds only for some anomaly types, ``lasting`` is a static method that takes the
-    options and returns those types.
+    If only some anomaly types are final, ``final_violations`` is a static method from the options to those types.
     """
 
     name: str

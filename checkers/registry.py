@@ -11,7 +11,7 @@ from difflib import get_close_matches
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from checkers.declarations import Description, Severity, description
+from checkers.declarations import Description, Severity, description, final_violations
 from checkers.record import Checker
 from checkers.result import Result
 
@@ -30,7 +30,6 @@ BUILT_IN: dict[str, str] = {
     "bank": "checkers.consistency.bank:Bank",
     "bft-agreement": "checkers.byzantine.agreement:BftAgreement",
     "bft-progress": "checkers.byzantine.rounds:BftProgress",
-    "bite": "checkers.runs.bite:Bite",
     "catch-up": "checkers.replicas.catch_up:CatchUp",
     "causal": "checkers.consistency.causal:Causal",
     "causal-register": "checkers.consistency.causal_register:CausalRegister",
@@ -40,6 +39,7 @@ BUILT_IN: dict[str, str] = {
     "crdt": "checkers.replicas.crdt:Crdt",
     "echo": "checkers.collections.echo:Echo",
     "elections": "checkers.liveness.elections:Elections",
+    "fault-effect": "checkers.runs.fault_effect:FaultEffect",
     "invariants": "checkers.replicas.invariants:Invariants",
     "leadership": "checkers.liveness.leadership:Leadership",
     "leases": "checkers.coordination.leases:Leases",
@@ -76,6 +76,9 @@ BUILT_IN: dict[str, str] = {
 }
 """name -> ``module:factory``, imported on first use"""
 
+RELEASED_NAMES = {"bite": "fault-effect"}
+"""released name -> current name. Both select the checker, and its results keep the released one."""
+
 
 class UnknownCheckerError(LookupError):
     """No checker has the requested name. The message suggests the closest name, or lists all names."""
@@ -93,6 +96,10 @@ def names() -> list[str]:
     return sorted(BUILT_IN.keys() | {e.name for e in entry_points(group=GROUP)})
 
 
+def is_built_in(name: str) -> bool:
+    return name in BUILT_IN or name in RELEASED_NAMES
+
+
 def create(name: str) -> Checker:
     """Create a checker. Raises UnknownCheckerError, and whatever importing another package's module raises."""
     factory = _factory(name)
@@ -106,7 +113,9 @@ def create(name: str) -> Checker:
 
 def describe(name: str) -> Description:
     """Return what the checker of this name declares, importing no other checker. Raises what ``create`` raises."""
-    return description(_factory(name) if name in BUILT_IN else create(name))
+    if is_built_in(name):
+        return description(_factory(name))._replace(name=RELEASED_NAMES.get(name, name))
+    return description(create(name))
 
 
 def with_declarations(result: Result, checker: object) -> Result:
@@ -123,21 +132,21 @@ def with_declarations(result: Result, checker: object) -> Result:
 def is_online(name: str) -> bool:
     """Return whether the checker can check a run that is still in progress."""
     factory = _factory(name)
-    return _observes(factory) or bool(getattr(factory, "lasting", False))
+    return _observes(factory) or bool(final_violations(factory))
 
 
 def online(name: str, options: Mapping[str, Any], clock: Callable[[], float] | None = None) -> Online | None:
     """Create an online checker, or return None if the named checker can only check finished runs.
 
-    A class with an ``observe`` method is instantiated directly. A batch checker that declares ``lasting`` (later ops
-    cannot undo its violations) is wrapped in ``Periodic``, which re-runs it periodically. ``clock`` returns the time
-    in seconds and is passed for real-time runs. Raises ValueError for invalid options.
+    A class with an ``observe`` method is instantiated directly. A batch checker that declares ``final_violations``
+    is wrapped in ``Periodic``. ``clock`` returns the time in seconds and is passed for real-time runs. Raises
+    ValueError for invalid options.
     """
     factory = _factory(name)
     if _observes(factory):
         judge: Online = factory(options)
         return judge
-    if not getattr(factory, "lasting", False):
+    if not final_violations(factory):
         return None
     from checkers.periodic import Periodic  # noqa: PLC0415 (it needs numpy, which names and help do not)
 
@@ -154,7 +163,7 @@ def _factory(name: str) -> Any:
         from checkers.user_file import checker  # noqa: PLC0415 (it needs numpy, which names and help do not)
 
         return checker(name)
-    target = BUILT_IN.get(name)
+    target = BUILT_IN.get(RELEASED_NAMES.get(name, name))
     if target is None:
         others = (entry for entry in entry_points(group=GROUP) if entry.name == name)
         target = min((f"{entry.module}:{entry.attr}" for entry in others), default=None)

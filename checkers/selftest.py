@@ -1,7 +1,7 @@
 """Self-tests for checkers: given two records that differ in one op or event, a checker must accept only one.
 
-The cases are listed in ``pairs/<checker>.yaml`` in the checker's package. Each case has a valid record and an invalid
-*twin*, which is the same record with an op or event replaced::
+The cases are listed in ``pairs/<checker>.yaml`` in the checker's package. Each case has a valid record, and a change
+of one op or event that makes it invalid::
 
     - anomaly: stale             # the only type of anomaly that the modified history shows
       options: {linearizable: true}   # also ``nodes``; both optional
@@ -10,12 +10,12 @@ The cases are listed in ``pairs/<checker>.yaml`` in the checker's package. Each 
         - [0, ok, add, null, 1]
         - [1, invoke, read, null, null]
         - [1, ok, read, null, [1]]
-      twin: {3: [1, ok, read, null, []]}   # position -> the op that stands there instead; null: the op is left out
+      change: {3: [1, ok, read, null, []]}   # position -> the new op; null: the op is left out
       trace: [[n0, role, {role: leader, term: 1}]]   # node, kind, data; optionally a map of time_ms
-      twin_trace: {0: [n0, role, {role: leader, term: 2}]}
+      trace_change: {0: [n0, role, {role: leader, term: 2}]}
 
 An op's ``time_ms`` defaults to one millisecond after the previous op. Some checkers never say "invalid". For them a
-case has ``verdict: unknown``, which is then the expected verdict of the twin. Such a case needs no ``anomaly``;
+case has ``verdict: unknown``, which is then expected after the change. Such a case needs no ``anomaly``;
 ``reason`` may give the expected ``Result.reason``, and ``why`` a part of the expected text.
 """
 
@@ -44,7 +44,7 @@ class PairsError(ValueError):
 
 
 class Case(msgspec.Struct, forbid_unknown_fields=True):
-    """A self-test case: a valid record, and the one change (``twin`` or ``twin_trace``) that makes it invalid."""
+    """A self-test case: a valid record, and the one change that makes it invalid."""
 
     ops: list[list[Any]]
     anomaly: str = ""
@@ -56,6 +56,13 @@ class Case(msgspec.Struct, forbid_unknown_fields=True):
     twin: dict[int, list[Any] | None] = {}
     trace: list[list[Any]] = []
     twin_trace: dict[int, list[Any] | None] = {}
+    change: dict[int, list[Any] | None] = {}
+    trace_change: dict[int, list[Any] | None] = {}
+
+    def __post_init__(self) -> None:
+        """Accept the released names, ``twin`` and ``twin_trace``."""
+        self.change = self.twin | self.change
+        self.trace_change = self.twin_trace | self.trace_change
 
 
 class Outcome(msgspec.Struct):
@@ -78,10 +85,9 @@ def cases(name: str) -> list[Case]:
     except (yaml.YAMLError, msgspec.ValidationError) as e:
         raise PairsError(f"pairs/{name}.yaml: {' '.join(str(e).split())}") from e
     for number, case in enumerate(found):
-        if len(case.twin) + len(case.twin_trace) != 1:
+        if len(case.change) + len(case.trace_change) != 1:
             raise PairsError(
-                f"pairs/{name}.yaml: case {number}: the twin (the modified history) must differ in exactly one op or "
-                "event"
+                f"pairs/{name}.yaml: case {number}: the modified history must differ in exactly one op or event"
             )
         if not case.anomaly and case.verdict != "unknown":
             raise PairsError(
@@ -92,11 +98,9 @@ def cases(name: str) -> list[Case]:
 
 def _cases_path(name: str) -> Traversable | None:
     """Return the path of a checker's self-test file, or None if the checker is not in a package."""
-    package = "checkers"
-    if name not in registry.BUILT_IN:
-        package = type(registry.create(name)).__module__.partition(".")[0]
+    package = type(registry.create(name)).__module__.partition(".")[0]
     try:
-        return files(package) / "pairs" / f"{name}.yaml"
+        return files(package) / "pairs" / f"{registry.RELEASED_NAMES.get(name, name)}.yaml"
     except TypeError:
         return None  # a standalone module has no package directory for self-test files
 
@@ -106,8 +110,8 @@ def records(case: Case) -> tuple[Record, Record]:
     return (
         Record(_history(case.ops), _trace(case.trace), case.nodes, dict(case.options)),
         Record(
-            _history(_with(case.ops, case.twin)),
-            _trace(_with(case.trace, case.twin_trace)),
+            _history(_with(case.ops, case.change)),
+            _trace(_with(case.trace, case.trace_change)),
             case.nodes,
             dict(case.options),
         ),
@@ -228,6 +232,3 @@ def run(name: str) -> list[Outcome]:
     if not outcomes:
         outcomes.append(Outcome(name, "-", "has no pairs"))
     return outcomes
-
-
-__all__ = ["Case", "Outcome", "PairsError", "cases", "problem_of", "records", "run"]

@@ -6,8 +6,10 @@ with own_packages():
     from checkers import Anomaly, Checker, Model, Op, Record, Result, TraceEvent, check
     from checkers.declarations import (
         AMOUNT,
+        ANYTHING,
         BOOLEAN,
         FRACTION,
+        LIST,
         NUMBER,
         TEXT,
         TEXTS,
@@ -18,14 +20,16 @@ with own_packages():
         Severity,
     )
     from checkers.formatting import moment, seconds
-    from checkers.registry import online
+    from checkers.registry import describe, online
     from checkers.running import Running, conclude
     from checkers.stepwise import SECOND, Stepwise, number
 
 __all__ = [
     "AMOUNT",
+    "ANYTHING",
     "BOOLEAN",
     "FRACTION",
+    "LIST",
     "NUMBER",
     "SECOND",
     "TEXT",
@@ -46,6 +50,7 @@ __all__ = [
     "TraceEvent",
     "check",
     "conclude",
+    "describe",
     "moment",
     "number",
     "online",

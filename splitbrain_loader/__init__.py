@@ -37,7 +37,11 @@ BARE_NAMES = frozenset(
 )
 """The settings that a file may define as top-level names. Never add one: existing files may use it for themselves."""
 
-SETTINGS = BARE_NAMES | {"max_clusters", "unknown_errors"}
+SETTINGS = (
+    BARE_NAMES
+    | {"summary", "guarantee", "severity", "accepts", "anomalies"}
+    | {"max_clusters", "unknown_errors"}
+)
 """All settings. Add new ones here."""
 
 

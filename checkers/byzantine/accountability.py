@@ -68,7 +68,7 @@ class Accountability(HonestChecker):
         self._decided: dict[int, dict[str, dict[str, int]]] = {}  # height -> value -> member -> trace event
         self._accused: list[tuple[TraceEvent, Statement, Statement]] = []
         self._events = 0
-        self.hearing |= {"heard": self._hear, "decide": self._decide, "conflict": self._accuse}
+        self.handlers |= {"heard": self._hear, "decide": self._decide, "conflict": self._accuse}
 
     # --- input: history and trace events ------------------------------------------------------------------
 

@@ -77,7 +77,7 @@ class BftAgreement(HonestChecker):
         """members with at least one verified signature"""
         self._events = self._compared = self._requests = 0
         self._unverified = ""
-        self.hearing |= {"heard": self._hear, "decide": self._decide, "restored": self._restore}
+        self.handlers |= {"heard": self._hear, "decide": self._decide, "restored": self._restore}
 
     # --- input: history and trace events ------------------------------------------------------------------
 
@@ -197,7 +197,7 @@ class BftAgreement(HonestChecker):
     def _unasked(self, decision: _Decision) -> str:
         assert self.chain is not None
         for client, msg_id, body, signature in decision.batch:
-            if not self.chain.asked(client, msg_id, body, signature.removeprefix(REFUSAL)):
+            if not self.chain.is_signed_request(client, msg_id, body, signature.removeprefix(REFUSAL)):
                 return (
                     f"decided request {client}:{msg_id} ({canonical(body).decode()}), but no client signed it"
                 )

@@ -15,7 +15,7 @@ from checkers.stepwise import Disturbances, Stepwise, names
 
 
 class HonestChecker(Stepwise):
-    """A checker that uses only the events of honest members. ``hearing`` maps each kind of event to its handler.
+    """A checker that uses only the events of honest members. ``handlers`` maps each kind of event to its handler.
 
     Events are ignored until a ``started`` event has supplied the cluster's public keys. A member's events are also
     ignored once a fault makes it lie, or if it is listed in the option ``byzantine``.
@@ -27,13 +27,13 @@ class HonestChecker(Stepwise):
         self.filter = ByzantineFilter()
         self.disturbances = Disturbances()
         self.chain: Chain | None = None
-        self.hearing: dict[str, Callable[[TraceEvent], None]] = {"started": self._started}
+        self.handlers: dict[str, Callable[[TraceEvent], None]] = {"started": self._started}
 
     def observe(self, op: Op) -> None:
         self.disturbances.observe(op)
 
     def observe_trace(self, event: TraceEvent) -> None:
-        take = self.hearing.get(event.kind)
+        take = self.handlers.get(event.kind)
         if take is None and event.kind != LYING:
             return  # fast path: no handler for this kind of event
         if not self.filter.accepts(event.node, event.kind) or event.node in self.liars:

@@ -47,7 +47,7 @@ class BftProgress(HonestChecker):
         self._entered: dict[int, dict[int, tuple[int, int]]] = {}
         """height -> round -> time and trace index of the first event in which a member entered it; without round 0"""
         self._events = self._decided = self._last = 0
-        self.hearing |= {"role": self._enter, "decide": self._enter}
+        self.handlers |= {"role": self._enter, "decide": self._enter}
 
     def _enter(self, event: TraceEvent) -> None:
         height, at = integer(event, "height"), integer(event, "round")

@@ -42,7 +42,7 @@ class Chain(msgspec.Struct):
             return False
         return is_signed(key, text, said.signature)
 
-    def asked(self, client: str, msg_id: int, body: dict[str, Any], signature: str) -> bool:
+    def is_signed_request(self, client: str, msg_id: int, body: dict[str, Any], signature: str) -> bool:
         """Return whether a client signed this request."""
         request = canonical([client, msg_id, body]).decode()
         return is_signed(self.clients, f"splitbrain-bft/1 {self.chain} request {request}", signature)

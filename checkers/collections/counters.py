@@ -130,6 +130,7 @@ class PnCounter(Running):
     functions = frozenset({*SIGNS, "read"})
     summary = "Do the last reads of an eventually consistent counter show every acknowledged addition?"
     guarantee = "Every node eventually reports the sum of all increments, each counted once."
+    initial_state = "0"
     accepts: tuple[Option, ...] = (
         shared.LINEARIZABLE.using(
             "whether every read must be up to date, and not only each node's final read", False

@@ -61,7 +61,7 @@ class UniqueIds:
     guarantee = "No ID is issued twice."
     accepts = ()
     anomalies = Anomalies(AnomalyType("duplicate-id", "the same ID was issued twice"))
-    lasting = True
+    final_violations = True
 
     def check(self, record: Record) -> Result:
         history = columnar(record.history)

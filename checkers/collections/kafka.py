@@ -80,6 +80,7 @@ class Kafka(Running):
     }
     summary = "Do logs deliver every message once, in order and without gaps?"
     guarantee = "A log delivers every acknowledged message in order, and each message has exactly one offset."
+    checked_results = True
     accepts = (
         Option("allow", TEXTS, "anomalies that are counted but tolerated", ("int-send-skip",)),
         Option(
@@ -120,10 +121,10 @@ class Kafka(Running):
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
         self._allowed = frozenset(self.options.get("allow", ("int-send-skip",)))
-        strange = sorted(self._allowed - set(self.anomalies))
-        if strange:
+        unrecognized = sorted(self._allowed - set(self.anomalies))
+        if unrecognized:
             raise ValueError(
-                f"kafka: unknown anomaly {strange[0]!r}; expected one of {', '.join(self.anomalies)}"
+                f"kafka: unknown anomaly {unrecognized[0]!r}; expected one of {', '.join(self.anomalies)}"
             )
         self._tolerated: dict[str, int] = {}
         self._logs: dict[str, Log] = {}

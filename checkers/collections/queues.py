@@ -224,6 +224,7 @@ class TotalQueue(Queue):
         "A queue delivers everything that was enqueued and nothing else. It does not exceed the allowed "
         "number of redeliveries."
     )
+    initial_state = "empty"
     accepts = (
         *Queue.accepts,
         Option(

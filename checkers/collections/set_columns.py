@@ -78,9 +78,9 @@ class Sets:
         """Assign an integer id to each element. Equal values in different sets get different ids."""
         history, reads = self.history, self.reads
         kind, word = history.value.kind[reads.end], history.value.word[reads.end]
-        strange = reads.end[(kind != LIST) & (kind != NIL)]
-        if len(strange):
-            op = history[int(strange.min())]
+        malformed = reads.end[(kind != LIST) & (kind != NIL)]
+        if len(malformed):
+            op = history[int(malformed.min())]
             raise MalformedHistoryError(
                 f"op {op.index}: a read of a set must return a list, got {op.value!r}"
             )

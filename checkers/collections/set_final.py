@@ -44,6 +44,7 @@ class FinalSet(Running):
     functions = frozenset({"add", "read"})
     summary = "Does the last read of a set show every element that was added?"
     guarantee = "The final read contains every acknowledged element, and no element that was never added."
+    initial_state = "empty"
     accepts = ()
     anomalies = Anomalies(
         AnomalyType("lost", "acknowledged elements are missing from the final reads"),

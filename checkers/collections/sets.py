@@ -41,6 +41,7 @@ class SetFull:
     functions = ADDS | REMOVES | {"read"}
     summary = "Does every acknowledged element of a set or broadcast become visible and stay visible?"
     guarantee = "Every acknowledged element is visible to every later read."
+    initial_state = "empty"
     accepts = (
         shared.LINEARIZABLE.using(
             "whether every read must be up to date, and not only the final reads", False
@@ -55,7 +56,7 @@ class SetFull:
     )
 
     @staticmethod
-    def lasting(options: Mapping[str, Any]) -> tuple[str, ...]:
+    def final_violations(options: Mapping[str, Any]) -> tuple[str, ...]:
         """Return the anomaly types that no later read can undo.
 
         For a linearizable set, that is every type. In an eventually consistent set, a missing element may still

@@ -153,8 +153,8 @@ class ExpectedBalances:
         for one, other in combinations(final, 2):
             differing = [a for a, n in one.balances.items() if other.balances.get(a, n) != n]
             behind = [read for read in (one, other) if agrees.get(_key(read.balances)) is False]
-            lasting = max(one.since, other.since) < min(one.begin, other.begin)
-            if differing and (behind or lasting) and found.room("divergence"):
+            persistent = max(one.since, other.since) < min(one.begin, other.begin)
+            if differing and (behind or persistent) and found.room("divergence"):
                 shown = (
                     f"{who(r.op)} read {_shown(r.balances, differing)} at {moment(r.op)}"
                     for r in (one, other)

@@ -44,6 +44,7 @@ class Bank(Running):
     guarantee = (
         "Each acknowledged transfer takes effect exactly once, and the total of all accounts never changes."
     )
+    initial_state = "the result of the first read"
     accepts = (
         Option("accounts", LIST, "the accounts that exist; by default, any"),
         Option("balance", AMOUNT, "every account's initial balance, which is needed to find lost transfers"),
@@ -103,8 +104,12 @@ class Bank(Running):
 
     def _wrong(self, balances: dict[str, Any]) -> tuple[str, str, dict[str, Any]] | None:
         if self._accounts is not None and not balances.keys() <= self._accounts:
-            strange = [a for a in balances if a not in self._accounts]
-            return "unknown-account", f"accounts that do not exist: {listing(strange)}", {"accounts": strange}
+            unrecognized = [a for a in balances if a not in self._accounts]
+            return (
+                "unknown-account",
+                f"accounts that do not exist: {listing(unrecognized)}",
+                {"accounts": unrecognized},
+            )
         for account, balance in balances.items():
             if not isinstance(balance, int | float) or isinstance(balance, bool):
                 text = f"a non-numeric balance for account {account}: {canonical(balance).decode()}"

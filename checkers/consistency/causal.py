@@ -48,6 +48,7 @@ class Causal:
     functions = FUNCTIONS
     summary = "Does a client that sees a write also see the writes that it depends on?"
     guarantee = "A client that sees a write also sees everything that the write depends on."
+    initial_state = "nil"
     accepts = (
         Option(
             "level",
@@ -58,7 +59,7 @@ class Causal:
         shared.INITIAL,
     )
     anomalies = of_transactions(lambda name: name in causal_lists.FORBIDDEN and name != "cyclic-versions")
-    lasting = True
+    final_violations = True
 
     def check(self, record: Record) -> Result:
         converging = level_of(record.options) == "ccv"

@@ -38,6 +38,8 @@ class LongFork(Running):
     functions = frozenset({"read", "write", "txn"})
     summary = "Do two readers see two independent writes in opposite orders?"
     guarantee = "All readers see independent writes in the same order."
+    checked_results = True
+    initial_state = "nil"
     accepts = (shared.INITIAL,)
     anomalies = Anomalies(
         AnomalyType("long-fork", "two reads of the same keys each saw a write that the other did not"),

@@ -175,6 +175,7 @@ class Sessions(Running):
     functions = FUNCTIONS | DELETES
     summary = "Do the session guarantees hold, such as read-your-writes and monotonic reads?"
     guarantee = "A client sees its own writes, and never sees a value older than one it has already seen."
+    initial_state = "nil"
     accepts = (
         Option("guarantees", TEXTS, "the session guarantees to check", GUARANTEES),
         Option("version_order", TEXT, "`value` if larger values are newer", "unknown"),
@@ -193,11 +194,11 @@ class Sessions(Running):
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
         demanded = self.options.get("guarantees", GUARANTEES)
-        strange = [g for g in demanded if g not in GUARANTEES]
+        unrecognized = [g for g in demanded if g not in GUARANTEES]
         order = self.options.get("version_order", "unknown")
-        if strange:
+        if unrecognized:
             raise ValueError(
-                f"sessions: unknown guarantee {strange[0]!r}; expected one of {', '.join(GUARANTEES)}"
+                f"sessions: unknown guarantee {unrecognized[0]!r}; expected one of {', '.join(GUARANTEES)}"
             )
         if order not in ("unknown", "value"):
             raise ValueError(f"sessions: `version_order` is {order!r}, expected `unknown` or `value`")

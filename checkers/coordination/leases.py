@@ -98,6 +98,7 @@ class Leases(Running):
     bearing = "lease"
     summary = "Is each lease held by one client at a time, and rejected once it has expired?"
     guarantee = "A lease has one holder at a time, and is not used after it expires."
+    checked_results = True
     accepts = (
         Option("drift_ppm", NUMBER, "how far clocks may drift", 0),
         Option(

@@ -54,6 +54,8 @@ class Lock(Running):
     bearing = "token"
     summary = "Is each lock held by one client at a time, and do its fencing tokens increase?"
     guarantee = "A lock is held by one client at a time, and each new holder gets a higher fencing token."
+    checked_results = ("acquire",)
+    initial_state = "free"
     accepts = (
         Option(
             "leases",

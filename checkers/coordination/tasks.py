@@ -186,6 +186,7 @@ class Tasks(Running):
         "Each task is completed once, after its dependencies are done. Only the current holder can complete "
         "it. A dead worker's tasks are released."
     )
+    checked_results = True
     accepts = (
         shared.SETTLE_S.using("how long the cluster may need to elect a leader after a heal", SETTLE_S),
         shared.PATIENCE_S.using("no election takes less than a sixteenth of this; by default, `settle_s`"),

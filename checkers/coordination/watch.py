@@ -88,6 +88,7 @@ class Watch(Running):
     functions = WRITES | {"watch", "read", "get"}
     summary = "Does a watch deliver every change of its keys once and in order, even after it is resumed?"
     guarantee = "A watch delivers every change once, in order, and resumes where it left off."
+    checked_results = True
     accepts = ()
     anomalies = Anomalies(
         AnomalyType("unordered", "an event was delivered after one of a later revision"),

@@ -107,7 +107,7 @@ class Linearizability:
         *shared.SEARCH_LIMITS,
     )
     anomalies = Anomalies(AnomalyType("nonlinearizable", NO_ORDER, kinds=KINDS))
-    lasting = True
+    final_violations = True
 
     def __init__(
         self,

@@ -100,8 +100,8 @@ def unexplained(objects: Objects, model: Model, position: int) -> Anomaly:
 
 def _is_register(objects: Objects) -> bool:
     """Return whether the history consists only of plain register operations: reads, writes and compare-and-sets."""
-    strange = (Role.OTHER, Role.MISMATCH)
-    return objects.model.roles is not None and not any(objects.with_role(role) for role in strange)
+    unsupported = (Role.OTHER, Role.MISMATCH)
+    return objects.model.roles is not None and not any(objects.with_role(role) for role in unsupported)
 
 
 def _culprit(objects: Objects, model: Model, found: Smallest) -> int:

@@ -70,10 +70,10 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     value has several possible writers.
     """
     del model, budget
-    strange = objects.with_role(Role.OTHER)
-    if len(strange) == objects.keys:
+    unsupported = objects.with_role(Role.OTHER)
+    if len(unsupported) == objects.keys:
         declined = undecided(objects.keys)
-        declined.why.update(dict.fromkeys(strange, OTHER))
+        declined.why.update(dict.fromkeys(unsupported, OTHER))
         return declined
     case = case_of(objects)
     scan = scanned(case)

@@ -4,4 +4,4 @@
     - [1, invoke, insert, 5, [2, null]]
     - [0, ok, insert, 5, [null, 1]]
     - [1, fail, insert, 5, [2, null]]
-  twin: {3: [1, ok, insert, 5, [2, null]]}
+  change: {3: [1, ok, insert, 5, [2, null]]}

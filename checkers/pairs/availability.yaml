@@ -3,4 +3,4 @@
   reason: no-operations
   ops:
     - [0, invoke, read, x, null]
-  twin: {0: null}
+  change: {0: null}

@@ -8,4 +8,4 @@
     - ["n1", "role", {"role": "validator", "height": 7, "round": 2}, {"time_ms": 3100}]
     - ["n1", "role", {"role": "validator", "height": 7, "round": 3}, {"time_ms": 3200}]
     - ["n1", "role", {"role": "validator", "height": 7, "round": 3}, {"time_ms": 3300}]
-  twin_trace: {4: ["n1", "role", {"role": "validator", "height": 7, "round": 4}, {"time_ms": 3300}]}
+  trace_change: {4: ["n1", "role", {"role": "validator", "height": 7, "round": 4}, {"time_ms": 3300}]}

@@ -9,4 +9,4 @@
     - [n2, apply, {index: 54, state: a}, {time_ms: 900}]
     - [n0, apply, {index: 906, state: b}, {time_ms: 4000}]
     - [n2, apply, {index: 55, state: c}, {time_ms: 5001}]
-  twin_trace: {4: null}
+  trace_change: {4: null}

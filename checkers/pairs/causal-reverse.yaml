@@ -6,4 +6,4 @@
     - [2, invoke, read, null, null]
     - [2, ok, read, null, [1, 2]]
     - [1, ok, write, null, 2]
-  twin: {4: [2, ok, read, null, [2]]}
+  change: {4: [2, ok, read, null, [2]]}

@@ -6,7 +6,7 @@
     - [2, invoke, read, null, null]
     - [2, ok, read, null, 5]
     - [1, ok, add, null, 3]
-  twin: {4: [2, ok, read, null, 1]}
+  change: {4: [2, ok, read, null, 1]}
 - anomaly: above-bounds
   ops: *reads
-  twin: {5: [1, fail, add, null, 3]}
+  change: {5: [1, fail, add, null, 3]}

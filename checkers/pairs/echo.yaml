@@ -2,4 +2,4 @@
   ops:
     - [0, invoke, echo, null, 7]
     - [0, ok, echo, null, 7]
-  twin: {1: [0, ok, echo, null, 8]}
+  change: {1: [0, ok, echo, null, 8]}

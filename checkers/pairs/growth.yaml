@@ -7,7 +7,7 @@
     - [n0, apply, {index: 100}, {time_ms: 900}]
     - [n0, usage, {data_bytes: 9000, log_bytes: 9000, snapshots: 0}, {time_ms: 1000}]
     - [n0, usage, {data_bytes: 9000, log_bytes: 9000, snapshots: 1}, {time_ms: 2000}]
-  twin_trace: {4: [n0, usage, {data_bytes: 9000, log_bytes: 9000, snapshots: 0}, {time_ms: 2000}]}
+  trace_change: {4: [n0, usage, {data_bytes: 9000, log_bytes: 9000, snapshots: 0}, {time_ms: 2000}]}
 - anomaly: unbounded-memory    # the snapshots stay small, and memory does not
   options: {cache_bytes: 64000}
   ops: []
@@ -20,4 +20,4 @@
     - [n0, usage, {data_bytes: 500000, log_bytes: 900, snapshots: 5}, {time_ms: 5000}]
     - [n0, usage, {data_bytes: 600000, log_bytes: 900, snapshots: 6}, {time_ms: 6000}]
     - [n0, usage, {data_bytes: 700000, log_bytes: 90000, snapshots: 7}, {time_ms: 7000}]
-  twin_trace: {7: [n0, usage, {data_bytes: 700000, log_bytes: 900, snapshots: 7}, {time_ms: 7000}]}
+  trace_change: {7: [n0, usage, {data_bytes: 700000, log_bytes: 900, snapshots: 7}, {time_ms: 7000}]}

@@ -4,4 +4,4 @@
     - [n0, started, {}]
     - [n0, role, {role: leader, term: 1}]
     - [n0, invariants, {steps: 2}]
-  twin_trace: {1: [n0, invariant, {name: one_leader, why: n0 and n1 both lead}]}
+  trace_change: {1: [n0, invariant, {name: one_leader, why: n0 and n1 both lead}]}

@@ -8,14 +8,14 @@
     - [2, ok, poll, null, [[poll, {k: [[0, a]]}]]]
     - [3, invoke, poll, null, [[poll]]]
     - [3, ok, poll, null, [[poll, {k: [[1, b]]}]]]
-  twin: {7: [3, ok, poll, null, [[poll, {k: [[0, b]]}]]]}
+  change: {7: [3, ok, poll, null, [[poll, {k: [[0, b]]}]]]}
 - anomaly: duplicate
   ops:
     - [0, invoke, send, null, [[send, k, a]]]
     - [0, ok, send, null, [[send, k, [0, a]]]]
     - [3, invoke, poll, null, [[poll]]]
     - [3, ok, poll, null, [[poll, {k: [[0, a]]}]]]
-  twin: {3: [3, ok, poll, null, [[poll, {k: [[1, a]]}]]]}
+  change: {3: [3, ok, poll, null, [[poll, {k: [[1, a]]}]]]}
 - anomaly: lost-write
   ops:
     - [0, invoke, send, null, [[send, k, a]]]
@@ -26,7 +26,7 @@
     - [1, ok, poll, null, [[poll, {k: [[0, a]]}]]]
     - [2, invoke, poll, null, [[poll]]]
     - [2, ok, poll, null, [[poll, {k: [[1, b]]}]]]
-  twin: {5: [1, fail, poll, null, [[poll]]]}
+  change: {5: [1, fail, poll, null, [[poll]]]}
 - anomaly: poll-skip
   ops: &order
     - [0, invoke, send, null, [[send, k, a]]]
@@ -41,29 +41,29 @@
     - [2, ok, poll, null, [[poll, {k: [[0, a]]}]]]
     - [2, invoke, poll, null, [[poll]]]
     - [2, ok, poll, null, [[poll, {k: [[1, b], [2, c]]}]]]
-  twin: {11: [2, ok, poll, null, [[poll, {k: [[2, c]]}]]]}
+  change: {11: [2, ok, poll, null, [[poll, {k: [[2, c]]}]]]}
 - anomaly: nonmonotonic-poll
   ops: *order
-  twin: {11: [2, ok, poll, null, [[poll, {k: [[0, a], [1, b]]}]]]}
+  change: {11: [2, ok, poll, null, [[poll, {k: [[0, a], [1, b]]}]]]}
 - anomaly: int-poll-skip
   ops: *order
-  twin: {7: [1, ok, poll, null, [[poll, {k: [[0, a], [2, c]]}]]]}
+  change: {7: [1, ok, poll, null, [[poll, {k: [[0, a], [2, c]]}]]]}
 - anomaly: int-nonmonotonic-poll
   ops: *order
-  twin: {7: [1, ok, poll, null, [[poll, {k: [[0, a], [1, b], [1, b]]}]]]}
+  change: {7: [1, ok, poll, null, [[poll, {k: [[0, a], [1, b], [1, b]]}]]]}
 - anomaly: G1a
   ops: *order
-  twin: {5: [0, fail, send, null, [[send, k, c]]]}
+  change: {5: [0, fail, send, null, [[send, k, c]]]}
 - anomaly: unwritten-message
   ops: *order
-  twin: {11: [2, ok, poll, null, [[poll, {k: [[1, b], [2, c], [3, d]]}]]]}
+  change: {11: [2, ok, poll, null, [[poll, {k: [[1, b], [2, c], [3, d]]}]]]}
 - anomaly: precommitted-read
   ops:
     - [0, invoke, txn, null, [[send, k, a], [poll]]]
     - [0, ok, txn, null, [[send, k, [0, a]], [poll, {}]]]
     - [1, invoke, poll, null, [[poll]]]
     - [1, ok, poll, null, [[poll, {k: [[0, a]]}]]]
-  twin: {1: [0, ok, txn, null, [[send, k, [0, a]], [poll, {k: [[0, a]]}]]]}
+  change: {1: [0, ok, txn, null, [[send, k, [0, a]], [poll, {k: [[0, a]]}]]]}
 - anomaly: nonmonotonic-send
   ops:
     - [0, invoke, send, null, [[send, k, a]]]
@@ -74,7 +74,7 @@
     - [2, ok, send, null, [[send, q, [0, c]]]]
     - [1, invoke, poll, null, [[poll]]]
     - [1, ok, poll, null, [[poll, {q: [[0, c]]}]]]
-  twin: {1: [0, ok, send, null, [[send, k, [3, a]]]]}
+  change: {1: [0, ok, send, null, [[send, k, [3, a]]]]}
 - anomaly: int-send-skip
   options: {allow: []}
   ops: &txns
@@ -86,10 +86,10 @@
     - [2, ok, send, null, [[send, q, [0, d]]]]
     - [2, invoke, poll, null, [[poll]]]
     - [2, ok, poll, null, [[poll, {q: [[0, d]]}]]]
-  twin: {3: [0, ok, txn, null, [[send, k, [3, a]], [send, k, [6, b]]]]}
+  change: {3: [0, ok, txn, null, [[send, k, [3, a]], [send, k, [6, b]]]]}
 - anomaly: int-nonmonotonic-send
   ops: *txns
-  twin: {3: [0, ok, txn, null, [[send, k, [3, a]], [send, k, [2, b]]]]}
+  change: {3: [0, ok, txn, null, [[send, k, [3, a]], [send, k, [2, b]]]]}
 - anomaly: lost-commit
   ops: &commits
     - [0, invoke, send, null, [[send, k, a]]]
@@ -100,10 +100,10 @@
     - [1, ok, commit, null, {k: 1}]
     - [2, invoke, committed, null, [k]]
     - [2, ok, committed, null, {k: 1}]
-  twin: {7: [2, ok, committed, null, {}]}
+  change: {7: [2, ok, committed, null, {}]}
 - anomaly: unexpected-commit
   ops: *commits
-  twin: {7: [2, ok, committed, null, {k: 2}]}
+  change: {7: [2, ok, committed, null, {k: 2}]}
 - anomaly: G0
   options: {ww_deps: true}
   ops: &twice
@@ -113,14 +113,14 @@
     - [1, ok, txn, null, [[send, k, [1, b]], [send, q, [1, b]]]]
     - [2, invoke, poll, null, [[poll]]]
     - [2, ok, poll, null, [[poll, {k: [[0, a], [1, b]]}]]]
-  twin: {2: [0, ok, txn, null, [[send, k, [0, a]], [send, q, [2, a]]]]}
+  change: {2: [0, ok, txn, null, [[send, k, [0, a]], [send, q, [2, a]]]]}
 - anomaly: G1c
   ops:
     - [0, invoke, txn, null, [[send, k, a], [poll]]]
     - [1, invoke, txn, null, [[send, q, b], [poll]]]
     - [0, ok, txn, null, [[send, k, [0, a]], [poll, {}]]]
     - [1, ok, txn, null, [[send, q, [0, b]], [poll, {k: [[0, a]]}]]]
-  twin: {2: [0, ok, txn, null, [[send, k, [0, a]], [poll, {q: [[0, b]]}]]]}
+  change: {2: [0, ok, txn, null, [[send, k, [0, a]], [poll, {q: [[0, b]]}]]]}
 - anomaly: G0-process
   options: {ww_deps: true}
   ops:
@@ -132,7 +132,7 @@
     - [0, ok, txn, null, [[send, q, [2, c]]]]
     - [2, invoke, poll, null, [[poll]]]
     - [2, ok, poll, null, [[poll, {k: [[0, b], [1, a]]}]]]
-  twin: {5: [0, ok, txn, null, [[send, q, [0, c]]]]}
+  change: {5: [0, ok, txn, null, [[send, q, [0, c]]]]}
 - anomaly: G0-realtime
   options: {ww_deps: true}
   ops:
@@ -144,7 +144,7 @@
     - [3, ok, txn, null, [[send, q, [2, c]]]]
     - [2, invoke, poll, null, [[poll]]]
     - [2, ok, poll, null, [[poll, {k: [[0, b], [1, a]]}]]]
-  twin: {5: [3, ok, txn, null, [[send, q, [0, c]]]]}
+  change: {5: [3, ok, txn, null, [[send, q, [0, c]]]]}
 - anomaly: G1c-process
   ops:
     - [0, invoke, txn, null, [[send, k, a], [poll]]]
@@ -153,7 +153,7 @@
     - [1, invoke, send, null, [[send, q, b]]]
     - [1, ok, send, null, [[send, q, [0, b]]]]
     - [0, ok, txn, null, [[send, k, [0, a]], [poll, {}]]]
-  twin: {5: [0, ok, txn, null, [[send, k, [0, a]], [poll, {q: [[0, b]]}]]]}
+  change: {5: [0, ok, txn, null, [[send, k, [0, a]], [poll, {q: [[0, b]]}]]]}
 - anomaly: G1c-realtime
   ops:
     - [0, invoke, txn, null, [[send, k, a], [poll]]]
@@ -162,4 +162,4 @@
     - [2, invoke, send, null, [[send, q, b]]]
     - [2, ok, send, null, [[send, q, [0, b]]]]
     - [0, ok, txn, null, [[send, k, [0, a]], [poll, {}]]]
-  twin: {5: [0, ok, txn, null, [[send, k, [0, a]], [poll, {q: [[0, b]]}]]]}
+  change: {5: [0, ok, txn, null, [[send, k, [0, a]], [poll, {q: [[0, b]]}]]]}

@@ -8,7 +8,7 @@
     - [n1, role, {role: leader, term: 2}, {time_ms: 800}]
     - [n1, commit, {index: 2, term: 2, entry_term: 2}, {time_ms: 1005}]
     - [n0, role, {role: follower, term: 2}, {time_ms: 1200}]
-  twin_trace: {3: [n1, commit, {index: 2, term: 2, entry_term: 2}, {time_ms: 900}]}
+  trace_change: {3: [n1, commit, {index: 2, term: 2, entry_term: 2}, {time_ms: 900}]}
 - anomaly: hasty-leader       # n0 commits in its term before it answers, or after
   ops:
     - [0, invoke, read, x, null, {node: n0, time_ms: 1000}]
@@ -16,7 +16,7 @@
   trace:
     - [n0, role, {role: leader, term: 1}, {time_ms: 900}]
     - [n0, commit, {index: 1, term: 1, entry_term: 1}, {time_ms: 1005}]
-  twin_trace: {1: [n0, commit, {index: 1, term: 1, entry_term: 1}, {time_ms: 1100}]}
+  trace_change: {1: [n0, commit, {index: 1, term: 1, entry_term: 1}, {time_ms: 1100}]}
 - anomaly: isolated-leader    # n2 is cut off from the others while n0 answers, or n0 is
   options: {lease_s: 0}
   ops:
@@ -24,7 +24,7 @@
     - [0, invoke, read, x, null, {node: n0, time_ms: 1500}]
     - [0, ok, read, x, 1, {node: n0, time_ms: 1510}]
     - [nemesis, info, partition, null, {fault: 0, phase: stop, targets: [n2], evidence: {bit: true}}, {time_ms: 2000}]
-  twin:
+  change:
     0: [nemesis, info, partition, null, {fault: 0, phase: start, targets: [n0], detail: {groups: [[n0], [n1, n2]]}}, {time_ms: 1000}]
   trace:
     - [n0, members, {index: 0, voters: [n0, n1, n2], learners: []}, {time_ms: 0}]
@@ -40,7 +40,7 @@
     - [n0, role, {role: leader, term: 1}, {time_ms: 100}]
     - [n2, role, {role: candidate, term: 2}, {time_ms: 1200}]
     - [n2, role, {role: candidate, term: 3}, {time_ms: 2100}]
-  twin_trace: {3: [n2, role, {role: candidate, term: 3}, {time_ms: 1900}]}
+  trace_change: {3: [n2, role, {role: candidate, term: 3}, {time_ms: 1900}]}
 - anomaly: isolated-candidate # a leader that n2 can hear may have handed over to it, or one that it cannot hear
   options: {patience_s: 1}
   ops:
@@ -52,7 +52,7 @@
     - [n2, role, {role: candidate, term: 2}, {time_ms: 1200}]
     - [n1, role, {role: leader, term: 3}, {time_ms: 1500}]
     - [n2, role, {role: candidate, term: 4}, {time_ms: 1600}]
-  twin_trace: {3: [n0, role, {role: leader, term: 3}, {time_ms: 1500}]}
+  trace_change: {3: [n0, role, {role: leader, term: 3}, {time_ms: 1500}]}
 - anomaly: isolated-candidate # only a leader that was elected before n2's election can have handed over to it
   options: {patience_s: 1}
   ops:
@@ -64,7 +64,7 @@
     - [n2, role, {role: candidate, term: 2}, {time_ms: 1200}]
     - [n2, role, {role: candidate, term: 4}, {time_ms: 1600}]
     - [n1, role, {role: leader, term: 3}, {time_ms: 1600}]
-  twin_trace: {4: [n1, role, {role: leader, term: 3}, {time_ms: 2500}]}
+  trace_change: {4: [n1, role, {role: leader, term: 3}, {time_ms: 2500}]}
 - anomaly: clinging-leader    # n0 steps down half a second after n1 committed, or three seconds after
   options: {patience_s: 1}
   ops: []
@@ -73,7 +73,7 @@
     - [n1, role, {role: leader, term: 2}, {time_ms: 800}]
     - [n1, commit, {index: 2, term: 2, entry_term: 2}, {time_ms: 900}]
     - [n0, role, {role: follower, term: 1}, {time_ms: 1400}]
-  twin_trace: {3: [n0, role, {role: follower, term: 1}, {time_ms: 3900}]}
+  trace_change: {3: [n0, role, {role: follower, term: 1}, {time_ms: 3900}]}
 - anomaly: disturbed-leader   # n2 stands for election for the fourth time, or asks nobody to vote
   ops: []
   trace:
@@ -86,7 +86,7 @@
     - [n2, role, {role: candidate, term: 4}, {time_ms: 1700}]
     - [n0, commit, {index: 4, term: 1, entry_term: 1}, {time_ms: 1800}]
     - [n2, role, {role: follower, term: 5}, {time_ms: 1900}]
-  twin_trace: {8: [n2, role, {role: candidate, term: 5}, {time_ms: 1900}]}
+  trace_change: {8: [n2, role, {role: candidate, term: 5}, {time_ms: 1900}]}
 - anomaly: dead-successor     # n1 went down just before the transfer, or long before
   ops:
     - [nemesis, info, request, null, {fault: 0, phase: start, targets: [n0], takes: []}, {time_ms: 5000}]
@@ -95,4 +95,4 @@
     - [n1, started, {}, {time_ms: 0}]
     - [n0, role, {role: leader, term: 1}, {time_ms: 100}]
     - [n1, killed, {}, {time_ms: 4900}]
-  twin_trace: {2: [n1, killed, {}, {time_ms: 1000}]}
+  trace_change: {2: [n1, killed, {}, {time_ms: 1000}]}

@@ -4,21 +4,21 @@
     - [0, ok, grant, x, {lease: a}, {time_ms: 10}]
     - [1, invoke, grant, x, {ttl_ms: 1000}, {time_ms: 500}]
     - [1, ok, grant, x, {lease: b}, {time_ms: 1001}]
-  twin: {3: [1, ok, grant, x, {lease: b}, {time_ms: 999}]}
+  change: {3: [1, ok, grant, x, {lease: b}, {time_ms: 999}]}
 - anomaly: use-after-expiry   # granted at 10 ms at the latest, so over at 1010 ms
   ops:
     - [0, invoke, grant, x, {ttl_ms: 1000}, {time_ms: 0}]
     - [0, ok, grant, x, {lease: a}, {time_ms: 10}]
     - [0, invoke, write, x, {lease: a}, {time_ms: 1010}]
     - [0, ok, write, x, null, {time_ms: 1020}]
-  twin: {2: [0, invoke, write, x, {lease: a}, {time_ms: 1011}]}
+  change: {2: [0, invoke, write, x, {lease: a}, {time_ms: 1011}]}
 - anomaly: renewed-after-expiry
   ops:
     - [0, invoke, grant, x, {ttl_ms: 1000}, {time_ms: 0}]
     - [0, ok, grant, x, {lease: a}, {time_ms: 10}]
     - [0, invoke, renew, x, {lease: a}, {time_ms: 1500}]
     - [0, fail, renew, x, null, {time_ms: 1510}]
-  twin: {3: [0, ok, renew, x, null, {time_ms: 1510}]}
+  change: {3: [0, ok, renew, x, null, {time_ms: 1510}]}
 - anomaly: outlived-lease
   ops:
     - [0, invoke, grant, x, {ttl_ms: 1000}, {time_ms: 0}]
@@ -27,7 +27,7 @@
     - [0, ok, put, x, null]
     - [1, invoke, read, x, null, {time_ms: 1500}]
     - [1, ok, read, x, null]
-  twin: {5: [1, ok, read, x, 7]}
+  change: {5: [1, ok, read, x, 7]}
 - anomaly: expired-early
   ops:
     - [0, invoke, grant, x, {ttl_ms: 1000}, {time_ms: 0}]
@@ -36,4 +36,4 @@
     - [0, ok, put, x, null]
     - [1, invoke, read, x, null, {time_ms: 500}]
     - [1, ok, read, x, 7]
-  twin: {5: [1, ok, read, x, null]}
+  change: {5: [1, ok, read, x, null]}

@@ -9,7 +9,7 @@
     - [n1, started, {}]
     - [n0, member, {member: n1, state: dead, incarnation: 1, from: n0}, {time_ms: 800}]
     - [n0, member, {member: n1, state: alive, incarnation: 2, from: n1}, {time_ms: 1000}]
-  twin_trace: {3: null}
+  trace_change: {3: null}
 - anomaly: dead-seen-alive
   options: {settle_s: 1}
   ops:
@@ -19,7 +19,7 @@
     - [n1, started, {}]
     - [n1, panic, {why: its disk is full}, {time_ms: 100}]
     - [n0, member, {member: n1, state: dead, incarnation: 1, from: n0}, {time_ms: 800}]
-  twin_trace: {3: [n0, member, {member: n1, state: suspect, incarnation: 1, from: n0}, {time_ms: 800}]}
+  trace_change: {3: [n0, member, {member: n1, state: suspect, incarnation: 1, from: n0}, {time_ms: 800}]}
 - anomaly: back-from-the-dead  # n1 is down: what it said before it was killed is no news of it
   options: {settle_s: 1}
   ops:
@@ -31,7 +31,7 @@
     - [n0, member, {member: n1, state: dead, incarnation: 4, from: n0}, {time_ms: 300}]
     - [n0, member, {member: n1, state: alive, incarnation: 5, from: n2}, {time_ms: 400}]
     - [n0, member, {member: n1, state: dead, incarnation: 5, from: n0}, {time_ms: 900}]
-  twin_trace: {4: [n0, member, {member: n1, state: alive, incarnation: 4, from: n2}, {time_ms: 400}]}
+  trace_change: {4: [n0, member, {member: n1, state: alive, incarnation: 4, from: n2}, {time_ms: 400}]}
 - anomaly: false-positive      # n1 ran all the time; n2 is the slow one
   options: {settle_s: 1, false_positives_max: 0}
   ops:
@@ -43,7 +43,7 @@
     - [n1, started, {}]
     - [n0, member, {member: n1, state: dead, incarnation: 1, from: n2}, {time_ms: 800}]
     - [n0, member, {member: n1, state: alive, incarnation: 2, from: n1}, {time_ms: 850}]
-  twin: {0: [nemesis, info, resource, null, {fault: 0, phase: start, targets: [n2]}, {time_ms: 100}]}
+  change: {0: [nemesis, info, resource, null, {fault: 0, phase: start, targets: [n2]}, {time_ms: 100}]}
 - anomaly: older-incarnation   # n0 knows n1 by incarnation 3; what was said of it before that is out of date
   options: {settle_s: 1}
   ops:
@@ -54,4 +54,4 @@
     - [n0, member, {member: n1, state: alive, incarnation: 3, from: n1}, {time_ms: 300}]
     - [n0, member, {member: n1, state: suspect, incarnation: 3, from: n2}, {time_ms: 400}]
     - [n0, member, {member: n1, state: alive, incarnation: 4, from: n1}, {time_ms: 500}]
-  twin_trace: {3: [n0, member, {member: n1, state: suspect, incarnation: 2, from: n2}, {time_ms: 400}]}
+  trace_change: {3: [n0, member, {member: n1, state: suspect, incarnation: 2, from: n2}, {time_ms: 400}]}

@@ -7,7 +7,7 @@
     - [1, info, add, null, -5]
     - [2, invoke, read, null, null]
     - [2, ok, read, null, -3]
-  twin: {5: [2, ok, read, null, 0]}
+  change: {5: [2, ok, read, null, 0]}
 - anomaly: impossible-value
   ops:
     - [0, invoke, add, null, 2]
@@ -15,4 +15,4 @@
     - [nemesis, info, phase, null, {name: final}]
     - [2, invoke, read, null, null, {node: n1}]
     - [2, ok, read, null, 2, {node: n1}]
-  twin: {4: [2, ok, read, null, 0, {node: n1}]}
+  change: {4: [2, ok, read, null, 0, {node: n1}]}

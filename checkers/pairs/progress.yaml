@@ -7,14 +7,14 @@
     - [0, ok, write, x, 1, {time_ms: 1200}]
     - [0, invoke, write, x, 2, {time_ms: 1690}]
     - [0, ok, write, x, 2, {time_ms: 1700}]
-  twin: {3: [0, fail, write, x, 1, {time_ms: 1200}]}
+  change: {3: [0, fail, write, x, 1, {time_ms: 1200}]}
 - anomaly: no-progress-after-heal
   ops:
     - [nemesis, info, kill, null, {fault: 0, phase: start, targets: [n0]}]
     - [nemesis, info, kill, null, {fault: 0, phase: stop, targets: [n0]}, {time_ms: 1000}]
     - [0, invoke, write, x, 1, {time_ms: 1100}]
     - [0, ok, write, x, 1, {time_ms: 3200}]
-  twin: {3: [0, info, write, x, 1, {time_ms: 3200}]}
+  change: {3: [0, info, write, x, 1, {time_ms: 3200}]}
 - anomaly: dead-node          # n1 is asked three times, later than 2 s after the heal, and never answers
   ops:
     - [nemesis, info, kill, null, {fault: 0, phase: start, targets: [n1]}]
@@ -27,7 +27,7 @@
     - [1, fail, read, x, null, {node: n1, error: no answer}]
     - [1, invoke, read, x, null, {node: n1}]
     - [1, ok, read, x, 1, {node: n1}]
-  twin: {9: [1, fail, read, x, null, {node: n1, error: no answer}]}
+  change: {9: [1, fail, read, x, null, {node: n1, error: no answer}]}
 - anomaly: dead-key
   ops:
     - [0, invoke, write, x, 1]
@@ -38,7 +38,7 @@
     - [0, fail, write, y, 1, {error: 11}]
     - [0, invoke, write, y, 1]
     - [0, ok, write, y, 1]
-  twin: {7: [0, fail, write, y, 1, {error: 11}]}
+  change: {7: [0, fail, write, y, 1, {error: 11}]}
 - anomaly: slow-after-heal    # two operations a second before the fault, and then one in five seconds, or fewer
   ops:
     - &ask [0, invoke, write, x, 1]
@@ -93,7 +93,7 @@
     - [0, ok, write, x, 1, {time_ms: 33000}]
     - [0, invoke, write, x, 1, {time_ms: 33000}]
     - [0, ok, write, x, 1, {time_ms: 38000}]
-  twin: {51: [0, info, write, x, 1, {time_ms: 38000}]}
+  change: {51: [0, info, write, x, 1, {time_ms: 38000}]}
 - anomaly: quorum-unavailable # n2 stays down; n0 and n1 serve reads, and no write for longer than the 1 s allowed
   options: {nodes: [n0, n1, n2], may_fail: 1, allowance_s: 1, answers: false}
   ops:
@@ -107,7 +107,7 @@
     - [1, info, write, x, 2, {time_ms: 2300, node: n1, error: no answer in time}]
     - [2, invoke, write, x, 3, {node: n0}]
     - [2, ok, write, x, 3, {time_ms: 2900, node: n0}]
-  twin: {9: [2, info, write, x, 3, {time_ms: 2900, node: n0, error: no answer in time}]}
+  change: {9: [2, info, write, x, 3, {time_ms: 2900, node: n0, error: no answer in time}]}
 - anomaly: quorum-unavailable # writes need no quorum, so they do not show that claims are served
   options: {nodes: [n0, n1, n2], may_fail: 1, allowance_s: 1, answers: false, local_operations: [write]}
   ops:
@@ -121,7 +121,7 @@
     - [1, info, claim, x, 2, {time_ms: 2300, node: n1, error: no answer in time}]
     - [2, invoke, claim, x, 3, {node: n0}]
     - [2, ok, claim, x, 3, {time_ms: 2900, node: n0}]
-  twin: {9: [2, info, claim, x, 3, {time_ms: 2900, node: n0, error: no answer in time}]}
+  change: {9: [2, info, claim, x, 3, {time_ms: 2900, node: n0, error: no answer in time}]}
 - anomaly: node-unavailable   # n2 stays down; n0 serves writes, and n1 does not
   options: {nodes: [n0, n1, n2], may_fail: 1, allowance_s: 1}
   ops:
@@ -135,4 +135,4 @@
     - [1, info, write, x, 3, {time_ms: 2300, node: n1, error: no answer in time}]
     - [2, invoke, write, x, 4, {node: n1}]
     - [2, ok, write, x, 4, {time_ms: 2900, node: n1}]
-  twin: {9: [2, info, write, x, 4, {time_ms: 2900, node: n1, error: no answer in time}]}
+  change: {9: [2, info, write, x, 4, {time_ms: 2900, node: n1, error: no answer in time}]}

@@ -8,7 +8,7 @@
     - [1, ok, dequeue, null, 2]
     - [1, invoke, dequeue, null, null]
     - [1, ok, dequeue, null, 1]
-  twin: {7: [1, ok, dequeue, null, 3]}
+  change: {7: [1, ok, dequeue, null, 3]}
 - anomaly: duplicated
   ops: *queue
-  twin: {7: [1, ok, dequeue, null, 2]}
+  change: {7: [1, ok, dequeue, null, 2]}

@@ -8,7 +8,7 @@
     - [n0, started, {}]
     - [n0, usage, {data_bytes: 900, log_bytes: 70, sent_bytes: 500000}, {time_ms: 30000}]
     - [n0, usage, {data_bytes: 900, log_bytes: 70, sent_bytes: 501000}, {time_ms: 31000}]
-  twin_trace: {2: [n0, usage, {data_bytes: 900, log_bytes: 70, sent_bytes: 600000}, {time_ms: 31000}]}
+  trace_change: {2: [n0, usage, {data_bytes: 900, log_bytes: 70, sent_bytes: 600000}, {time_ms: 31000}]}
 - anomaly: still-growing
   nodes: [n0, n1]
   ops:
@@ -19,4 +19,4 @@
     - [n0, started, {}]
     - [n0, usage, {data_bytes: 900, log_bytes: 70000, sent_bytes: 5000}, {time_ms: 10000}]
     - [n0, usage, {data_bytes: 900, log_bytes: 70000, sent_bytes: 9000}, {time_ms: 30000}]
-  twin_trace: {2: [n0, usage, {data_bytes: 900, log_bytes: 99000, sent_bytes: 9000}, {time_ms: 30000}]}
+  trace_change: {2: [n0, usage, {data_bytes: 900, log_bytes: 99000, sent_bytes: 9000}, {time_ms: 30000}]}

@@ -5,7 +5,7 @@
     - [nemesis, info, phase, null, {name: final}]
     - [1, invoke, read, null, null, {node: n1}]
     - [1, ok, read, null, [1], {node: n1}]
-  twin: {4: [1, ok, read, null, [], {node: n1}]}
+  change: {4: [1, ok, read, null, [], {node: n1}]}
 - anomaly: stale
   options: {linearizable: true}
   ops: &reads
@@ -15,17 +15,17 @@
     - [1, ok, read, null, [1]]
     - [1, invoke, read, null, null]
     - [1, ok, read, null, [1]]
-  twin: {3: [1, ok, read, null, []]}
+  change: {3: [1, ok, read, null, []]}
 - anomaly: lost
   options: {linearizable: true}
   ops: *reads
-  twin: {5: [1, ok, read, null, []]}
+  change: {5: [1, ok, read, null, []]}
 - anomaly: unexpected
   ops: *reads
-  twin: {5: [1, ok, read, null, [1, 2]]}
+  change: {5: [1, ok, read, null, [1, 2]]}
 - anomaly: duplicated
   ops: *reads
-  twin: {5: [1, ok, read, null, [1, 1]]}
+  change: {5: [1, ok, read, null, [1, 1]]}
 - anomaly: resurrected
   options: {linearizable: true}
   ops:
@@ -37,4 +37,4 @@
     - [0, ok, remove, null, 1]
     - [1, invoke, read, null, null]
     - [1, ok, read, null, []]
-  twin: {7: [1, ok, read, null, [1]]}
+  change: {7: [1, ok, read, null, [1]]}

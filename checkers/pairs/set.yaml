@@ -6,7 +6,7 @@
     - [0, info, add, null, 2]
     - [1, invoke, read, null, null]
     - [1, ok, read, null, [1, 2]]
-  twin: {5: [1, ok, read, null, [2]]}
+  change: {5: [1, ok, read, null, [2]]}
 - anomaly: unexpected
   ops: *set
-  twin: {3: [0, fail, add, null, 2]}
+  change: {3: [0, fail, add, null, 2]}

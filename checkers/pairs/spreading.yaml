@@ -6,4 +6,4 @@
   trace:
     - [n0, update, {id: "n0:1", f: add, value: 5}, {time_ms: 200}]
     - [n1, learned, {id: "n0:1", from: n0}, {time_ms: 1500}]
-  twin_trace: {1: [n1, learned, {id: "n0:1", from: n0}, {time_ms: 1700}]}
+  trace_change: {1: [n1, learned, {id: "n0:1", from: n0}, {time_ms: 1700}]}

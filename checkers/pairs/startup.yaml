@@ -6,7 +6,7 @@
     - [n0, started, {}]
     - [n0, role, {role: leader, term: 1}]
     - [n1, started, {}, {time_ms: 10900}]
-  twin_trace: {2: null}
+  trace_change: {2: null}
 - anomaly: stuck-startup
   ops:
     - [0, invoke, read, x, null, {time_ms: 11000}]
@@ -16,7 +16,7 @@
     - [n0, killed, {}, {time_ms: 500}]
     - [n0, started, {}, {time_ms: 600}]
     - [n0, role, {role: follower, term: 1}, {time_ms: 700}]
-  twin_trace: {4: [n0, paused, {}, {time_ms: 700}]}
+  trace_change: {4: [n0, paused, {}, {time_ms: 700}]}
 - anomaly: panic
   ops: []
   trace:
@@ -24,7 +24,7 @@
     - [n0, role, {role: leader, term: 1}]
     - [n0, panic, {why: the log is corrupt at byte 17}]
     - [n0, started, {}]
-  twin_trace: {3: null}
+  trace_change: {3: null}
 - anomaly: exception
   ops: []
   trace:
@@ -33,7 +33,7 @@
     - [n0, panic, {why: "OSError: no space left", cause: disk}]
     - [n0, started, {}]
     - [n0, role, {role: follower, term: 1}]
-  twin_trace: {2: [n0, panic, {why: AssertionError, cause: exception}]}
+  trace_change: {2: [n0, panic, {why: AssertionError, cause: exception}]}
 - anomaly: panic-loop
   ops: []
   trace:
@@ -46,4 +46,4 @@
     - [n0, panic, {why: no}]
     - [n0, started, {}]
     - [n0, role, {role: follower, term: 1}]
-  twin_trace: {3: [n0, resumed, {}]}
+  trace_change: {3: [n0, resumed, {}]}

@@ -9,4 +9,4 @@
     - [n1, apply, {index: 1, state: 0}]
     - [n1, apply, {index: 2, state: 5}]
     - [n1, apply, {index: 3, state: 77}]
-  twin_trace: {6: [n1, apply, {index: 3, state: 78}]}
+  trace_change: {6: [n1, apply, {index: 3, state: 78}]}

@@ -3,4 +3,4 @@
   trace:
     - [n0, started, {}]
     - [n0, role, {role: leader, term: 1}]
-  twin_trace: {1: [n0, storm, {limit: 30000, sample_ns: 12000000, seen: {n0 sent append_entries to n1: 9000}}]}
+  trace_change: {1: [n0, storm, {limit: 30000, sample_ns: 12000000, seen: {n0 sent append_entries to n1: 9000}}]}

@@ -6,7 +6,7 @@
   trace:
     - [n0, role, {role: leader, term: 1}]
     - [n1, role, {role: leader, term: 2}, {time_ms: 700}]
-  twin_trace: {1: [n0, role, {role: leader, term: 2}, {time_ms: 1000}]}
+  trace_change: {1: [n0, role, {role: leader, term: 2}, {time_ms: 1000}]}
 - anomaly: standstill         # one answer while the leader was cut off from the majority, or none for three seconds
   options: {patience_s: 2}
   ops:
@@ -47,7 +47,7 @@
     - [nemesis, info, partition, null, {fault: 0, phase: stop, evidence: {bit: true}}, {time_ms: 4400}]
     - *n0
     - [0, ok, read, x, 1]
-  twin: {12: [2, fail, read, x, null, {time_ms: 2500, error: no answer}]}
+  change: {12: [2, fail, read, x, null, {time_ms: 2500, error: no answer}]}
   trace:
     - [n0, role, {role: leader, term: 1}]
     - [n1, role, {role: leader, term: 2}, {time_ms: 2400}]

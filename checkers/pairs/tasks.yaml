@@ -10,7 +10,7 @@
     - [2, invoke, claim, null, {holder: w2, lease_ms: 500}]
     - [2, ok, claim, null, {name: b, token: 2}]
     - [1, info, done, a, {token: 1}]
-  twin: {9: [1, fail, done, a, {token: 1}]}
+  change: {9: [1, fail, done, a, {token: 1}]}
 - anomaly: two-holders
   ops: &late
     - [0, invoke, add, a, {}]
@@ -21,7 +21,7 @@
     - [2, ok, claim, null, {name: a, token: 2}, {time_ms: 560}]
     - [1, invoke, done, a, {token: 1}]
     - [1, fail, done, a, {token: 1}]
-  twin: {5: [2, ok, claim, null, {name: a, token: 2}, {time_ms: 440}]}
+  change: {5: [2, ok, claim, null, {name: a, token: 2}, {time_ms: 440}]}
 - anomaly: token-not-monotonic
   ops:
     - [0, invoke, add, a, {}]
@@ -32,10 +32,10 @@
     - [1, ok, release, a, {token: 2}]
     - [2, invoke, claim, null, {holder: w2, lease_ms: 500}]
     - [2, ok, claim, null, {name: a, token: 3}]
-  twin: {7: [2, ok, claim, null, {name: a, token: 1}]}
+  change: {7: [2, ok, claim, null, {name: a, token: 1}]}
 - anomaly: stale-token-accepted
   ops: *late
-  twin: {7: [1, ok, done, a, {token: 1}]}
+  change: {7: [1, ok, done, a, {token: 1}]}
 - anomaly: stale-token-accepted
   ops:
     - [0, invoke, add, a, {}]
@@ -46,7 +46,7 @@
     - [2, ok, tasks, null, []]
     - [1, invoke, renew, a, {token: 1, lease_ms: 500}]
     - [1, fail, renew, a, {token: 1, lease_ms: 500}]
-  twin: {7: [1, ok, renew, a, {token: 1, lease_ms: 500}]}
+  change: {7: [1, ok, renew, a, {token: 1, lease_ms: 500}]}
 - anomaly: finished-twice
   ops: &finished
     - [0, invoke, add, a, {}]
@@ -61,16 +61,16 @@
     - [2, ok, claim, null, null]
     - [2, invoke, tasks, null, null]
     - [2, ok, tasks, null, [{name: a, state: done}]]
-  twin: {7: [1, ok, done, a, {token: 1, result: another}]}
+  change: {7: [1, ok, done, a, {token: 1, result: another}]}
 - anomaly: reopened
   ops: *finished
-  twin: {9: [2, ok, claim, null, {name: a, token: 2}]}
+  change: {9: [2, ok, claim, null, {name: a, token: 2}]}
 - anomaly: reopened
   ops: *finished
-  twin: {11: [2, ok, tasks, null, [{name: a, state: ready}]]}
+  change: {11: [2, ok, tasks, null, [{name: a, state: ready}]]}
 - anomaly: lost-task
   ops: *finished
-  twin: {11: [2, ok, tasks, null, []]}
+  change: {11: [2, ok, tasks, null, []]}
 - anomaly: held-by-nobody
   ops:
     - [0, invoke, add, a, {}]
@@ -83,7 +83,7 @@
     - [1, info, claim, null, {holder: w1, lease_ms: 500}]
     - [2, invoke, tasks, null, {state: claimed}]
     - [2, ok, tasks, null, [{name: a, state: claimed, holder: w1, token: 1}, {name: b, state: claimed, holder: w1, token: 2}]]
-  twin: {7: [1, ok, claim, null, null]}
+  change: {7: [1, ok, claim, null, null]}
 - anomaly: withheld
   options: {settle_s: 1}
   ops:
@@ -93,7 +93,7 @@
     - [1, ok, claim, null, {name: a, token: 1}]
     - [2, invoke, claim, null, {holder: w2, lease_ms: 500}, {time_ms: 1500}]
     - [2, ok, claim, null, null]
-  twin: {4: [2, invoke, claim, null, {holder: w2, lease_ms: 500}, {time_ms: 1600}]}
+  change: {4: [2, invoke, claim, null, {holder: w2, lease_ms: 500}, {time_ms: 1600}]}
 - anomaly: claimed-too-early
   ops:
     - [0, invoke, create, null, {tasks: [{name: a}, {name: b}]}]
@@ -104,7 +104,7 @@
     - [0, info, edit, b, null]
     - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
     - [1, ok, claim, null, {name: b, token: 1}]
-  twin: {5: [0, fail, edit, b, null]}
+  change: {5: [0, fail, edit, b, null]}
 - anomaly: cycle-accepted
   ops:
     - [0, invoke, create, null, {tasks: [{name: a}, {name: b, after: [a]}, {name: c}]}]
@@ -115,7 +115,7 @@
     - [0, info, edit, b, null]
     - [1, invoke, edit, a, {after: [b]}]
     - [1, ok, edit, a, null]
-  twin: {5: [0, fail, edit, b, null]}
+  change: {5: [0, fail, edit, b, null]}
 - anomaly: claimed-too-early
   ops:
     - [0, invoke, add, a, {}]
@@ -126,7 +126,7 @@
     - [1, invoke, postpone, a, {token: 1, tasks: [{name: b}]}]
     - [1, ok, postpone, a, null]
     - [2, ok, claim, null, {name: b, token: 2}]
-  twin: {7: [2, ok, claim, null, {name: a, token: 2}]}
+  change: {7: [2, ok, claim, null, {name: a, token: 2}]}
 - anomaly: cancel-ignored
   ops:
     - [0, invoke, add, a, {}]
@@ -137,7 +137,7 @@
     - [0, ok, cancel, a, {}]
     - [1, invoke, done, a, {token: 1}]
     - [1, fail, done, a, {token: 1}]
-  twin: {7: [1, ok, done, a, {token: 1}]}
+  change: {7: [1, ok, done, a, {token: 1}]}
 - anomaly: cancel-ignored
   ops:
     - [0, invoke, add, a, {}]
@@ -148,7 +148,7 @@
     - [0, ok, cancel, a, {}]
     - [2, invoke, tasks, null, null]
     - [2, ok, tasks, null, [{name: a, state: cancelled}]]
-  twin: {7: [2, ok, tasks, null, [{name: a, state: ready}]]}
+  change: {7: [2, ok, tasks, null, [{name: a, state: ready}]]}
 - anomaly: cancel-ignored
   ops:
     - [0, invoke, add, a, {}]
@@ -159,7 +159,7 @@
     - [1, invoke, done, a, {token: 1}]
     - [1, ok, done, a, {token: 1}]
     - [0, fail, cancel, a, {}]
-  twin: {7: [0, ok, cancel, a, {}]}
+  change: {7: [0, ok, cancel, a, {}]}
 - anomaly: cancel-ignored
   ops:
     - [0, invoke, create, null, {tasks: [{name: a}, {name: b, after: [a]}]}]
@@ -170,7 +170,7 @@
     - [0, info, edit, b, null]
     - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
     - [1, ok, claim, null, {name: b, token: 1}]
-  twin: {4: [0, invoke, edit, b, {not_after: [a]}]}
+  change: {4: [0, invoke, edit, b, {not_after: [a]}]}
 - anomaly: half-added
   ops:
     - [0, invoke, create, null, {tasks: [{name: a}, {name: b}]}]
@@ -179,7 +179,7 @@
     - [1, ok, claim, null, {name: a, token: 1}]
     - [2, invoke, tasks, null, null]
     - [2, ok, tasks, null, [{name: a, state: claimed, holder: w1, token: 1}, {name: b, state: ready}]]
-  twin: {5: [2, ok, tasks, null, [{name: a, state: claimed, holder: w1, token: 1}]]}
+  change: {5: [2, ok, tasks, null, [{name: a, state: claimed, holder: w1, token: 1}]]}
 - anomaly: lost-task
   ops: &purged
     - [0, invoke, create, null, {tasks: [{name: a}, {name: b}]}]
@@ -192,10 +192,10 @@
     - [0, ok, purge, null, {purged: [a]}]
     - [2, invoke, tasks, null, null]
     - [2, ok, tasks, null, [{name: b, state: ready}]]
-  twin: {7: [0, ok, purge, null, {purged: [a, b]}]}
+  change: {7: [0, ok, purge, null, {purged: [a, b]}]}
 - anomaly: lost-task
   ops: *purged
-  twin: {7: [0, ok, purge, null, {purged: []}]}
+  change: {7: [0, ok, purge, null, {purged: []}]}
 - anomaly: retried-too-soon
   ops:
     - [0, invoke, create, null, {tasks: [{name: a, backoff_ms: 200}]}]
@@ -206,7 +206,7 @@
     - [1, ok, fail, a, {token: 1}]
     - [2, invoke, claim, null, {holder: w2, lease_ms: 500}]
     - [2, ok, claim, null, {name: a, token: 2}, {time_ms: 290}]
-  twin: {7: [2, ok, claim, null, {name: a, token: 2}, {time_ms: 270}]}
+  change: {7: [2, ok, claim, null, {name: a, token: 2}, {time_ms: 270}]}
 - anomaly: two-holders
   ops:
     - [0, invoke, create, null, {tasks: [{name: a, timeout_ms: 100}]}]
@@ -215,4 +215,4 @@
     - [1, ok, claim, null, {name: a, token: 1}]
     - [2, invoke, claim, null, {holder: w2, lease_ms: 500}]
     - [2, ok, claim, null, {name: a, token: 2}, {time_ms: 120}]
-  twin: {5: [2, ok, claim, null, {name: a, token: 2}, {time_ms: 60}]}
+  change: {5: [2, ok, claim, null, {name: a, token: 2}, {time_ms: 60}]}

@@ -14,4 +14,4 @@
     - [n1, learned, {id: "n0:3", from: n0}]
     - [n0, forgot, {id: "n0:2"}]
     - [n1, forgot, {id: "n0:2"}]
-  twin_trace: {9: null}
+  trace_change: {9: null}

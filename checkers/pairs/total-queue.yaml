@@ -8,10 +8,10 @@
     - [1, ok, dequeue, null, 1]
     - [1, invoke, drain, null, null]
     - [1, ok, drain, null, [2]]
-  twin: {7: [1, ok, drain, null, [3]]}
+  change: {7: [1, ok, drain, null, [3]]}
 - anomaly: duplicated
   ops: *queue
-  twin: {7: [1, ok, drain, null, [1]]}
+  change: {7: [1, ok, drain, null, [1]]}
 - anomaly: lost
   ops: *queue
-  twin: {5: [1, fail, dequeue, null, null]}
+  change: {5: [1, fail, dequeue, null, null]}

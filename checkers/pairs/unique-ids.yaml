@@ -4,4 +4,4 @@
     - [0, ok, generate, null, a]
     - [1, invoke, generate, null, null]
     - [1, ok, generate, null, b]
-  twin: {3: [1, ok, generate, null, a]}
+  change: {3: [1, ok, generate, null, a]}

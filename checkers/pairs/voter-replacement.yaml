@@ -1,4 +1,4 @@
-- anomaly: healthy-voter-replaced   # n2 is removed; in the twin it was not down during the waiting time
+- anomaly: healthy-voter-replaced   # n2 is removed; in the modified history it was not down during the waiting time
   options: &options {replace_after_s: 2, contact_s: 1, allowance_s: 1, simulated: true}
   ops: []
   trace:
@@ -7,8 +7,8 @@
     - [n0, role, {role: leader, term: 1}]
     - [n2, killed, {}, {time_ms: 1000}]
     - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
-  twin_trace: {3: null}
-- anomaly: healthy-voter-replaced   # the twin's partition spares the link between n2 and the leader
+  trace_change: {3: null}
+- anomaly: healthy-voter-replaced   # the modified history's partition spares the link between n2 and the leader
   options: *options
   ops:
     - [nemesis, info, partition, null, {fault: 0, phase: start, targets: [n2], detail: {groups: [[n2], [n0]]}}, {time_ms: 1000}]
@@ -17,9 +17,9 @@
     - [n2, started, {}]
     - [n0, role, {role: leader, term: 1}]
     - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
-  twin:
+  change:
     0: [nemesis, info, partition, null, {fault: 0, phase: start, targets: [n2], detail: {groups: [[n2], [n1]]}}, {time_ms: 1000}]
-- anomaly: healthy-voter-replaced   # the twin's pause ended before the waiting time began
+- anomaly: healthy-voter-replaced   # the modified history's pause ended before the waiting time began
   options: *options
   ops:
     - [nemesis, info, pause, null, {fault: 0, phase: start, targets: [n2]}, {time_ms: 500}]
@@ -29,8 +29,8 @@
     - [n2, started, {}]
     - [n0, role, {role: leader, term: 1}]
     - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
-  twin: {1: [nemesis, info, pause, null, {fault: 0, phase: stop, targets: [n2]}, {time_ms: 1900}]}
-- anomaly: dead-node-promoted       # n3 died too recently for the leader to know; in the twin, long ago
+  change: {1: [nemesis, info, pause, null, {fault: 0, phase: stop, targets: [n2]}, {time_ms: 1900}]}
+- anomaly: dead-node-promoted       # n3 died too recently for the leader to know; in the modified history, long ago
   options: *options
   ops: []
   trace:
@@ -39,8 +39,8 @@
     - [n0, role, {role: leader, term: 1}]
     - [n3, killed, {}, {time_ms: 3100}]
     - [n0, members, {index: 5, voters: [n0], learners: [n3]}, {time_ms: 4000}]
-  twin_trace: {3: [n3, killed, {}, {time_ms: 2900}]}
-- anomaly: voter-not-replaced       # n2 stays a voter; only in the twin is the spare n3 in contact with the leader
+  trace_change: {3: [n3, killed, {}, {time_ms: 2900}]}
+- anomaly: voter-not-replaced       # n2 stays a voter; only in the modified history is the spare n3 in contact with the leader
   options: *options
   ops:
     - [0, invoke, read, x, null, {time_ms: 5000}]
@@ -52,8 +52,8 @@
     - [n0, role, {role: leader, term: 1}]
     - [n3, contact, {cut_off: true, leader: ""}]
     - [n0, member, {member: n2, state: dead}, {time_ms: 1000}]
-  twin_trace: {5: [n3, contact, {cut_off: false, leader: n0}]}
-- anomaly: voter-not-replaced       # two voters are left; in the twin for longer than allowed
+  trace_change: {5: [n3, contact, {cut_off: false, leader: n0}]}
+- anomaly: voter-not-replaced       # two voters are left; in the modified history for longer than allowed
   options: *options
   ops:
     - [0, invoke, read, x, null, {time_ms: 2900}]
@@ -64,8 +64,8 @@
     - [n0, members, {index: 5, voters: [n0, n1]}]
     - [n0, role, {role: leader, term: 1}]
     - [n3, contact, {cut_off: false, leader: n0}]
-  twin: {0: [0, invoke, read, x, null, {time_ms: 3100}]}
-- anomaly: voter-not-replaced       # after its restart the leader must find n2 dead again, as it does in the twin
+  change: {0: [0, invoke, read, x, null, {time_ms: 3100}]}
+- anomaly: voter-not-replaced       # after its restart the leader must find n2 dead again, as it does in the modified history
   options: *options
   ops:
     - [0, invoke, read, x, null, {time_ms: 5000}]
@@ -78,8 +78,8 @@
     - [n0, role, {role: leader, term: 1}]
     - [n3, contact, {cut_off: false, leader: n0}]
     - [n0, member, {member: n2, state: dead}, {time_ms: 2500}]
-  twin_trace: {7: [n0, member, {member: n2, state: dead}, {time_ms: 1500}]}
-- anomaly: voter-not-replaced       # two voters are left, and only in the twin is no learner catching up
+  trace_change: {7: [n0, member, {member: n2, state: dead}, {time_ms: 1500}]}
+- anomaly: voter-not-replaced       # two voters are left, and only in the modified history is no learner catching up
   options: *options
   ops:
     - [0, invoke, read, x, null, {time_ms: 5000}]
@@ -90,8 +90,8 @@
     - [n0, members, {index: 5, voters: [n0, n1], learners: [n3]}]
     - [n0, role, {role: leader, term: 1}]
     - [n3, contact, {cut_off: false, leader: n0}]
-  twin_trace: {3: [n0, members, {index: 5, voters: [n0, n1]}]}
-- anomaly: healthy-voter-replaced   # a slow link may hold messages after it has healed; the twin's was elsewhere
+  trace_change: {3: [n0, members, {index: 5, voters: [n0, n1]}]}
+- anomaly: healthy-voter-replaced   # a slow link may hold messages after it has healed; the modified history's was elsewhere
   options: *options
   ops:
     - [nemesis, info, link, null, {fault: 0, phase: start, targets: [n2]}, {time_ms: 500}]
@@ -101,8 +101,8 @@
     - [n2, started, {}]
     - [n0, role, {role: leader, term: 1}]
     - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
-  twin: {0: [nemesis, info, link, null, {fault: 0, phase: start, targets: [n1]}, {time_ms: 500}]}
-- anomaly: healthy-voter-replaced   # the run is shorter than the waiting time; in the twin n2 was never down
+  change: {0: [nemesis, info, link, null, {fault: 0, phase: start, targets: [n1]}, {time_ms: 500}]}
+- anomaly: healthy-voter-replaced   # the run is shorter than the waiting time; in the modified history n2 was never down
   options: {replace_after_s: 300, simulated: true}
   ops: []
   trace:
@@ -111,8 +111,8 @@
     - [n0, role, {role: leader, term: 1}]
     - [n2, killed, {}, {time_ms: 1000}]
     - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
-  twin_trace: {3: null}
-- anomaly: voter-not-replaced       # n2 was dead, and was then removed from gossip; in the twin for too long
+  trace_change: {3: null}
+- anomaly: voter-not-replaced       # n2 was dead, and was then removed from gossip; in the modified history for too long
   options: *options
   ops:
     - [0, invoke, read, x, null, {time_ms: 3900}]
@@ -125,8 +125,8 @@
     - [n3, contact, {cut_off: false, leader: n0}]
     - [n0, member, {member: n2, state: dead}, {time_ms: 1000}]
     - [n0, member, {member: n2, state: left}, {time_ms: 2000}]
-  twin: {0: [0, invoke, read, x, null, {time_ms: 4100}]}
-- anomaly: voter-not-replaced       # one voter of three; only the twin has the two spares that it takes to grow
+  change: {0: [0, invoke, read, x, null, {time_ms: 4100}]}
+- anomaly: voter-not-replaced       # one voter of three; only the modified history has the two spares that it takes to grow
   options: {replace_after_s: 2, contact_s: 1, allowance_s: 1, simulated: true, voters: 3}
   ops:
     - [0, invoke, read, x, null, {time_ms: 5000}]
@@ -138,11 +138,11 @@
     - [n0, role, {role: leader, term: 1}]
     - [n1, contact, {cut_off: false, leader: n0}]
     - [n2, contact, {cut_off: true, leader: ""}]
-  twin_trace: {6: [n2, contact, {cut_off: false, leader: n0}]}
+  trace_change: {6: [n2, contact, {cut_off: false, leader: n0}]}
 - verdict: unknown
   why: no node reported its voters
   options: *options
   ops: []
   trace:
     - [n0, members, {index: 0, voters: [n0]}]
-  twin_trace: {0: null}
+  trace_change: {0: null}

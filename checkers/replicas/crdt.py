@@ -61,6 +61,7 @@ class Crdt(Running):
     summary = "Do replicas end up with the merge of all acknowledged updates?"
     guarantee = "Every node eventually merges all acknowledged updates."
     severity = Severity.CAUSE
+    checked_results = True
     accepts = (
         Option(
             "crdt",

@@ -3,7 +3,7 @@
 | module | what |
 |---|---|
 | well_formed | is the history well-formed? |
-| bite | did the faults have an effect? |
+| fault_effect | did the faults have an effect? |
 | hidden | which faults could show no effect because of another fault? |
 | earlier | did the faults have an effect, in old histories that do not state this? |
 | stats | did enough operations succeed? |

@@ -51,9 +51,10 @@ class ListAppend:
     functions = frozenset({"txn"})
     summary = "Do transactions on append-only lists satisfy an isolation level?"
     guarantee = "Transactions satisfy their isolation level."
+    initial_state = "empty"
     accepts = (shared.MODEL.using("the isolation level", DEFAULT),)
     anomalies = of_transactions(lambda name: name != "cyclic-versions")
-    lasting = True
+    final_violations = True
 
     def check(self, record: Record) -> Result:
         return judge(self.name, extract(columnar(record.history), "append"), record.options)
@@ -113,8 +114,8 @@ class NonCycleAnomalies:
         # for each element of each list: the transaction that appended it, or -1
         self.writer = np.where(found.writers >= 0, self.micro.txn[found.writers], -1)
         self.failed = (self.writer >= 0) & self.aborted[self.writer]
-        self.strange = np.flatnonzero(found.strange)
-        self.strange = self.strange[found.ambiguous[self.micro.key[self.strange]] < 0]
+        self.not_prefix = np.flatnonzero(found.not_prefix)
+        self.not_prefix = self.not_prefix[found.ambiguous[self.micro.key[self.not_prefix]] < 0]
 
     def judge(self) -> None:
         self._internal()
@@ -169,10 +170,10 @@ class NonCycleAnomalies:
         micro, found = self.micro, self.found
         read = found.updates
         good = np.flatnonzero((read >= 0) & (found.position >= 0))
-        good = good[found.strange[read[good]] == 0]
+        good = good[found.not_prefix[read[good]] == 0]
         inside = found.position[good] - found.offsets[micro.key[good]] < found.base[read[good]]
         odd = np.flatnonzero((read >= 0) & (found.met >= 0))
-        odd = odd[found.strange[read[odd]] != 0]
+        odd = odd[found.not_prefix[read[odd]] != 0]
         odd = (
             odd[[self.micro.value_of(int(m)) in self._list(int(read[m])) for m in odd.tolist()]]
             if len(odd)
@@ -212,7 +213,7 @@ class NonCycleAnomalies:
         """
         found = self.found
         garbage, twice = np.flatnonzero(found.writers == GARBAGE), np.flatnonzero(found.writers == TWICE)
-        if not len(garbage) and not len(twice) and not self.failed.any() and not len(self.strange):
+        if not len(garbage) and not len(twice) and not self.failed.any() and not len(self.not_prefix):
             return
         for at in self.out.add_indexes("garbage-read", garbage):
             m, element = self._at(at)
@@ -237,7 +238,7 @@ class NonCycleAnomalies:
             view(micro.key),
             view(found.places),
             view(found.base),
-            view(found.strange),
+            view(found.not_prefix),
             view(micro.history.pool.word),
             view(found.offsets),
             view(first),
@@ -306,19 +307,19 @@ class NonCycleAnomalies:
         applies.
         """
         found, micro = self.found, self.micro
-        if not len(self.strange):
+        if not len(self.not_prefix):
             return
-        twice = self.strange[found.oddities & 1 != 0]
+        twice = self.not_prefix[found.oddities & 1 != 0]
         for m in self.out.add_indexes("duplicate-elements", twice):
             self._duplicate(int(m))
-        garbage = self.strange[(found.oddities & 2 != 0) & (found.oddities & 1 == 0)]
+        garbage = self.not_prefix[(found.oddities & 2 != 0) & (found.oddities & 1 == 0)]
         for m in self.out.add_indexes("garbage-read", garbage):
             self._garbage(int(m), self._unknown_element(int(m)))
-        aborted = self.strange[found.oddities == ABORTED]
+        aborted = self.not_prefix[found.oddities == ABORTED]
         for m in self.out.add_indexes("G1a", aborted):
             append = self._failed_append(m)
             self._aborted(m, micro.value_of(append), self._txn(append))
-        for m in self.out.add_indexes("incompatible-order", self.strange[found.oddities == 0]):
+        for m in self.out.add_indexes("incompatible-order", self.not_prefix[found.oddities == 0]):
             self._incompatible(m)
 
     def _failed_append(self, m: int) -> int:
@@ -382,7 +383,7 @@ class NonCycleAnomalies:
     def _intermediate(self) -> None:
         """Report intermediate reads (G1b), which saw only some of another transaction's appends to a key."""
         found, micro = self.found, self.micro
-        reads = np.flatnonzero((found.span >= 1) & (found.strange == 0) & (found.ambiguous[micro.key] < 0))
+        reads = np.flatnonzero((found.span >= 1) & (found.not_prefix == 0) & (found.ambiguous[micro.key] < 0))
         last = found.writers[found.offsets[micro.key[reads]] + found.span[reads] - 1]
         bad = (last >= 0) & (found.later[last] == 1)
         bad &= (micro.txn[last] != micro.txn[reads]) & ~self.aborted[micro.txn[last]]
@@ -400,7 +401,10 @@ class NonCycleAnomalies:
         """Report lost updates: several transactions read the same version of a list, and each then appended to it."""
         found, micro = self.found, self.micro
         reads = np.flatnonzero(
-            (found.updated == 1) & (found.base >= 0) & (found.strange == 0) & (found.ambiguous[micro.key] < 0)
+            (found.updated == 1)
+            & (found.base >= 0)
+            & (found.not_prefix == 0)
+            & (found.ambiguous[micro.key] < 0)
         )
         place = found.offsets[micro.key[reads]] + micro.key[reads] + found.base[reads]
         order = np.argsort(place, kind="stable")
@@ -432,13 +436,13 @@ class NonCycleAnomalies:
         some = np.flatnonzero((found.updates >= 0) & (found.previous < 0))
         some = some[(found.closed[micro.key[some]] == 0) | (found.position[some] >= 0)]
         read = found.updates[some]
-        some = some[(found.strange[read] == 0) & (found.ambiguous[micro.key[some]] < 0)]
+        some = some[(found.not_prefix[read] == 0) & (found.ambiguous[micro.key[some]] < 0)]
         read, key = found.updates[some], micro.key[some]
         missed = found.after[found.offsets[key] + key + found.base[read]]
         between = (found.position[missed] < found.position[some]) | (found.position[some] < 0)
         # Exclude two transactions that read the same version, since they are already reported as a lost update.
         other = found.updates[missed]
-        lost_update = (other >= 0) & (found.base[other] == found.base[read]) & (found.strange[other] == 0)
+        lost_update = (other >= 0) & (found.base[other] == found.base[read]) & (found.not_prefix[other] == 0)
         bad = (missed >= 0) & (micro.txn[missed] != micro.txn[some]) & between & ~lost_update
         for m, over in self.out.add(
             "G-cursor", list(zip(some[bad].tolist(), missed[bad].tolist(), strict=True))

@@ -38,7 +38,7 @@ class ListReasons:
 
     def _reads(self, txn: int) -> list[int]:
         found = self._lists
-        return [m for m in self._micro.of(txn) if found.span[m] >= 0 and not found.strange[m]]
+        return [m for m in self._micro.of(txn) if found.span[m] >= 0 and not found.not_prefix[m]]
 
     def _unread(self, txn: int, key: int) -> int:
         """Return an append by ``txn`` to ``key`` that is missing from the key's longest read, or -1."""

@@ -55,7 +55,7 @@ class Lists(NamedTuple):
     """per read: whether its transaction appends to the key afterwards"""
     previous: Int32
     """per append: its transaction's previous append to the key"""
-    strange: Int8
+    not_prefix: Int8
     """per read: true if it is not a prefix of the key's longest read"""
     position: Int64
     """per append: its index in ``writers``, or -1 if the key's longest read lacks its element"""
@@ -113,9 +113,9 @@ def versions(micro: Micro, *, contradictions: bool = False, dirty: bool = False)
         span[contradicts] = _sizes(pool, places[contradicts])
     hashed, ambiguous, offsets, writers, position = _ordered(micro, places, words, elements, top)
 
-    strange, closed = np.zeros(len(base), np.uint8), (ambiguous >= 0).astype(np.uint8)
-    kernel.prefixes(*map(view, (micro.key, places, base, pool, elements, top, strange)))
-    odd = np.flatnonzero(strange).astype(np.int32)
+    not_prefix, closed = np.zeros(len(base), np.uint8), (ambiguous >= 0).astype(np.uint8)
+    kernel.prefixes(*map(view, (micro.key, places, base, pool, elements, top, not_prefix)))
+    odd = np.flatnonzero(not_prefix).astype(np.int32)
     odd = odd[ambiguous[micro.key[odd]] < 0]
     closed[micro.key[odd]] = 1
     failed = ((micro.f == APPEND) & (position < 0) & (micro.outcome[micro.txn] == FAIL)).astype(np.uint8)
@@ -136,7 +136,7 @@ def versions(micro: Micro, *, contradictions: bool = False, dirty: bool = False)
         updates,
         updated,
         previous,
-        strange,
+        not_prefix,
         position,
         places,
         words,
@@ -226,7 +226,7 @@ def edges(found: Lists) -> tuple[Int32, Int32, npt.NDArray[np.int8], int]:
     n, m, keys = len(micro), len(micro.f), micro.keys
     none = np.zeros(0, np.int32)
     src, dst, cls = none, none, np.zeros(0, np.int8)
-    did = micro.txn, micro.f, micro.key, found.base, found.span, found.strange, found.later
+    did = micro.txn, micro.f, micro.key, found.base, found.span, found.not_prefix, found.later
     order = found.updates, found.updated, found.position
     around = found.offsets, found.before, found.after
     while True:
@@ -250,7 +250,7 @@ def reads_from(found: Lists) -> ReadsFrom:
     """Build the reads-from relation: for each read, the transactions that appended the elements it returned."""
     micro = found.micro
     clear = found.closed[micro.key] == 0
-    seen = np.flatnonzero((found.span >= 0) & (found.strange == 0) & clear)
+    seen = np.flatnonzero((found.span >= 0) & (found.not_prefix == 0) & clear)
     low, shows = found.offsets[micro.key[seen]], found.span[seen]
     last = (micro.f == APPEND) & (found.later == 0) & (found.committed[micro.txn] == 1) & clear
     writes = np.flatnonzero(last)

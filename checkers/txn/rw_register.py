@@ -50,6 +50,7 @@ class RwRegister:
     functions = frozenset({"txn"})
     summary = "Do transactions on read-write registers satisfy an isolation level?"
     guarantee = "Transactions satisfy their isolation level."
+    initial_state = "nil"
     accepts = (
         shared.MODEL.using("the isolation level", DEFAULT),
         shared.INITIAL,
@@ -70,7 +71,7 @@ class RwRegister:
         ),
     )
     anomalies = of_transactions(lambda name: name not in _OF_LISTS)
-    lasting = True
+    final_violations = True
 
     def check(self, record: Record) -> Result:
         return judge(self.name, extract(columnar(record.history), "w"), record.options)

@@ -22,7 +22,7 @@ INSTEAD = {
     "sequential": "use --workload sessions, or --model strong-session-serializable for transactions",
 }
 
-MEASURES = frozenset({"stats", "availability", "bite"})
+MEASURES = frozenset({"stats", "availability", "fault-effect", "bite"})
 """Checkers that assess the test run, not the system. ``check`` rejects them as a model or workload."""
 
 

@@ -28,7 +28,7 @@ from harness.cli.check_request import Found, Request
 from harness.cli.histories import opened
 from harness.errors import UsageError, refused_file
 
-RUN_CHECKERS = frozenset({"stats", "availability", "progress", "bite"})
+RUN_CHECKERS = frozenset({"stats", "availability", "progress", "fault-effect", "bite"})
 """Checkers that assess the quality of a run, not the correctness of responses. They are left out if there is only a
 history."""
 
@@ -286,7 +286,7 @@ def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[s
             return (workload,)
     except ValueError as e:
         raise UsageError(f"check: --workload: {e}") from e
-    if workload not in workloads.names() and workload in registry.names():
+    if workload not in workloads.names() and (registry.is_built_in(workload) or workload in registry.names()):
         if is_traced(workload) and not traced:
             raise UsageError(
                 f"check: --workload: {workload!r} needs a trace; pass --trace FILE or a run directory"

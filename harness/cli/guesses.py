@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
+from checkers import registry
 from checkers.columns import OK, History
 from checkers.formats import AUTO
 from checkers.linearizability.descriptions import value
@@ -39,13 +40,12 @@ STRONGER = {
 """checker -> what it does not check, and the model that does"""
 
 STARTS = {
-    **dict.fromkeys(("counter", "pn-counter"), "0"),
-    **dict.fromkeys(("list-append", "set", "set-full", "total-queue", "unordered-queue"), "empty"),
-    **dict.fromkeys(("causal", "long-fork", "rw-register", "sessions"), "nil"),
-    **dict.fromkeys(("fenced-mutex", "lock", "reentrant-fenced-mutex"), "free"),
-    **dict.fromkeys(("bank", "multi-register"), "the result of the first read"),
+    **dict.fromkeys(("set", "unordered-queue"), "empty"),
+    **dict.fromkeys(("fenced-mutex", "reentrant-fenced-mutex"), "free"),
+    "counter": "0",
+    "multi-register": "the result of the first read",
 }
-"""model or checker -> its initial state in words"""
+"""model -> its initial state in words"""
 
 
 def alternatives(checker: str, model: str | None, history: History, given: Options) -> Iterator[Unused]:
@@ -89,6 +89,8 @@ def described(request: Request, found: Checked, given: Options) -> Iterator[str]
     if not {*given, *found.options} & {"initial", "prefilled", "balance", "total"}:
         if checker == "linearizability" and model in MODELS:
             yield f"initial state (assumed): {STARTS.get(model) or value(thaw(MODELS[model].initial))}"
-        elif checker in STARTS:
-            yield f"initial state (assumed): {STARTS[checker]}"
+        elif registry.is_built_in(checker) and (
+            start := getattr(registry.create(checker), "initial_state", "")
+        ):
+            yield f"initial state (assumed): {start}"
     yield f"order (assumed): {history.order}"

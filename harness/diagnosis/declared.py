@@ -17,7 +17,7 @@ from checkers.txn.isolation import FORBIDDEN, guarantee_of
 def _built_in(checker: str) -> Description | None:
     """Describe a built-in checker. In a result, its name may be followed by a space and a file name."""
     name = checker.partition(" ")[0]
-    return registry.describe(name) if name in registry.BUILT_IN else None
+    return registry.describe(name) if registry.is_built_in(name) else None
 
 
 def anomaly_type(result: Result, name: str) -> AnomalyType:

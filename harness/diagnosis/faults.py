@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 import checkers.faults
-import checkers.runs.bite
+import checkers.runs.fault_effect
 from checkers.result import Result
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
@@ -95,7 +95,7 @@ def faults(case: Case) -> list[Fault]:
     wording = {family: family_words(family) for family in {fault.family for fault in recorded}}
     found = [
         _fault(fault, outcome, wording[fault.family], measured.get(fault.number, {}), case, units)
-        for fault, outcome in zip(recorded, checkers.runs.bite.outcomes(recorded), strict=True)
+        for fault, outcome in zip(recorded, checkers.runs.fault_effect.outcomes(recorded), strict=True)
     ]
     known = {fault.number for fault in found}
     found.extend(_unfired(n, planned) for n, planned in enumerate(case.schedule) if n not in known)

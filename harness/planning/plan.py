@@ -164,7 +164,7 @@ def _check_system(subject: Subject) -> None:
     if system is None:
         return
     for name in system.monitors:
-        if name not in checkers.BUILT_IN and name not in checkers.names():
+        if not checkers.is_built_in(name) and name not in checkers.names():
             hint = nearest(name, checkers.names())
             raise UsageError(
                 f"system: {spec.system!r} lists the monitor {name!r}, which is not a known checker{hint}"

@@ -60,7 +60,8 @@ def judge(names: Sequence[str], record: Record, monitors: Sequence[Stepwise]) ->
     the trace.
     """
     watching = {monitor.name for monitor in monitors}
-    found: list[Checker] = [checkers.create(name) for name in dict.fromkeys(names) if name not in watching]
+    distinct = dict.fromkeys(checkers.RELEASED_NAMES.get(name, name) for name in names)
+    found: list[Checker] = [checkers.create(name) for name in distinct if name not in watching]
     results = [judged(checker.name, partial(_checked, checker, record)) for checker in found]
     return results + [
         judged(monitor.name, partial(_concluded, monitor, record.history)) for monitor in monitors

@@ -23,7 +23,7 @@ from harness.running.early_end import EarlyEnd, Simulated, UntilWell, await_back
 from harness.running.leader_routing import LeaderRouting
 from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
-from harness.running.self_checks.audit import Attempts, Outcomes, trust, unhealed
+from harness.running.self_checks.audit import Attempts, Outcomes, raise_on, unhealed
 from harness.running.self_checks.ledger import Ledger
 from nemeses.membership import UNFINISHED
 from workloads.generators import time_limit
@@ -137,7 +137,7 @@ async def take(
         await interpreter.run(requests.final(planned, cluster, gone))
     ended.put(True)
     await cluster.refresh()
-    trust(unhealed(ledger.faults, await cluster.observe(), quiet, cluster.links()))
+    raise_on(unhealed(ledger.faults, await cluster.observe(), quiet, cluster.links()))
 
 
 async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]) -> None:

@@ -37,7 +37,7 @@ from harness.running.checking import Monitors, judge, own_histories
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch, online_checkers
-from harness.running.self_checks.audit import Tally, trust, uncovered, unseen
+from harness.running.self_checks.audit import Tally, raise_on, uncovered, unseen
 from harness.running.self_checks.ledger import Ledger
 from harness.running.storm_results import storm_results
 from harness.storage.history_cache import write_cache
@@ -176,8 +176,8 @@ class Recording:
             for observe in (self._elections.observe, *others):
                 for event in events:
                     observe(event.index, event.time, event.node, event.kind, event.data)
-        trust(ledger.discrepancy(recorder.ops, recorder.path))
-        trust(WellFormed().check(Record(recorder.ops, options={"whole": not self._cut_short})).why)
+        raise_on(ledger.discrepancy(recorder.ops, recorder.path))
+        raise_on(WellFormed().check(Record(recorder.ops, options={"whole": not self._cut_short})).why)
 
     def results(self) -> list[Result]:
         """Run the checkers. Raises HarnessError if one of them did not cover the whole history or trace."""
@@ -191,12 +191,12 @@ class Recording:
         results = judge([name for name in names if name not in sees], record, self._monitors.all)
         if planned.sut.is_probed:
             results = leader_changes.annotate(results, ops, self._trace)
-        trust(unseen(self._tally, self._trace, results, self._monitors.counted()))
-        trust(uncovered(results, record.history))
+        raise_on(unseen(self._tally, self._trace, results, self._monitors.counted()))
+        raise_on(uncovered(results, record.history))
         for name in reversed(sees):
             results = judge([name], input_of(name), ()) + results
-            trust(uncovered(results[:1], input_of(name).history))
-        trust(self._guard.discrepancy(results))
+            raise_on(uncovered(results[:1], input_of(name).history))
+        raise_on(self._guard.discrepancy(results))
         if self._folder is not None:
             results += own_histories(planned.spec, self._folder)
         if self._cut_short:

@@ -28,7 +28,7 @@ def elsewhere(*, group: str) -> list[EntryPoint]:
 
 @pytest.mark.parametrize("name", sorted(registry.BUILT_IN))
 def test_every_name_makes_the_checker_of_that_name(name: str) -> None:
-    assert create(name).name == name
+    assert registry.RELEASED_NAMES.get(create(name).name, create(name).name) == name
     assert create(name) is not create(name)
 
 

@@ -1,4 +1,4 @@
-"""Each checker accepts one record and rejects its twin, which differs in one place, for the right reason."""
+"""Each checker accepts one record and rejects one that differs in one place, for the right reason."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Careless:
         return Result("invalid", self.name, found if len(record.history) > 1 else found[:0])
 
 
-CASE = selftest.Case(ops=[[0, "invoke", "read", None, None]], anomaly="stale", twin={0: None})
+CASE = selftest.Case(ops=[[0, "invoke", "read", None, None]], anomaly="stale", change={0: None})
 
 
 @pytest.mark.parametrize(

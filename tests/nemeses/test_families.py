@@ -7,7 +7,7 @@ import pytest
 from checkers.faults import faults
 from checkers.history import Op
 from checkers.runs import earlier
-from checkers.runs.bite import outcome
+from checkers.runs.fault_effect import outcome
 from harness.planning.random_streams import Streams
 from nemeses import disk
 from nemeses.family import Effect, Shape, Slot

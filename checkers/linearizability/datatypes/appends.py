@@ -88,7 +88,7 @@ def _decide_lists(objects: Objects, model: Model, status: Int8, why: Int64) -> N
     found = versions(micro)
     cyclic = components(build(micro, *edges(found), process=False), LEVELS[-1].all)[: len(micro)] >= 0
     status[:] = VALID
-    status[micro.key[cyclic | (found.strange == 1)]] = INVALID
+    status[micro.key[cyclic | (found.not_prefix == 1)]] = INVALID
     status[np.repeat(np.arange(micro.keys), np.diff(found.offsets))[found.writers < 0]] = INVALID
     part, nothing = _parts(objects)[objects.f], (NIL,) if model.initial is None else (NIL, LIST)
     odd = (part == READ) & (found.base == 0) & ~np.isin(micro.value.kind, nothing)

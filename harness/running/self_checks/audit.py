@@ -275,7 +275,7 @@ def unseen(
     return ""
 
 
-def trust(discrepancy: str) -> None:
+def raise_on(discrepancy: str) -> None:
     """Raise HarnessError if ``discrepancy``, the message returned by a self-check, is not empty."""
     if discrepancy:
         raise HarnessError(discrepancy)

@@ -87,7 +87,7 @@ def test_a_planted_bug_gets_the_same_diagnosis_in_other_words(tmp_path, system):
     assert diagnosis(reworded(case, OTHER)) == diagnosis(reworded(case, "")) == diagnosis(case)
 
 
-NEVER_INVALID = {"availability", "bite", "stats", "well-formed"}
+NEVER_INVALID = {"availability", "fault-effect", "stats", "well-formed"}
 """These checkers make a run unknown at worst, and only an invalid run gets a diagnosis."""
 
 
@@ -169,7 +169,7 @@ def test_the_details_of_a_violation_come_from_its_fields(tmp_path, checker, anom
 
 def test_a_history_without_times_is_explained_without_times():
     """Checkers that are about time are exempt."""
-    for checker in registry.BUILT_IN.keys() - {"bite", "leases", "tasks"}:
+    for checker in registry.BUILT_IN.keys() - {"fault-effect", "leases", "tasks"}:
         for pair in pairs(checker):
             record = selftest.records(pair)[1]
             if not record.trace:

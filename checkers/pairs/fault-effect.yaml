@@ -3,5 +3,5 @@
   ops:
     - [nemesis, info, partition, null, {fault: 0, phase: start, targets: [n0]}]
     - [nemesis, info, partition, null, {fault: 0, phase: stop, targets: [n0], evidence: {refused: {"n0>n1": 3}}}]
-  twin:
+  change:
     1: [nemesis, info, partition, null, {fault: 0, phase: stop, targets: [n0], evidence: {refused: {"n0>n1": 0}}}]

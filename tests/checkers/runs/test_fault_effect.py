@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from checkers.runs.bite import Bite
 from checkers.runs.earlier import EVIDENCE
+from checkers.runs.fault_effect import FaultEffect
 from tests.checkers.histories import History, types
 from tests.text import mentions
 
@@ -117,7 +117,7 @@ def test_evidence(family: str, pair: tuple[dict[str, Any], dict[str, Any], dict[
     for evidence, verdict in ((good, "valid"), (bad, "unknown"), ({}, "unknown"), (None, "unknown")):
         h = History()
         add(h, 0, family, evidence, detail)
-        result = h.judge(Bite(), nemesis=[f"{family}:shape"])
+        result = h.judge(FaultEffect(), nemesis=[f"{family}:shape"])
         assert result.verdict == verdict
         assert types(result) == ([] if verdict == "valid" else ["did-not-bite"])
         assert result.coverage["families"][family]["bit"] == (verdict == "valid")
@@ -132,13 +132,13 @@ def test_a_family_says_whether_its_fault_bit(bit: Any, verdict: str) -> None:
     for family in ("kill", "echo-twice"):
         h = History()
         add(h, 0, family, {**one(DEAD if verdict == "unknown" else {}), "bit": bit})
-        assert h.judge(Bite(), nemesis=[family]).verdict == verdict
+        assert h.judge(FaultEffect(), nemesis=[family]).verdict == verdict
 
 
 def test_why_nothing_bit_is_told_in_the_words_of_its_family() -> None:
     h = History()
     add(h, 0, "echo-twice", {"repeated": 0, "bit": False, "idle": "nobody asked it for anything"})
-    result = h.judge(Bite(), nemesis=["echo-twice"])
+    result = h.judge(FaultEffect(), nemesis=["echo-twice"])
     assert mentions(result.why, "echo-twice", "1 had no effect", "nobody asked")
     assert result.anomalies[0].explanation.endswith("(evidence: repeated: 0)")
 
@@ -154,7 +154,7 @@ def test_a_fault_is_hidden_by_what_takes_from_its_targets_what_it_needs(
     h.nemesis("echo-twice", {"fault": 1, **start, "takes": [], "needs": needs})
     h.nemesis("echo-twice", {"fault": 1, **stop, "evidence": {"bit": False}})
     h.nemesis("flood", {"fault": 0, **stop, "evidence": {"bit": True}})
-    row = h.judge(Bite()).coverage["families"]["echo-twice"]
+    row = h.judge(FaultEffect()).coverage["families"]["echo-twice"]
     assert (row["hidden"], row["did_not_bite"]) == (hidden, 1 - hidden)
 
 
@@ -162,15 +162,15 @@ def test_a_fault_is_hidden_by_what_takes_from_its_targets_what_it_needs(
 
 
 def test_planned_without_faults() -> None:
-    result = History().judge(Bite(), nemesis=[])
+    result = History().judge(FaultEffect(), nemesis=[])
     assert (result.verdict, result.why) == ("valid", "no faults were planned")
 
 
 def test_every_planned_family_must_bite() -> None:
     h = History()
     add(h, 0, "partition", {"refused": {"n0>n1": 3}})
-    assert h.judge(Bite(), nemesis=["partition"]).verdict == "valid"
-    result = h.judge(Bite(), nemesis=["partition", "kill"])
+    assert h.judge(FaultEffect(), nemesis=["partition"]).verdict == "valid"
+    result = h.judge(FaultEffect(), nemesis=["partition", "kill"])
     assert result.verdict == "unknown"
     assert mentions(result.why, "kill", "none was injected", "`time_limit`", "`interval`")
 
@@ -178,7 +178,7 @@ def test_every_planned_family_must_bite() -> None:
 def test_unfired_is_told_from_not_bitten() -> None:
     h = History()
     h.nemesis("kill", {"fault": 0, "phase": "unfired"})
-    result = h.judge(Bite(), nemesis=["kill"])
+    result = h.judge(FaultEffect(), nemesis=["kill"])
     assert mentions(result.why, "kill", "1 never triggered")
     assert result.anomalies == []
 
@@ -186,7 +186,7 @@ def test_unfired_is_told_from_not_bitten() -> None:
 def test_a_partition_of_nodes_that_never_speak_says_so() -> None:
     h = History()
     add(h, 0, "partition", {"refused": {"n0>n1": 0}})
-    why = h.judge(Bite(), nemesis=["partition"]).why
+    why = h.judge(FaultEffect(), nemesis=["partition"]).why
     assert mentions(why, "partition", "no messages", "--interval", "--recovery-s")
 
 
@@ -195,7 +195,7 @@ def test_at_most_half_may_miss(missed: int, verdict: str) -> None:
     h = History()
     for i in range(2 + missed):
         add(h, i, "link", {"altered": {"n0>n1": 1 if i < 2 else 0}})
-    result = h.judge(Bite(), nemesis=["link"])
+    result = h.judge(FaultEffect(), nemesis=["link"])
     assert result.verdict == verdict
     assert len(result.anomalies) == missed
 
@@ -205,9 +205,9 @@ def test_a_start_is_no_evidence() -> None:
     evidence = {"refused": {"n0>n1": 3}}
     value = {"fault": 0, "phase": "start", "targets": [], "detail": {}, "evidence": evidence}
     h.nemesis("partition", value)
-    assert h.judge(Bite(), nemesis=["partition"]).verdict == "unknown"
+    assert h.judge(FaultEffect(), nemesis=["partition"]).verdict == "unknown"
     h.nemesis("partition", {"fault": 0, "phase": "stop", "targets": [], "evidence": evidence})
-    assert h.judge(Bite(), nemesis=["partition"]).verdict == "valid"
+    assert h.judge(FaultEffect(), nemesis=["partition"]).verdict == "valid"
 
 
 @pytest.mark.parametrize(
@@ -216,7 +216,7 @@ def test_a_start_is_no_evidence() -> None:
 def test_ops_of_other_nemeses_are_not_ours(value: Any) -> None:
     h = History()
     h.nemesis("partition", value)
-    assert h.judge(Bite()).coverage["faults"] == 0
+    assert h.judge(FaultEffect()).coverage["faults"] == 0
 
 
 def overlap(killed: list[str], clocks: list[str], *, bit: bool = True) -> History:
@@ -234,7 +234,7 @@ def overlap(killed: list[str], clocks: list[str], *, bit: bool = True) -> Histor
 
 
 def clocks_of(h: History) -> dict[str, int]:
-    row: dict[str, int] = h.judge(Bite(), nemesis=["clock"]).coverage["families"]["clock"]
+    row: dict[str, int] = h.judge(FaultEffect(), nemesis=["clock"]).coverage["families"]["clock"]
     return {name: count for name, count in row.items() if count}
 
 
@@ -253,6 +253,6 @@ def test_a_family_of_which_all_was_hidden_has_shown_nothing() -> None:
     h.nemesis("kill", {"fault": 0, "phase": "start", "targets": ["n1"], "detail": {}})
     add(h, 1, "clock", {"nodes": {}})
     h.nemesis("kill", {"fault": 0, "phase": "stop", "targets": ["n1"], "evidence": one(DEAD)})
-    result = h.judge(Bite(), nemesis=["clock", "kill"])
+    result = h.judge(FaultEffect(), nemesis=["clock", "kill"])
     assert result.verdict == "unknown"
     assert "no clock fault" in result.why

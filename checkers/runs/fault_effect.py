@@ -1,6 +1,6 @@
-"""Did the faults have an effect? ("bite")
+"""Did the faults have an effect? ("fault-effect")
 
-A fault "bites" if its effect is observed on the target: dropped messages, an exit status, a changed clock reading.
+The effect must be observed on the target: dropped messages, an exit status, a changed clock reading.
 Each fault type (family) records this in the field ``bit`` of its evidence.
 
 The verdict is unknown if no fault of a planned type had an effect, because the run then did not test what it was
@@ -55,16 +55,16 @@ def outcome(fault: Fault) -> str:
 def outcomes(found: Sequence[Fault]) -> list[str]:
     """Classify each fault by whether it had an effect. A fault that was masked by other faults is ``hidden``."""
     each = [outcome(fault) for fault in found]
-    biting = [fault for fault, what in zip(found, each, strict=True) if what == EFFECTIVE]
+    effective = [fault for fault, what in zip(found, each, strict=True) if what == EFFECTIVE]
     return [
-        HIDDEN if what == MISSED and hidden(fault, biting) else what
+        HIDDEN if what == MISSED and hidden(fault, effective) else what
         for fault, what in zip(found, each, strict=True)
     ]
 
 
-class Bite:
-    name = "bite"
-    summary = "Did the faults have an effect?"
+class FaultEffect:
+    name = "bite"  # the released name, which stored results and signatures contain
+    summary = "Did the faults have an effect? Results call this checker `bite`."
     guarantee = "The planned faults had an observable effect on their targets."
     accepts = (
         Option(
