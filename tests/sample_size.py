@@ -10,3 +10,8 @@ T = TypeVar("T")
 
 def sized(small: T, large: T) -> T:
     return large if os.environ.get("SPLITBRAIN_LARGE_SAMPLES") == "1" else small
+
+
+def seeds(count: int, first: int = 0) -> list[int]:
+    """Return the seeds for a search: first one that has succeeded before, then the others in case it fails now."""
+    return [first, *(seed for seed in range(count) if seed != first)]

@@ -56,6 +56,7 @@ import harness.sim, harness.live, nodes.bft.keys, nodes.tcp.ask
 """what the manuals of the releases import, and the aliases that they had"""
 
 
+@pytest.mark.nightly
 def test_old_names_work_from_an_installed_wheel(tmp_path):
     source, site = tmp_path / "source", tmp_path / "site"
     kept = shutil.ignore_patterns(".*", "tests", "build", "store", "*.egg-info", "__pycache__", "*.so", "*.c")

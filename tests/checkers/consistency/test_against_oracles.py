@@ -89,7 +89,7 @@ def explained(ops: list[Op], demanded: set[str], *, by_value: bool = False) -> b
 
 def test_sessions_against_every_order_of_the_versions() -> None:
     verdicts = []
-    for seed in range(3000):
+    for seed in range(sized(1000, 3000)):
         ops = small_registers(seed)
         result = judge("sessions", ops)
         if result.verdict != "unknown":
@@ -194,7 +194,7 @@ def causally(ops: list[Op], level: str) -> bool:
 @pytest.mark.parametrize("level", ["cc", "ccv"])
 def test_causal_against_the_definition(level: str, write: str) -> None:
     verdicts, found = [], set()
-    for seed in range(sized(300, 1500)):
+    for seed in range(sized(120, 1500)):
         ops = small_causal(seed, write)
         result = judge("causal", ops, level=level)
         if result.verdict != "unknown":

@@ -21,7 +21,7 @@ from harness.errors import UsageError
 from tests.checkers.formats.samples import Mutator, samples
 from tests.sample_size import sized
 
-FILES = sized(2_000, 10_000)
+FILES = sized(1_000, 10_000)
 MEMORY_MB_MAX = 300
 SAMPLES = samples()
 

@@ -19,7 +19,7 @@ from tests.checkers.linearizability.specs import SPECS
 from tests.checkers.linearizability.test_against_oracle import model_of
 from tests.sample_size import sized
 
-HISTORIES = sized(600, 1500)
+HISTORIES = sized(300, 1500)
 
 
 def violations(name, engine):

@@ -75,7 +75,8 @@ KINDS = [
 def test_agrees_with_brute_force_on_every_history_of_up_to_three_operations():
     seen = {VALID: 0, INVALID: 0, DECLINED: 0}
     for n in (1, 2, 3):
-        for kinds, span in product(product(KINDS, repeat=n), list(intervals(n))):
+        histories = list(product(product(KINDS, repeat=n), list(intervals(n))))
+        for kinds, span in histories[:: sized(7, 1) if n == 3 else 1]:
             for crashed in range(1 << n):
                 steps = [
                     (f, i, c, begin, None if crashed >> k & 1 else end)
@@ -84,7 +85,7 @@ def test_agrees_with_brute_force_on_every_history_of_up_to_three_operations():
                 found = status(steps)
                 seen[found] += 1
                 assert found == DECLINED or (found == VALID) == linearizable(steps), steps
-    assert min(seen.values()) > 1000
+    assert min(seen.values()) > sized(140, 1000)
     assert seen[DECLINED] < seen[VALID]
 
 

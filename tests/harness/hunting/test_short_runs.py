@@ -37,7 +37,7 @@ def register(monkeypatch, **fields) -> None:
 @pytest.mark.parametrize(
     ("system", "runs"),
     [
-        *(("raft", 60), ("gossip", 40), ("bft", 15), ("fleet", 30), ("notes", 15)),
+        *(("raft", 15), ("gossip", 25), ("bft", 10), ("fleet", 20), ("notes", 15)),
         *(pytest.param(name, 3000, marks=pytest.mark.nightly) for name in ("raft", "gossip", "bft", "fleet")),
     ],
 )

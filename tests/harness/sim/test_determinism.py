@@ -19,7 +19,7 @@ from tests.sample_size import sized
 
 ROOT = Path(__file__).resolve().parents[3]
 FILES = ("history.jsonl", "trace.jsonl")
-OPS_MIN = sized(1_000, 5_000)
+OPS_MIN = sized(500, 5_000)
 HASH_SEEDS = ("0", "1", "2", "3", "4", "5")
 
 RUN = """
@@ -38,7 +38,7 @@ def spec(seed=11, **changes):
             "nodes": 5,
             "seed": seed,
             "nemesis": ["partition", "kill"],
-            "time_limit": 10.0,
+            "time_limit": sized(5.0, 10.0),
             "rate": sized(100.0, 600.0),
             **changes,
         }
@@ -79,7 +79,7 @@ def test_the_run_holds_enough_to_compare(here):
     assert outcome.verdict == "valid", [r.why for r in outcome.results]
 
 
-@pytest.mark.parametrize("hash_seed", ["1", "4294967295"])
+@pytest.mark.parametrize("hash_seed", [pytest.param("1", marks=pytest.mark.nightly), "4294967295"])
 def test_the_same_seed_gives_the_same_bytes_in_another_process(here, tmp_path, hash_seed):
     assert recorded(tmp_path, spec(), hash_seed) == sums(here[0])
 

@@ -40,7 +40,9 @@ def test_what_cannot_change_its_members_is_refused(change: dict[str, object], sa
         make_plan(replace(SPEC, **change))
 
 
-@pytest.mark.parametrize("nemesis", [["membership"], ["membership", "kill", "partition"]])
+@pytest.mark.parametrize(
+    "nemesis", [pytest.param(["membership"], marks=pytest.mark.nightly), ["membership", "kill", "partition"]]
+)
 @pytest.mark.parametrize(("system", "workload"), [("gossip", "g-set"), ("raft", "register")])
 def test_members_come_and_go_and_nothing_is_lost(
     system: str, workload: str, nemesis: list[str], tmp_path

@@ -6,9 +6,11 @@ from itertools import groupby
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from harness.campaigns.campaign import Overrides, Planned, load, plan
 from harness.running.run import execute
+from tests.sample_size import sized
 
 CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"), Path("hybrid-bugs"))
 FIRST = {
@@ -20,6 +22,16 @@ FIRST = {
     "vote-not-persisted": 3,
 }
 """seeds that show a bug which most do not; where a change has moved them, the others are tried"""
+EARLY = {
+    "acknowledges-before-sync",
+    "always-truncates",
+    "answers-out-of-order",
+    "commits-earlier-terms",
+    "short-read-quorum",
+}
+"""bugs that show within three seconds, so that a shortened run is tried first"""
+REPEATED = {"unproved-valid-round", "votes-counted-twice"}
+"""bugs whose anomalies tests/nodes/bft/test_short_runs.py also requires"""
 
 HUNTS = [
     list(runs)
@@ -29,13 +41,21 @@ HUNTS = [
 
 
 @pytest.mark.parametrize(
-    "hunt", [pytest.param(hunt, id=hunt[0].spec.bug) for hunt in HUNTS if hunt[0].expect == "invalid"]
+    "hunt",
+    [
+        pytest.param(hunt, id=hunt[0].spec.bug, marks=[pytest.mark.nightly] * (hunt[0].spec.bug in REPEATED))
+        for hunt in HUNTS
+        if hunt[0].expect == "invalid"
+    ],
 )
 def test_a_planted_bug_is_caught(hunt: list[Planned], tmp_path: Path) -> None:
     first = FIRST.get(hunt[0].spec.bug or "", 1)
     missing = set(hunt[0].signs)
-    for run in sorted(hunt, key=lambda run: (run.spec.seed != first, run.spec.seed)):
-        results = execute(run.spec, tmp_path / str(run.spec.seed), report=False).results
+    specs = sorted((run.spec for run in hunt), key=lambda spec: (spec.seed != first, spec.seed))
+    if specs[0].bug in EARLY:
+        specs.insert(0, replace(specs[0], time_limit=sized(3.0, specs[0].time_limit)))
+    for number, spec in enumerate(specs):
+        results = execute(spec, tmp_path / str(number), report=False).results
         missing -= {f"{result.checker}:{anomaly.type}" for result in results for anomaly in result.anomalies}
         if not missing:
             return

@@ -25,6 +25,7 @@ from nodes.raft.messages import Forwarded, SnapshotArrived, Vote
 from nodes.sessions import Sessions
 from nodes.systems import SYSTEMS
 from tests.nodes.raft.paper.members import Timed
+from tests.sample_size import seeds
 
 SEEDS_MAX = 100
 SESSION_MS = 1000
@@ -199,6 +200,15 @@ class UnindexedLeases(Claims):
 NeverExpires = with_claims(UnindexedLeases)
 
 
+FIRST = {
+    KeepsItsTerm: 11,
+    ReportsFewerChunks: 27,
+    TrustsEveryPeer: 15,
+    AcceptsOldCopies: 82,
+    AnswersTheFirstCopy: 28,
+}
+
+
 @pytest.mark.parametrize(
     ("invariant", "core"),
     [
@@ -246,7 +256,7 @@ def test_a_core_that_breaks_an_invariant_is_caught_by_it(monkeypatch, invariant,
         if kind == "invariant":
             failed.add(data["why"].partition(":")[0])
 
-    for seed in range(SEEDS_MAX):
+    for seed in seeds(SEEDS_MAX, FIRST.get(core, 0)):
         with suppress(UsageError):  # a broken cluster may not even serve the workload's setup
             Recording(make_plan(short_run(space, seed)), None).make(None, observe)
         if invariant in failed:

@@ -15,10 +15,11 @@ from harness.planning.spec import RunSpec
 from harness.running.run import Recording
 from nodes.raft.core import LEADER
 from nodes.systems import SYSTEMS
-from tests.sample_size import sized
+from tests.sample_size import seeds, sized
 
 TRACE_CHECKERS = {"raft-invariants", "agreement", "state-divergence"}
 SEEDS_MAX = 5000
+FIRST = {"vote-not-persisted": 41}
 
 
 def held(log, last):
@@ -96,7 +97,7 @@ def past(monkeypatch):
 
 def test_raft_keeps_its_invariants_while_leaders_and_members_change(past):
     space = search_space(RunSpec(system="watched"))
-    runs, valid, elections, commits, changes = sized(60, 3000), 0, 0, 0, 0
+    runs, valid, elections, commits, changes = sized(40, 3000), 0, 0, 0, 0
     for seed in range(runs):
         past.forget()
         made = batch(space, frozenset(), range(seed, seed + 1))
@@ -124,7 +125,7 @@ def test_the_invariants_and_the_trace_checkers_each_catch_a_removed_guard(past, 
     space = search_space(RunSpec(system="watched", bug=bug))
     space = replace(space, faults=faults or space.faults)
     alarmed = set()
-    for seed in range(SEEDS_MAX):
+    for seed in seeds(SEEDS_MAX, FIRST.get(bug, 0)):
         past.forget()
         recording = Recording(make_plan(short_run(space, seed)), None)
         recording.make(None)
