@@ -80,9 +80,7 @@ class Fault(msgspec.Struct):
 
     @property
     def takes(self) -> tuple[str, ...]:
-        """The capabilities that the target nodes lose while the fault is active: for example, ``life`` for a kill and
-        ``messages`` for a partition.
-        """
+        """What the targets lose during the fault, such as ``life`` for a kill or ``messages`` for a partition."""
         found = self._names("takes")
         return earlier.takes(self.family) if found is None else found
 
@@ -101,9 +99,7 @@ class Fault(msgspec.Struct):
 
     @property
     def since(self) -> int:
-        """The time, in ns, at which injection of the fault began. This can be earlier than the ``start`` op, which is
-        recorded when injection has finished.
-        """
+        """When injection began, in ns. The ``start`` op can be later: it is recorded when injection ends."""
         assert self.start is not None
         value = self.start.value.get("since") if isinstance(self.start.value, dict) else None
         return min(value, self.start.time) if type(value) is int else self.start.time

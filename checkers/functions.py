@@ -157,10 +157,7 @@ def fitted(
 
 
 def as_transactions(history: History, besides: Collection[str] = ()) -> History:
-    """Rename an operation type to ``txn`` if all its invocations carry a list of reads, writes and appends.
-
-    The operation types in ``besides`` are never renamed.
-    """
+    """Rename to ``txn`` each type, except ``besides``, whose invocations all list reads, writes and appends."""
     invoked = (history.process != NEMESIS) & (history.type == INVOKE)
     lists = invoked & (history.value.kind == LIST)
     names = {}
@@ -193,9 +190,7 @@ def _check_ambiguous_keys(history: History) -> None:
 
 
 def _echoes_argument(history: History, name: str) -> bool:
-    """Return whether the operation ``name`` succeeded at least once, and always returned either its own argument or a
-    map.
-    """
+    """Return whether operation ``name`` ever succeeded, and always returned its own argument or a map."""
     pairs = pair(history)
     done = _mask_of(history, pairs, [name], OK)
     kind, word = history.value
@@ -246,9 +241,7 @@ def _pad_reads(history: History) -> History:
 
 
 def _fill_transaction_values(history: History, pairs: Pairs) -> History:
-    """Fill in missing values of ``txn`` invocations from their completions. Drop failed transactions that have a
-    value in neither op.
-    """
+    """Fill in missing values of ``txn`` invocations from completions. Drop failed ones with no value in either."""
     kind, word = history.value
     silent = (history.f[pairs.begin] == history.code_of(TXN)) & (kind[pairs.begin] == NIL) & (pairs.end >= 0)
     if not silent.any():

@@ -73,9 +73,7 @@ def _may_be(value: Any, then: Then) -> Unused:
 
 
 def _read_before_written(history: History, is_read: Any) -> list[Any]:
-    """Return the distinct values that reads saw before any update of their key had succeeded, and that nobody had
-    tried to write there by then.
-    """
+    """Return the distinct values read from a key before any update of it succeeded or tried to write them."""
     begin, end, outcome = pair(history)
     keys, firsts = history.codes(history.key, begin)
     reads, is_ok = is_read[begin], outcome == OK

@@ -1,7 +1,4 @@
-"""Detection of keys that appear both as a number and as a string, such as 1 and "1".
-
-A checker would treat them as separate keys and could miss violations.
-"""
+"""Detects keys that appear as both number and string (1, "1"). Checking them apart could miss violations."""
 
 from __future__ import annotations
 

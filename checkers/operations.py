@@ -1,7 +1,4 @@
-"""Operations: invocations with their completions, paired from the ops of a history.
-
-``pair`` returns arrays, for long histories; ``operations`` returns objects.
-"""
+"""Pairs invocations with completions: ``pair`` into arrays, for long histories, and ``operations`` into objects."""
 
 from __future__ import annotations
 
@@ -110,9 +107,7 @@ def _same_keys(history: History, pairs: Pairs) -> None:
 
 
 class Operation(msgspec.Struct, gc=False):
-    """An invocation with its completion. ``begin`` and ``end`` are their positions in the history; ``end`` is None
-    without a completion.
-    """
+    """An invocation and its completion, at history positions ``begin`` and ``end`` (None without a completion)."""
 
     invoke: Op
     begin: int

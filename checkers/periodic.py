@@ -36,9 +36,7 @@ class Periodic:
         options: Mapping[str, Any] | None = None,
         clock: Callable[[], float] | None = None,
     ) -> None:
-        """Wrap the checker ``batch``. ``clock`` returns the time in seconds. Raises ValueError for invalid
-        options.
-        """
+        """Wrap the checker ``batch``. ``clock`` returns seconds. Raises ValueError for invalid options."""
         self.name = batch.name
         self._batch = batch
         self._options = dict(options or {})
@@ -81,11 +79,7 @@ class Periodic:
         self._check_if_due()
 
     def _pack(self) -> None:
-        """Convert the buffered ops to columns.
-
-        Raises MalformedHistoryError for an op that cannot be encoded. That op stays buffered, so later calls fail
-        too.
-        """
+        """Convert buffered ops to columns. An unencodable op raises MalformedHistoryError, in later calls too."""
         if self._whole is not None:
             self._columns.take(self._whole)
             self._whole = None

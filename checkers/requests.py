@@ -33,9 +33,7 @@ def ordinal(n: int) -> str:
 
 
 def parse(identity: str) -> tuple[int, int] | None:
-    """Parse a log entry id such as ``c4:12`` into (process, 1-based operation number). Return None if the id does not
-    belong to a client operation.
-    """
+    """Parse an entry id such as ``c4:12`` into (process, 1-based operation number); None if it is no client's."""
     client, _, number = identity.rpartition(":")
     if not client.startswith("c") or not client[1:].isdecimal() or not number.isdecimal():
         return None

@@ -28,9 +28,7 @@ class Findings:
         self._kept: list[Anomaly] = []
 
     def room(self, kind: str) -> bool:
-        """Count an anomaly of type ``kind``. Return True if the per-type limit still allows storing it with
-        ``keep``.
-        """
+        """Count an anomaly of type ``kind``. Return whether the per-type limit still allows to ``keep`` it."""
         count = self.counts[kind] = self.counts.get(kind, 0) + 1
         return count <= KEPT_MAX
 

@@ -74,9 +74,7 @@ class Stepwise:
         raise NotImplementedError
 
     def check(self, record: Record) -> Result:
-        """Check a whole record with a fresh instance. Anomalies that concern replicated log entries are annotated
-        with the corresponding client operations.
-        """
+        """Check a whole record with a fresh instance, adding the client operations to anomalies of log entries."""
         fresh = type(self)({"nodes": record.nodes, **record.options})
         fresh.observe_all(record.history)
         observe = fresh.observe_trace
@@ -94,9 +92,7 @@ class Stepwise:
             self._found.append(Anomaly(kind, list(ops), list(events), explanation, data))
 
     def _verdict(self, coverage: dict[str, Any], unknown: str, found: Sequence[Anomaly] = ()) -> Result:
-        """Build a result: invalid if there are anomalies (reported earlier or passed in ``found``), else unknown if
-        ``unknown`` gives a reason, else valid.
-        """
+        """Conclude: invalid with anomalies (earlier or ``found``), else unknown if given a reason, else valid."""
         anomalies = [*self._found, *found]
         if anomalies:
             return Result("invalid", self.name, anomalies, anomalies[0].explanation, coverage)
@@ -119,9 +115,7 @@ class Disturbances:
         return True
 
     def disables(self, node: str, time: int) -> bool:
-        """Return whether a fault that may crash ``node``, such as a disk error, was active or starting at
-        ``time``.
-        """
+        """Return whether a fault that may crash ``node``, like a disk error, was active or starting at ``time``."""
         return any(
             STABILITY in f.takes and node in f.targets and f.since <= time <= span(f, time)[1]
             for f in self.faults()

@@ -78,9 +78,7 @@ class FunctionChecker:
 
 
 def checker(name: str) -> Callable[[], Checker]:
-    """Load the Python file ``name`` and return a factory for the checker that it defines. Raises UserFileError if it
-    defines none.
-    """
+    """Load the Python file ``name`` and return a factory for its checker. Raises UserFileError if it has none."""
     namespace = load(name).settings
     if "CHECKER" in namespace:
         made: Callable[[], Checker] = namespace["CHECKER"]

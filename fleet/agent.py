@@ -37,10 +37,7 @@ Json = dict[str, Any]
 
 
 class Agent:
-    """The agent that this process serves, with the locks and tasks that it holds.
-
-    The methods that return ``Json`` are the tools (``TOOLS``).
-    """
+    """The agent that this process serves, with its locks and tasks. Methods returning ``Json`` are the ``TOOLS``."""
 
     def __init__(self) -> None:
         self.name = _name("agent")
@@ -89,10 +86,7 @@ class Agent:
 
     @property
     def fleet(self) -> Fleet:
-        """The fleet's client, created on first use so that the fleet can be started after the agent.
-
-        Raises Refused if there is no fleet.
-        """
+        """The client, created on first use so that the fleet may start later. Raises Refused without a fleet."""
         with self._lock:
             if self._fleet is None:
                 self._fleet = Fleet(patience_s=PATIENCE_S)

@@ -374,10 +374,7 @@ class AsyncFleet:
         return await self._send_hybrid("status")
 
     async def present(self, agent: str, *, ttl_s: float = LEASE_S) -> bool:
-        """List an agent as running on this machine for ``ttl_s`` seconds; 0 removes it.
-
-        Return False if the fleet is not hybrid, and so does not track idle agents.
-        """
+        """List an agent on this machine for ``ttl_s`` (0 removes it). False unless the fleet is hybrid."""
         return await self._send_hybrid("present", agent=agent, ttl_ms=int(ttl_s * 1000)) is not None
 
     async def done(self, claim: Claim, result: Any = None) -> int:
@@ -498,10 +495,7 @@ class _BlockingFleet(AsyncFleet):
 def _blocking_method(
     method: Callable[Concatenate[AsyncFleet, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Fleet, P], T]:
-    """Wrap an ``AsyncFleet`` method as a synchronous ``Fleet`` method.
-
-    No event loop is needed: ``Fleet`` uses blocking sockets, so the coroutine never suspends.
-    """
+    """Wrap an ``AsyncFleet`` method for ``Fleet``. Its sockets block, so the coroutine needs no event loop."""
 
     @wraps(method)
     def call(self: Fleet, /, *args: P.args, **kwargs: P.kwargs) -> T:

@@ -24,10 +24,7 @@ REGISTER, ELEMENT, LOCK = "register/", "element/", "lock/"
 
 
 async def translate(ask: Ask, read: Ask, body: dict[str, Any]) -> dict[str, Any]:
-    """Execute a register, set or lock request by translating it to the API of fleet/board.py.
-
-    Requests that already belong to that API are forwarded unchanged.
-    """
+    """Execute a register, set or lock request through fleet/board.py's API, whose own requests pass unchanged."""
     match body:
         case {"type": "read", "key": key}:
             note = await ask({"type": "get", "key": f"{REGISTER}{key}"})

@@ -31,11 +31,7 @@ class Cluster:
 
 
 def locate(address: str | None = None, key_file: str | None = None) -> Cluster:
-    """Return a fleet's connection settings from ``address``, ``$SPLITBRAIN_FLEET`` or the nearest ``.fleet``
-    directory.
-
-    Raises Refused if no fleet is found.
-    """
+    """Return the settings from ``address``, ``$SPLITBRAIN_FLEET`` or the nearest ``.fleet``, or raise Refused."""
     location = address or os.environ.get(FLEET_VARIABLE) or find_project_dir()
     if os.path.isdir(location):  # noqa: PTH112  pathlib is slow to import
         folder = _data_dir(location)

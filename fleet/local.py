@@ -371,10 +371,7 @@ def _read(path: Path, kind: type[S]) -> S:
 
 
 def members(fleet: Fleet) -> dict[str, str]:
-    """Query the fleet for the peer address of each member, by name.
-
-    The result is empty for a gossip fleet, whose members do not report their addresses.
-    """
+    """Ask for each member's peer address, by name. Empty for a gossip fleet, whose members do not report them."""
     reply = fleet.request("members")["members"]
     return {name: member["address"] for name, member in reply.items() if "address" in member}
 

@@ -203,10 +203,7 @@ class Cancel(Request, frozen=True):
 
 
 class Postpone(Request, frozen=True):
-    """A holder's request to give its task back until ``after`` and ``tasks`` are done.
-
-    Those of ``tasks`` that do not exist are added.
-    """
+    """A holder's request to give its task back until ``after`` and ``tasks`` (added if missing) are done."""
 
     name: Name
     token: Number

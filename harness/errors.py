@@ -41,9 +41,7 @@ VERDICT_CODES = {"valid": OK, "invalid": INVALID, "unknown": UNKNOWN}
 
 
 class UserCodeError(UsageError):
-    """An error in user-written code (a client file or plug-in) during a run. The history so far can still be
-    checked.
-    """
+    """An error in a client file or plug-in during a run. The history so far can still be checked."""
 
 
 class HarnessError(Exception):

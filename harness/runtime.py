@@ -30,10 +30,7 @@ class Runtime(Protocol):
     async def call(
         self, client: str, node: str, body: dict[str, Any], msg_id: int, timeout_ns: int
     ) -> dict[str, Any]:
-        """Send a request as ``client`` and return the reply's body. Raises CallTimeoutError.
-
-        Error replies (``type: error``) are returned, not raised.
-        """
+        """Send a request as ``client`` and return the reply's body, even of an error. Raises CallTimeoutError."""
         ...
 
     async def ask_all(

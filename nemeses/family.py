@@ -296,11 +296,7 @@ async def each(port: FaultPort, nodes: Iterable[str], act: Callable[[str], Await
 
 
 async def one_by_one(acts: Sequence[Callable[[], Awaitable[None]]]) -> None:
-    """Run the actions one after the other.
-
-    The simulator uses this for ``FaultPort.at_once``: its actions take no virtual time, so they are still
-    simultaneous.
-    """
+    """Run the actions in turn: the simulator's ``FaultPort.at_once``, as its actions take no virtual time."""
     first: Exception | None = None
     for act in acts:
         try:

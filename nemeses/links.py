@@ -152,10 +152,7 @@ def only_between(
 
 
 def on_one_link(fault: Fault, nodes: Sequence[str], **parameters: int) -> Iterator[Fault]:
-    """Yield versions of ``fault`` that affect fewer links, for minimizing a failing run.
-
-    Each is either a partition or a link fault with the given ``parameters``.
-    """
+    """Yield ``fault`` on fewer links, for shrinking: as a partition, or a link fault with ``parameters``."""
     others = str(fault.parameters.get(OTHERS, "")).split() or [n for n in nodes if n not in fault.target]
     direction = str(fault.parameters.get("direction", "both"))
     if len(fault.target) == len(others) == 1 and direction != "both":

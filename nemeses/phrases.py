@@ -11,10 +11,7 @@ SECOND = 1_000_000_000
 
 
 class Phrase(msgspec.Struct, frozen=True):
-    """A fault's description, split into subject, verb and rest: "n0 and n1", "were", "cut off from n2".
-
-    The verb is separate so that report tables can omit it.
-    """
+    """A fault in words: "n0 and n1", "were", "cut off from n2". The verb is separate so that tables can omit it."""
 
     subject: str
     verb: str

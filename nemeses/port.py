@@ -124,10 +124,7 @@ class NodeState(msgspec.Struct):
 
 
 class FaultPort(Protocol):
-    """The primitives by which faults act on a cluster.
-
-    ``capabilities`` names the families (``partition``, ``kill``, ...) that the environment supports.
-    """
+    """How faults act on a cluster. ``capabilities`` names the supported families (``partition``, ``kill``, ...)."""
 
     capabilities: frozenset[str]
     nodes: tuple[str, ...]

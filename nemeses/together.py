@@ -73,10 +73,7 @@ def _same_members(
     nodes: Sequence[str],
     stream: Draws,
 ) -> tuple[Target, Target]:
-    """Adjust two faults' ``targets`` to select the same nodes, or return them unchanged if that is impossible.
-
-    ``ways`` lists the targets that each fault allows.
-    """
+    """Make two faults' ``targets`` select the same nodes, if possible. ``ways``: the targets that each allows."""
     one, two = targets
     if one == LEADING and "leader" in ways[1]:
         return one, "leader"

@@ -34,10 +34,7 @@ SHAPES = (
 
 
 def from_file(name: str) -> Family:
-    """Load a user's family of faults from a Python file. The path is the family's name.
-
-    Raises UserFileError with a one-line message.
-    """
+    """Load a user's fault family from a Python file, whose path is its name. Raises a one-line UserFileError."""
     file = load(name)
     namespace = file.settings
     found = namespace.get("FAMILY")

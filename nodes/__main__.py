@@ -194,10 +194,7 @@ async def _until(done: asyncio.Future[int], channels: list[Channel]) -> int:
 async def _accept(
     server: socket.socket, channels: list[Channel], node: MaelstromNode, exit_with: Callable[[int], None]
 ) -> None:
-    """Serve connections one at a time, and exit when the one that sent ``init`` closes.
-
-    Connections that never send ``init`` are treated as port probes.
-    """
+    """Serve connections in turn until the one that sent ``init`` closes. The others count as port probes."""
     loop = asyncio.get_running_loop()
     while True:
         connection, _ = await loop.sock_accept(server)

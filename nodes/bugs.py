@@ -1,7 +1,4 @@
-"""Re-exports Raft's planted (deliberate) bugs for plug-ins.
-
-Each protocol defines its bugs in ``nodes/<protocol>/bugs.py``.
-"""
+"""Re-exports Raft's planted bugs for plug-ins. Each protocol defines its own in ``nodes/<protocol>/bugs.py``."""
 
 from __future__ import annotations
 

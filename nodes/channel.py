@@ -1,7 +1,4 @@
-"""Non-blocking line I/O over pipes, terminals, files or sockets.
-
-The output buffer is bounded: if the reader stalls, further lines are dropped.
-"""
+"""Non-blocking line I/O over pipes, terminals, files or sockets. If the reader stalls, excess lines are dropped."""
 
 from __future__ import annotations
 

@@ -36,9 +36,7 @@ class SetClock(msgspec.Struct, tag_field="type", tag="splitbrain_clock"):
 
 
 def set_clock(clock: Clock, body: msgspec.Raw, changed: Callable[[], None] | None) -> dict[str, Any]:
-    """Handle ``splitbrain_clock``: optionally set offset and drift and call ``changed``, then return the clock
-    readings.
-    """
+    """Handle ``splitbrain_clock``: set any given offset and drift and call ``changed``; return the readings."""
     try:
         asked = msgspec.json.decode(body, type=SetClock)
         if asked.offset_ns is not None:

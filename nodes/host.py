@@ -256,18 +256,14 @@ class Host:
         self._perform[type(effect)](effect)
 
     def rearm(self) -> None:
-        """Reschedule all timers after a clock change, so that each still fires at its due time on the node's
-        clock.
-        """
+        """Reschedule all timers after a clock change, so that each fires when due on the node's clock."""
         now = self._clock.now().monotonic_ns
         for name, (due, handle) in list(self._timers.items()):
             handle.cancel()
             self._arm(name, due, due - now)
 
     def lie(self, plan: Lie, name: str, ways: Mapping[str, Way]) -> None:
-        """Make this node (``name``) behave Byzantine according to ``plan``. Raises ValueError for an unknown
-        behaviour.
-        """
+        """Make this node (``name``) Byzantine according to ``plan``. Raises ValueError for an unknown behaviour."""
         if self._liar is None:
             choices = Draws(self._draws.between(0, MASK))
             self._core, self._liar = shelled(self._core, name, ways, choices)

@@ -46,9 +46,7 @@ class Choices(Protocol):
 
 
 class Start(msgspec.Struct, frozen=True):
-    """The first event after every start or restart. ``recovered`` holds the records read from the log, oldest
-    first.
-    """
+    """The first event after every start or restart. ``recovered`` holds the log's records, oldest first."""
 
     recovered: tuple[Any, ...] = ()
     choices: Choices | None = None
@@ -190,9 +188,7 @@ class BatchingCore(Core, Protocol):
 
 @runtime_checkable
 class RetiringCore(Core, Protocol):
-    """A core that supports graceful shutdown by handing over duties, such as leadership. It keeps running until
-    stopped.
-    """
+    """A core that hands over duties, such as leadership, for a graceful shutdown. It runs on until stopped."""
 
     def retire(self, now: Now) -> list[Effect]: ...
 

@@ -70,18 +70,14 @@ def _hear(liar: Liar, event: Event, now: Now) -> list[Effect]:
 
 
 class Way(msgspec.Struct, frozen=True):
-    """A Byzantine behaviour. ``hear`` intercepts each incoming event, and ``say`` rewrites each outgoing message
-    or reply.
-    """
+    """A Byzantine behaviour. ``hear`` intercepts incoming events; ``say`` rewrites outgoing messages and replies."""
 
     say: Callable[[Liar, Word], list[Effect]] = _say
     hear: Callable[[Liar, Event, Now], list[Effect]] = _hear
 
 
 class Liar:
-    """A wrapper that makes a core Byzantine on demand. ``lies`` counts altered, withheld, fabricated and ignored
-    messages.
-    """
+    """Makes a core Byzantine on demand. ``lies`` counts altered, withheld, fabricated and ignored messages."""
 
     def __init__(self, core: Core, name: str, ways: Mapping[str, Way], choices: Choices) -> None:
         self.core = core
@@ -278,10 +274,7 @@ def _improvise(liar: Liar, word: Word) -> list[Effect]:
 
 
 def censors(liar: Liar, client: str) -> bool:
-    """Return whether the Byzantine node censors this client, and if so increment ``liar.lies``.
-
-    Every second client is censored, in order of first appearance.
-    """
+    """Return whether this client is censored, as every second new one is, and count that in ``liar.lies``."""
     censored: bool = liar.memory.setdefault(client, len(liar.memory) % 2 == 0)
     liar.lies += censored
     return censored

@@ -57,6 +57,4 @@ class Machine:
         """Advance the time to a log entry's timestamp, before that entry is applied. Time never goes backwards."""
 
     def loaded(self, now_ms: int) -> None:
-        """Finish loading a snapshot taken at ``now_ms``. Called after ``figures`` and ``tables`` have been
-        restored.
-        """
+        """Finish loading a snapshot taken at ``now_ms``, after ``figures`` and ``tables`` have been restored."""

@@ -47,10 +47,7 @@ class Outgoing(msgspec.Struct, gc=False):
 
 
 class MaelstromNode:
-    """A node that speaks Maelstrom's protocol.
-
-    Output goes to the most recent connection in ``channels``. ``exit_with(status)`` is called on a fatal error.
-    """
+    """A Maelstrom node. Output goes to the newest of ``channels``. A fatal error calls ``exit_with(status)``."""
 
     def __init__(
         self,

@@ -70,9 +70,7 @@ class PoweredFiles(RealFiles):
         super().close()
 
     def _sidecar(self, name: str) -> int:
-        """Return a descriptor of the file's ``.synced`` sidecar. If it is missing, create it with the file's
-        current length.
-        """
+        """Return a descriptor of the file's ``.synced`` sidecar, created with the current length if missing."""
         fd = self._sidecars.get(name)
         if fd is None:
             path = self.path / (name + SUFFIX)

@@ -108,9 +108,7 @@ def _each(value: Any, change: Change) -> Any:
 
 
 def _another(value: Any) -> Any:
-    """Return a different value, deterministically: negate a boolean, map n to -1 - n, or append a quote to a
-    string.
-    """
+    """Return a different value: negate a boolean, map n to -1 - n, or append a quote to a string."""
     if isinstance(value, bool):
         return not value
     if isinstance(value, int | float):

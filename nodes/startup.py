@@ -75,9 +75,7 @@ def open_host(
     failed: Callable[[Exception], None],
     synced: Callable[[int], None] | None = None,
 ) -> tuple[Host, list[Any]]:
-    """Build a node's ``Host`` and return it with the recovered log records for ``Host.start``. Raises
-    CannotOpenError.
-    """
+    """Return a node's new ``Host``, and the recovered log records for ``Host.start``. Raises CannotOpenError."""
 
     def panic(data: dict[str, Any]) -> None:
         trace(Trace(panics.KIND, data))

@@ -38,9 +38,7 @@ def pause_ns(sample: dict[str, int | None], age_ns: int) -> int:
 
 
 def data_bytes(core: object) -> int | None:
-    """Return the msgpack-encoded size of a core's state, a machine-independent measure; None if it cannot be
-    encoded.
-    """
+    """Return the size of a core's state in msgpack, which is machine-independent; None if it cannot be encoded."""
     # Objects already visited. A list is fast enough, since only the few types that msgspec cannot encode get here.
     seen: list[object] = []
 

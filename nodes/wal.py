@@ -209,10 +209,7 @@ class Wal:
         self._summary_end += len(written)
 
     def finish(self, records: Sequence[Any] = ()) -> None:
-        """Mark the snapshot complete and append ``records`` to the log.
-
-        Once durable, the snapshot replaces everything stored before ``begin``.
-        """
+        """Complete the snapshot and log ``records``. Once durable, it replaces everything from before ``begin``."""
         self.append((self._summary_end, *records))
         self.snapshots += 1
         self._kept.append(self._number)
@@ -331,9 +328,7 @@ class Wal:
             return e
 
     def _choose(self, opened: dict[int, _Segment | WalCorruptError]) -> _Found:
-        """Choose where recovery starts: the latest intact snapshot or, failing that, a segment that needs no
-        snapshot.
-        """
+        """Choose where recovery starts: the latest intact snapshot, or else a segment that needs none."""
         durable = _last_synced(opened)
         logs: list[_Log] = []
         alone: _Found | None = None

@@ -56,10 +56,7 @@ def load(text: str | bytes) -> Any:
 
 
 def convert(data: Any, kind: type[T]) -> T:
-    """Convert loaded data to ``kind``, accepting quoted numbers where numbers are expected.
-
-    Raises msgspec.ValidationError.
-    """
+    """Convert loaded data to ``kind``, accepting quoted numbers as numbers. Raises msgspec.ValidationError."""
     while True:
         try:
             return msgspec.convert(data, kind)

@@ -29,9 +29,6 @@ def encoding_of(head: bytes) -> tuple[str, int]:
 
 
 def as_utf8(data: bytes) -> bytes:
-    """Return a text in UTF-8, without a byte order mark.
-
-    Raises UnicodeDecodeError for a text that begins as UTF-16 or UTF-32 and is not valid.
-    """
+    """Return a text in UTF-8 without a byte order mark. Raises UnicodeDecodeError for invalid UTF-16 or UTF-32."""
     encoding, start = encoding_of(data)
     return data[start:] if encoding == "utf-8" else data[start:].decode(encoding).encode()

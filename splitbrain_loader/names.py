@@ -118,9 +118,7 @@ def _defined(name: str, directory: Path) -> Path | None:
 
 
 def namesakes(file: Path) -> dict[str, Path]:
-    """Return the user's modules that ``file`` can import by the names in ``PACKAGES``: beside it, or earlier on
-    ``sys.path`` than Splitbrain.
-    """
+    """Return the user's modules named like ``PACKAGES``: beside ``file``, or before Splitbrain on ``sys.path``."""
     found = {}
     for name in PACKAGES:
         first = _place(PathFinder.find_spec(name))

@@ -63,17 +63,13 @@ def holders(holder: Holder) -> Gen:
 
 
 def on_private_keys(holder: Callable[[Callable[[Context], int]], Holder]) -> Gen:
-    """Return the final phase, in which each thread acquires and releases a private key to show that its node
-    is up.
-    """
+    """Return the final phase: each thread acquires and releases a private key to show that its node is up."""
     busy = msgspec.structs.replace(holder(lambda ctx: -1 - ctx.free[0]), idle_ns=0)
     return each_thread(limit(2 * FINAL_REQUESTS, busy))
 
 
 def owner(op: Op) -> str:
-    """Return the lock owner name to send in requests. It is derived from the process id, so it changes after a
-    timeout.
-    """
+    """Return the lock owner's name for requests. It derives from the process id, so it changes after a timeout."""
     return f"p{op.process}"
 
 

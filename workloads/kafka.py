@@ -62,10 +62,7 @@ class Logs(msgspec.Struct, frozen=True):
 
 
 class Drain(msgspec.Struct, frozen=True):
-    """Polls until a poll returns no new message. ``left``: how many polls it may still send.
-
-    ``polled``: for each key, the greatest offset that was returned so far.
-    """
+    """Polls until nothing is new, at most ``left`` more times. ``polled``: each key's greatest offset so far."""
 
     polled: tuple[int, ...]
     left: int

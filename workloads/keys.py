@@ -15,10 +15,7 @@ from workloads.generators import PENDING, Context, Emission, Gen, Spec, each_thr
 
 
 class Keys(msgspec.Struct, frozen=True):
-    """The keys in use.
-
-    ``keys[i]`` was used ``uses[i]`` times. ``fresh`` is the next new key. ``uses_max`` is 0 if there is no limit.
-    """
+    """The keys in use, with the ``uses`` of each, up to ``uses_max`` (0: no limit). ``fresh`` is the next new key."""
 
     keys: tuple[int, ...]
     uses: tuple[int, ...]
@@ -30,10 +27,7 @@ class Keys(msgspec.Struct, frozen=True):
         return Keys(tuple(range(n)), (0,) * n, n, uses_max)
 
     def used(self, i: int) -> tuple[Keys, bool]:
-        """Count one more use of ``keys[i]``. After its last use a new key takes its place.
-
-        Returns the new state, and whether the key was replaced.
-        """
+        """Count a use of ``keys[i]``, replacing it after its last. Return the new state, and whether replaced."""
         keys, uses = self.keys, self.uses
         n = uses[i] + 1
         if n != self.uses_max:

@@ -27,10 +27,7 @@ OPTIONS = (
 
 
 class Transactions(msgspec.Struct, frozen=True):
-    """A generator of random transactions, with reads and writes in equal shares.
-
-    ``write`` is the name of the writing micro-operation: ``append`` or ``w``.
-    """
+    """Generates random transactions, half reads and half writes. ``write`` is ``append`` or ``w``."""
 
     keys: Keys
     length_max: int

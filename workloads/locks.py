@@ -34,9 +34,7 @@ KEY_S = (
 
 
 class RequestNames(msgspec.Struct, frozen=True):
-    """The request and field names of a lock-like workload, such as ``acquire`` for locks and ``campaign`` for
-    elections.
-    """
+    """A lock-like workload's request and field names: ``acquire`` for locks, ``campaign`` for elections."""
 
     name: str
     acquire: str

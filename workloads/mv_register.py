@@ -1,7 +1,4 @@
-"""Registers that keep several values (mv-register).
-
-Concurrent writes all stay, until a write that has seen them replaces them.
-"""
+"""Multi-value registers (mv-register). Concurrent writes all stay, until a write that has seen them replaces them."""
 
 from __future__ import annotations
 

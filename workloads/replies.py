@@ -26,10 +26,7 @@ Micros = list[Annotated[list[Any], msgspec.Meta(min_length=3, max_length=3)]]
 
 
 def field(reply: Mapping[str, Any], name: str, kind: Any = Any) -> Any:
-    """Return a field of the reply, converted to ``kind``.
-
-    Raises an indefinite CallError if the field is missing, or has another type.
-    """
+    """Return a reply's field as ``kind``. Raises an indefinite CallError if it is missing or of another type."""
     try:
         return msgspec.convert(reply[name], kind)
     except KeyError:

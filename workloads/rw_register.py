@@ -1,7 +1,4 @@
-"""Transactions of reads and writes of registers (Maelstrom's txn-rw-register, Elle's rw-register).
-
-Every written value is new, so a read shows which write it saw.
-"""
+"""Register transactions (Maelstrom's txn-rw-register, Elle's rw-register). Unique values show what a read saw."""
 
 from __future__ import annotations
 

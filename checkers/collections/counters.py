@@ -107,10 +107,7 @@ class Sums(msgspec.Struct, frozen=True):
 
 
 class _CounterState(msgspec.Struct):
-    """The state of one counter.
-
-    ``tried`` is ``[lowest, highest]``: the sums of the negative and of the positive additions that have not failed.
-    """
+    """One counter. ``tried`` is ``[lowest, highest]``: the sums of its negative and positive unfailed additions."""
 
     certain: int = 0
     tried: list[int] = []

@@ -118,9 +118,7 @@ class Send(msgspec.Struct, eq=False):
 
 
 class Log(msgspec.Struct, eq=False):
-    """The log of one key. ``at``: offset -> the values seen there; ``offsets``: value -> the offsets where it was
-    seen.
-    """
+    """One key's log. ``at`` maps an offset to the values seen there, and ``offsets`` a value to its offsets."""
 
     key: str
     at: dict[int, dict[Hashable, Witness]] = {}

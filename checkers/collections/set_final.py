@@ -36,9 +36,7 @@ class _Set(msgspec.Struct):
 
 
 class FinalSet(Running):
-    """Anomalies are reported only after the run, when the last read is known. Every added element and the latest read
-    are kept in memory.
-    """
+    """Reports only after the run, when the last read is known. Keeps all added elements and the latest read."""
 
     name = "set"
     functions = frozenset({"add", "read"})

@@ -1,7 +1,4 @@
-"""The reads and writes of a history as arrays, from plain operations, compare-and-sets and transactions.
-
-This is the vectorized counterpart of checkers/micro_ops.py.
-"""
+"""Reads and writes as arrays, from plain operations, compare-and-sets and transactions: micro_ops.py, vectorized."""
 
 from __future__ import annotations
 
@@ -63,9 +60,7 @@ def items(pool: Column, lists: Int64) -> tuple[Int64, Int64]:
 
 
 class _Flat(NamedTuple):
-    """Micro-operations (reads, writes and appends) as parallel arrays. ``of`` holds the index of the enclosing
-    operation, and ``did`` the type: R, APPEND or W.
-    """
+    """Micro-operations as arrays. ``of``: the index of the enclosing operation; ``did``: R, APPEND or W."""
 
     of: Int64
     did: Int8

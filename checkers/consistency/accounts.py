@@ -146,9 +146,7 @@ class ExpectedBalances:
         )
 
     def _compare_nodes(self, agrees: Mapping[Hashable, bool | None], found: Findings) -> None:
-        """Report divergence if the final reads of two nodes differ, unless a timed-out transfer may have taken effect
-        between the two reads.
-        """
+        """Report two nodes whose final reads differ, unless a timed-out transfer may have come between them."""
         final = [read for _, read in sorted(self._by_node.items()) if self._is_final(read)]
         for one, other in combinations(final, 2):
             differing = [a for a, n in one.balances.items() if other.balances.get(a, n) != n]

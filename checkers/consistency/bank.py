@@ -34,9 +34,7 @@ ROUNDING = 1e-12
 
 
 class Bank(Running):
-    """Account names are compared as strings, like JSON object keys. Memory grows with the number of transfers whose
-    outcome is unknown.
-    """
+    """Compares account names as strings, like JSON keys. Memory grows with the transfers of unknown outcome."""
 
     name = "bank"
     functions = READS | {"transfer"}

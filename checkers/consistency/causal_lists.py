@@ -91,9 +91,7 @@ def _reads_from(found: Lists) -> ReadsFrom:
 
 
 def _writers(found: Lists, key: Int32, word: Int64) -> Int32:
-    """Return, for each i, the transaction that appended the encoded element ``word[i]`` to ``key[i]``, or -1 if no
-    committed transaction did.
-    """
+    """Return, for each i, the committed transaction that appended the encoded ``word[i]`` to ``key[i]``, or -1."""
     micro = found.micro
     appends = np.flatnonzero((micro.f == APPEND) & (found.committed[micro.txn] == 1))
     if not len(appends):
@@ -195,9 +193,7 @@ class _Reasons:
         return f"{seen} as {self._shown(m, edge)}, {order}", micro.key_of(m)
 
     def _shown(self, m: int, edge: Edge) -> str:
-        """Format the list returned by read ``m``, shortened to its tail and the elements that the two transactions of
-        ``edge`` appended.
-        """
+        """Format the list of read ``m``, shortened to its tail and what the transactions of ``edge`` appended."""
         micro = self._micro
         own = (
             o

@@ -183,9 +183,7 @@ def contrary(seen: Sequence[Mapping[Any, Any]]) -> list[tuple[int, Any]]:
 
 
 def _without_order(after: Sequence[Sequence[int]]) -> set[int]:
-    """Return the nodes that a topological sort cannot remove, which are those on or after a cycle. ``after`` holds
-    the successors of each node.
-    """
+    """Return the nodes on or after a cycle, by topological sort. ``after`` holds each node's successors."""
     before = [0] * len(after)
     for others in after:
         for other in others:

@@ -76,9 +76,7 @@ class Constraint(NamedTuple):
 
 
 class _Key(msgspec.Struct):
-    """The checker's state for one key. ``initial`` is the id of its initial version; ``left_out`` is the reason why
-    the key is no longer checked, or empty.
-    """
+    """One key. ``initial``: the id of its first version; ``left_out``: why it is no longer checked, or empty."""
 
     key: Any
     number: int
@@ -112,9 +110,7 @@ class _Names:
 
 
 class _Sessions:
-    """The recent accesses of each (process, key) pair: the last read, the write that preceded it, and all later
-    writes.
-    """
+    """For each (process, key) pair: the last read, the write that preceded it, and all later writes."""
 
     def __init__(self) -> None:
         self._names = _Names()
@@ -248,9 +244,7 @@ class Sessions(Running):
         key.left_out = key.left_out or why
 
     def _written(self, key: _Key, name: Hashable) -> int:
-        """Return the id of the version with value ``name``, or NONE if it was never written or all its writes
-        failed.
-        """
+        """Return the id of the version with value ``name``, or NONE if it has no writes or only failed ones."""
         version = self._versions.find(key.number, name)
         return version if version != NONE and self._writers[version] != NONE else NONE
 
@@ -278,9 +272,7 @@ class Sessions(Running):
                 self._sessions.forget(self._sessions.number(self._key(raw), op.process))
 
     def _version_read(self, key: _Key, value: Any) -> int:
-        """Return the id of the version that a read returned, or NONE if the value was never written or is a list that
-        conflicts with another read.
-        """
+        """Return the id of a read's version; NONE if never written, or if its list conflicts with another read."""
         if value is None or identity(value) == self._initial:
             return key.initial
         if isinstance(value, list | tuple):

@@ -15,9 +15,7 @@ Transfer = tuple[str, str, int]
 
 
 class Subsets:
-    """A search for a subset of bank transfers that produces given balance changes. All queries on one instance share
-    a budget of ``STEPS_MAX`` steps.
-    """
+    """A search for transfers that produce given balance changes. All queries share ``STEPS_MAX`` steps."""
 
     def __init__(self, transfers: Iterable[Transfer]) -> None:
         self._steps = STEPS_MAX
@@ -30,9 +28,7 @@ class Subsets:
                 self._steps -= len(flows)
 
     def reach(self, changes: Mapping[str, int]) -> bool | None:
-        """Return whether some subset of the transfers produces exactly ``changes`` (account -> balance change), or
-        None if the search hit its step limit.
-        """
+        """Return whether some transfers sum to exactly ``changes`` (by account), or None at the step limit."""
         accounts = sorted({*changes, *(account for pair in self._flows for account in pair)})
         number = {account: at for at, account in enumerate(accounts)}
         low, high = [0] * len(accounts), [0] * len(accounts)

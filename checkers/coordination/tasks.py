@@ -393,9 +393,7 @@ class Tasks(Running):
         self._report("claimed-too-early", task, text, claim.invoke, claim.done)
 
     def _check_empty_claim(self, invoke: Op, op: Op) -> None:
-        """Report ``withheld`` if a claim got no task, though one was ready for longer than a lease plus
-        ``settle_s``.
-        """
+        """Report ``withheld`` if a claim got no task, though one was ready for over a lease plus ``settle_s``."""
         if any(other.f == "claim" for other, _ in self.open.values()):
             return  # another claim is in progress: it may have just been given the task that was ready
         busy = {identity(other.key) for other, _ in self.open.values()}

@@ -78,10 +78,7 @@ def _fail_not_an_op(source: Input, at: int) -> None:
 
 
 def take(form: Any, rows: Rows) -> None:
-    """Append the op in a parsed record, unless it is a marker.
-
-    Raises NotAnOpError and MalformedHistoryError.
-    """
+    """Append a parsed record's op, unless it is a marker. Raises NotAnOpError and MalformedHistoryError."""
     if not rows.fields.is_marker(form, is_first=not len(rows)):
         rows.add(op_of(form, len(rows), rows.fields))
         rows.pass_over()

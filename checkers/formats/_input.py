@@ -38,10 +38,7 @@ class Input:
         self._started = False
 
     def more(self, at: int) -> bool:
-        """Discard the buffer up to offset ``at`` and read the next chunk. Return False at the end of the file.
-
-        A missing final newline is added.
-        """
+        """Drop the buffer up to ``at`` and read a chunk; False at end of file. Adds a missing final newline."""
         if self.ended:
             return False
         lines = self.data.count(b"\n", 0, at)

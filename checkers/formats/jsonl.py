@@ -92,10 +92,7 @@ def _parse_chunk(source: Input, rows: Rows, parser: JsonParser, timeless: list[i
 
 
 def _op(line: bytes, number: int, timeless: list[int], fields: Fields) -> Op | None:
-    """Decode a JSON line into an op, tolerating third-party variations such as a null time.
-
-    Returns None for a marker. Raises ValueError.
-    """
+    """Decode a JSON line, tolerating variations such as a null time; None for a marker. Raises ValueError."""
     try:
         return _exact.decode(line)
     except msgspec.ValidationError:

@@ -68,10 +68,7 @@ class Budget:
         return part
 
     def charge(self, explored: int, held: int) -> None:
-        """Record that ``explored`` more search states were visited and that ``held`` are now in memory.
-
-        Raises BudgetExceededError if a limit is exceeded.
-        """
+        """Count ``explored`` more states, with ``held`` in memory. Raises BudgetExceededError beyond a limit."""
         self.configurations += explored
         if held > self.most:
             self._ends(f"the memory budget of {self.megabytes:g} MB ran out")

@@ -48,10 +48,7 @@ RETURNS = OptionType(
 
 
 def model_named(name: str) -> Model:
-    """Look up a built-in model, or load one from a file if ``name`` has the form ``mymodel.py:MODEL``.
-
-    Raises ModelError if there is no such model.
-    """
+    """Return a built-in model, or load ``mymodel.py:MODEL``. Raises ModelError if there is no such model."""
     if user_file.is_in_file(name):
         return user_file.from_file(name)
     found = MODELS.get(name)

@@ -69,9 +69,7 @@ def decode_operation(objects: Objects, number: int, *, until: int = CRASHED - 1)
 def decode_operations(
     objects: Objects, numbers: Sequence[int], *, until: int = CRASHED - 1
 ) -> list[Operation]:
-    """Decode the operations with the given indexes. Those that completed after position ``until`` count as
-    pending.
-    """
+    """Decode the operations with these indexes. Those completed after position ``until`` count as pending."""
     at = np.array(numbers, np.int64)
     done = objects.done[at]
     ops = objects.history.picked(np.concatenate((objects.begin[at], done[done >= 0])))
@@ -122,9 +120,7 @@ def failures(objects: Objects, reader: int) -> list[Operation]:
 
 
 class Clock:
-    """A formatter of times. It shows seconds, with enough digits to tell the given moments apart. If the history
-    has no times, it shows op numbers.
-    """
+    """Formats times as seconds, with enough digits to tell the given moments apart; without times, as op numbers."""
 
     def __init__(self, operations: Iterable[Operation]) -> None:
         ops = [op for o in operations for op in (o.invoke, o.completion) if op is not None]

@@ -92,9 +92,7 @@ def decide(objects: Objects, model: Model, engines: Iterable[Engine], budget: Bu
 
 
 def shows_anything(objects: Objects, model: Model) -> bool:
-    """Return whether any operation observed the object's state. A history of blind writes is trivially
-    linearizable.
-    """
+    """Return whether any operation observed the state. Blind writes alone are trivially linearizable."""
     only_put = np.array([name in model.puts for name in objects.fs])
     answered = objects.end != CRASHED
     if not only_put[objects.f[answered]].all():

@@ -1,6 +1,4 @@
-"""Human-readable explanations of linearizability violations: the operations involved, the states that the object
-could have had, and the result that contradicts them.
-"""
+"""Explains a linearizability violation: its operations, the possible states, and the contradicting result."""
 
 from __future__ import annotations
 
@@ -86,9 +84,7 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
 
 
 def unexplained(objects: Objects, model: Model, position: int) -> Anomaly:
-    """Build an anomaly that only names a non-linearizable key. It is used once ``EXPLAINED_KEYS_MAX`` other keys have
-    been explained in full.
-    """
+    """Build an anomaly that only names a non-linearizable key, for keys beyond ``EXPLAINED_KEYS_MAX``."""
     operation = decode_operation(objects, int(np.flatnonzero(objects.begin <= position)[-1]))
     return Anomaly(
         "nonlinearizable",
@@ -167,9 +163,7 @@ def _missed(it: Operation, around: Sequence[Operation]) -> tuple[list[str], list
 
 
 def _lacks(got: Any, other: Operation) -> Any:
-    """Return the elements (or text) that operation ``other`` added or saw, and that are missing from ``got``, the
-    result of a later read.
-    """
+    """Return the elements (or text) that ``other`` added or saw, and that a later read's result ``got`` lacks."""
     there = other.ended().value
     if isinstance(there, str) and not isinstance(got, list):
         got = got or ""

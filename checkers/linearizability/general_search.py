@@ -1,7 +1,4 @@
-"""The general linearizability search, which works with any model by calling its transition function.
-
-The inner loop is in checkers/kernels/general_search_loop.py.
-"""
+"""The linearizability search for any model's transition function. Its loop is kernels/general_search_loop.py."""
 
 from __future__ import annotations
 
@@ -73,10 +70,7 @@ def states_before(objects: Objects, model: Model, position: int, budget: Budget)
 
 
 def _loaded(objects: Objects, model: Model, budget: Budget) -> tuple[kernel.Table, Steps, Any]:
-    """Set up the compiled linearizability search for ``objects``.
-
-    Returns (search, the model's transition function, each operation's index in ``Steps.operations``).
-    """
+    """Return the compiled search, the transition function, and each operation's index in ``Steps.operations``."""
     kinds, steps = _classes(objects, model)
     allowance = Allowance(budget, objects.keys)
     found = kernel.Table(allowance.look, steps.after, steps.keep, STEPS_MAX)
@@ -85,9 +79,7 @@ def _loaded(objects: Objects, model: Model, budget: Budget) -> tuple[kernel.Tabl
 
 
 def _classes(objects: Objects, model: Model) -> tuple[Int64, Steps]:
-    """Deduplicate operations by function, argument and result. Return each operation's index among the distinct ones,
-    and a ``Steps`` that lists them.
-    """
+    """Deduplicate operations by function, argument and result. Return their indexes, and the distinct ``Steps``."""
     invoked, completed, size, value = objects.arguments
     crashed = objects.end == CRASHED
     names = ((objects.f * (size + 1) + invoked + 1) * (size + 1) + completed + 1) * 2 + crashed

@@ -23,9 +23,7 @@ NONE: Final = -1
 
 
 class Tally(NamedTuple):
-    """Counts of a history's keys and of its client operations by outcome. ``crashed`` is the number of non-read
-    operations whose outcome is unknown.
-    """
+    """Counts of keys, and of client operations by outcome. ``crashed`` counts non-reads of unknown outcome."""
 
     ok: int
     crashed: int
@@ -34,10 +32,7 @@ class Tally(NamedTuple):
 
 
 class Arguments(NamedTuple):
-    """The argument (``invoked``) and result (``completed``) of each operation, encoded as integer ids.
-
-    Equal values have equal ids. A missing result is NONE.
-    """
+    """Each operation's argument (``invoked``) and result (``completed``, or NONE) as ids, equal for equal values."""
 
     invoked: Int64
     completed: Int64
@@ -134,9 +129,7 @@ class Objects:
         return part
 
     def until(self, position: int) -> Objects:
-        """Truncate a single key's history at ``position``. Pending reads are dropped, and other pending operations
-        get an unknown outcome.
-        """
+        """Cut one key's history at ``position``. Drop pending reads; other pending outcomes become unknown."""
         known = self.end <= position
         reads = np.array([f in self.model.reads for f in self.fs] or [False])
         kept = np.flatnonzero(known | ((self.begin <= position) & ~reads[self.f]))
@@ -202,10 +195,7 @@ class Objects:
 
     @cached_property
     def effects(self) -> Effects:
-        """The value that each register operation expects and the value that it writes.
-
-        Raises ModelError for a compare-and-set without two values.
-        """
+        """The value each operation expects, and the one it writes. Raises ModelError if a cas lacks two values."""
         return effects_of(self.history, self.model.initial, self.role_of, self.f, self.begin, self.end)
 
 

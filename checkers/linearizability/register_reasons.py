@@ -89,9 +89,7 @@ def _after(objects: Objects, found: Smallest, wrong: int) -> int:
 
 
 def _stale(objects: Objects, wrong: int, last: int, why: list[str], old: str) -> Reason:
-    """Classify the read of an overwritten value as a stale read, a lost write or a resurrected value, using the other
-    reads in the history.
-    """
+    """Use the other reads to classify the read of an overwritten value: stale read, lost write or resurrection."""
     if last == NONE:
         return Reason("no possible order", why)
     need, put, begin, end = objects.effects.need, objects.effects.put, objects.begin, objects.end

@@ -1,7 +1,4 @@
-"""The general linearizability search for registers, used when values may be written more than once.
-
-The inner loop is in checkers/kernels/register_search_loop.py.
-"""
+"""The linearizability search for registers with repeated values. Its loop is kernels/register_search_loop.py."""
 
 from __future__ import annotations
 
@@ -86,9 +83,7 @@ def _flat(array: Int64) -> Any:
 
 
 def _unsupported_keys(objects: Objects) -> list[int]:
-    """Return the keys that this search cannot handle: those with non-register operations or failed
-    compare-and-sets.
-    """
+    """Return the keys with non-register operations or failed compare-and-sets, which this search cannot handle."""
     return [*objects.with_role(Role.OTHER), *objects.with_role(Role.MISMATCH)]
 
 

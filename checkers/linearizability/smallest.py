@@ -33,9 +33,7 @@ AROUND = 1000
 
 
 class Extent(Enum):
-    """The strength of a counterexample: whether its operations prove the violation on their own, and whether its list
-    of possible states is complete.
-    """
+    """Whether a counterexample's operations alone prove the violation, and whether it lists all possible states."""
 
     WHOLE = "these operations have no valid order, regardless of the other operations; all possible states are listed"
     ELEMENTS = (
@@ -154,9 +152,7 @@ def fewest(items: Int64, impossible: Callable[[Int64], bool]) -> Int64:
 
 
 def _around(objects: Objects, position: int, numbers: Int64) -> Objects:
-    """Return the part of a register's history that consists of the operations indexed by ``numbers`` and the
-    operations near ``position``.
-    """
+    """Return a register's history, reduced to the operations ``numbers`` and those near ``position``."""
     if len(objects.begin) <= AROUND:
         return objects
     at = int(np.searchsorted(objects.begin, position))
@@ -166,9 +162,7 @@ def _around(objects: Objects, position: int, numbers: Int64) -> Objects:
 
 
 def _nearby(objects: Objects, model: Model, position: int) -> list[int]:
-    """Return context for a violation: the operations concurrent with the one that completed at ``position``, and the
-    last update before it.
-    """
+    """Return the operations concurrent with the one completed at ``position``, and the last update before it."""
     culprit = int(np.flatnonzero(objects.end == position)[0])
     near = (objects.begin < position) & (objects.end >= objects.begin[culprit])
     changes = ~np.isin(objects.f, [at for at, f in enumerate(objects.fs) if f in model.reads])

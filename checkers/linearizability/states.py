@@ -31,9 +31,7 @@ class States:
         return self._states[number]
 
     def step(self, number: int, call: Call) -> int:
-        """Apply ``call`` to the state with id ``number``. Return the next state's id, or NONE if the model rejects
-        it.
-        """
+        """Apply ``call`` to state ``number``. Return the next state's id, or NONE if the model rejects it."""
         found = self._step(self._states[number], *call)
         if found is INCONSISTENT:
             return NONE

@@ -1,7 +1,4 @@
-"""A linear-time linearizability check for registers in which every observed value has a unique write.
-
-checkers/kernels/zones.py describes the algorithm.
-"""
+"""Linear-time linearizability of registers whose observed values have unique writes; see kernels/zones.py."""
 
 from __future__ import annotations
 
@@ -66,9 +63,7 @@ class Scan(NamedTuple):
 
 
 def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
-    """Check each key as a register. A key is marked DECLINED if it has non-register operations, or if an observed
-    value has several possible writers.
-    """
+    """Check each key; DECLINED if it has non-register operations or an observed value with several writers."""
     del model, budget
     unsupported = objects.with_role(Role.OTHER)
     if len(unsupported) == objects.keys:

@@ -19,9 +19,7 @@ State = tuple[Any, ...]
 def _container(
     name: str, engine: str, put: str, take: str, insert: Callable[[State, Any], State], at: int
 ) -> Model:
-    """Build a model whose state is a tuple of elements. The element at index ``at`` is taken next; ``peek`` returns
-    it.
-    """
+    """Build a model of a tuple of elements. The one at index ``at`` is taken next; ``peek`` returns it."""
 
     def add(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
         del completed, known

@@ -51,9 +51,7 @@ def _wanted(invoked: Any) -> int:
 
 
 class Held(NamedTuple):
-    """The state of a lock: its owner, its reentrant hold count, the owner's fencing token (0 if unknown), and the
-    highest token issued so far.
-    """
+    """A lock's owner, reentrant hold count, the owner's fencing token (0 if unknown) and highest token issued."""
 
     owner: Any = None
     times: int = 0

@@ -100,9 +100,7 @@ _MISMATCH_CODES = frozenset({22})
 
 
 def is_mismatch(error: Any) -> bool:
-    """Return whether an error reports a failed precondition, that is, has Maelstrom's code for one or contains the
-    word "precondition".
-    """
+    """Return whether an error has Maelstrom's code for a failed precondition, or the word "precondition"."""
     if isinstance(error, list) and error:
         error = error[0] if type(error[0]) is int else " ".join(map(str, error))
     if isinstance(error, dict):
@@ -130,9 +128,7 @@ def freeze(value: Any) -> Any:
 
 
 def thaw(frozen: Any) -> Any:
-    """Convert a hashable value or model state back to JSON, reversing ``freeze``. Sets become lists and named tuples
-    become maps.
-    """
+    """Reverse ``freeze``: convert a value or model state to JSON, with sets as lists and named tuples as maps."""
     if isinstance(frozen, frozenset):
         return sorted((thaw(item) for item in frozen), key=repr)
     if not isinstance(frozen, tuple):

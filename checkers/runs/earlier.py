@@ -52,10 +52,7 @@ def _stalled(state: State, detail: State) -> bool:  # noqa: ARG001  all predicat
 
 
 def _clock_moved(state: State, detail: State) -> bool:
-    """Return whether the clock's offset or rate changed by at least a thousandth of the requested change.
-
-    If no requested change is recorded, any change counts.
-    """
+    """Return whether the offset or rate changed by a thousandth of the requested change (at all, if unrecorded)."""
     for reading in ("offset_ns", "rate_ppm"):
         after, before = state.get(reading), state.get(f"{reading}_before")
         if type(after) is not int or type(before) is not int or after == before:
@@ -85,10 +82,7 @@ def _disk_failed(state: State, detail: State) -> bool:
 
 
 def _starved(state: State, detail: State) -> bool:
-    """Return whether a resource fault had an effect: the node was throttled with work pending, or it died.
-
-    If pending work was not recorded, throttling alone counts.
-    """
+    """Return whether the node died, or was throttled with work pending (at all, if pending work is unrecorded)."""
     if "throttled_ns" in state:
         return _number(state["throttled_ns"]) > 0 and state.get("waited") != 0
     return _died(state, detail)

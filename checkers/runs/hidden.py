@@ -13,10 +13,7 @@ from checkers.faults import Fault
 
 
 def hidden(fault: Fault, others: Sequence[Fault]) -> bool:
-    """Return whether ``fault`` was masked on all its targets by concurrent faults, as a pause is by a kill.
-
-    ``others`` are the faults that had an effect.
-    """
+    """Return whether ``others``, the effective faults, masked ``fault`` on all targets, as a kill masks a pause."""
     verified = fault.stop or fault.kept
     if fault.start is None or verified is None or not fault.targets:
         return False

@@ -39,9 +39,7 @@ def answers(done: Op) -> bool:
 
 
 def refused(error: Any) -> bool:
-    """Return whether the error came from a live node, such as a backup's redirect, and not from a timeout or
-    crash.
-    """
+    """Return whether the error came from a live node, like a backup's redirect, not from a timeout or crash."""
     return error_code(error) not in SILENCE
 
 

@@ -106,9 +106,7 @@ class _Clients:
 
 
 class _Nemesis:
-    """A validator of nemesis ops. ``open`` maps the number of each active fault to its start op; ``over`` maps the
-    number of each finished fault to its last op.
-    """
+    """Validates nemesis ops. By fault number, ``open`` has active faults' start ops, ``over`` the rest's last ops."""
 
     def __init__(self) -> None:
         self.open: dict[int, Op] = {}

@@ -215,9 +215,7 @@ class _Search:
         return bool(((lengths == 0) & (states & 1 != 0) & (part.have == 0)).any())
 
     def _any_cycle(self, level: Level, part: Part) -> None:
-        """Find, as a fallback, an arbitrary cycle in each component that has no anomaly yet, and classify it by its
-        edges.
-        """
+        """As a fallback, find any cycle in each component without an anomaly, and classify it by its edges."""
         skip = part.have != 0
         if skip.all():
             return
@@ -345,9 +343,7 @@ class _Scratch:
 
 
 def _after(graph: Graph, part: Part) -> Int32:
-    """Return, for each transaction, the next one of the same process in the same strongly connected component, or
-    -1.
-    """
+    """Return each transaction's successor in the same process and strongly connected component, or -1."""
     members = part.members[part.members < graph.txns]
     slot, label = graph.slot[members], part.label[members]
     order = np.lexsort((members, slot, label))

@@ -89,9 +89,7 @@ class Reasons(Protocol):
     """The interface for explaining, in a report, why a dependency edge exists."""
 
     def because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
-        """Return a clause that explains ``edge``, and the key involved. ``first`` and ``second`` are the display
-        names of its two transactions, such as T1 and T2.
-        """
+        """Return a clause explaining ``edge``, and its key. ``first`` and ``second`` are names such as T1 and T2."""
         ...
 
 
@@ -146,9 +144,7 @@ class AnomalyBuilder:
         return Anomaly(cycle.name, indexes(self._micro, numbers), explanation=words, data=data)
 
     def other(self, kind: str, txns: Sequence[int], sentence: str, key: Any) -> Anomaly:
-        """Build an anomaly that is not a cycle. ``sentence`` explains it, referring to ``txns`` as T1, T2 and so
-        on.
-        """
+        """Build an anomaly that is not a cycle. ``sentence`` explains it, calling ``txns`` T1, T2 and so on."""
         lines = [f"T{i + 1}: {describe(self._micro.operation(n))}" for i, n in enumerate(txns)]
         words = "\n".join([*lines, sentence])
         named = [indexes(self._micro, [n]) for n in txns]

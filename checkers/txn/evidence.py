@@ -236,9 +236,7 @@ def _unique(a: Int32, b: Int32, earlier: Int32, later: Int32) -> tuple[Int32, In
 
 
 def _cyclic(earlier: Int32, later: Int32, found: Registers, assumed: bool) -> Int32:
-    """Label each version with its strongly connected component in the graph ``earlier -> later``, or -1 if in no
-    cycle.
-    """
+    """Label each version with its strongly connected component under ``earlier -> later``; -1 if in no cycle."""
     keys, versions = found.micro.keys, found.versions
     if assumed:  # No version may precede its key's initial version. These edges turn that error into a cycle.
         others = np.unique(np.concatenate([earlier, later]))
@@ -342,9 +340,7 @@ def _edge_arrays(edges: int) -> tuple[Int32, Int32, Classes]:
 
 
 def used_pairs(pairs: Pairs, versions: int) -> tuple[Int64, Int64]:
-    """Index the version pairs for binary search: return the sorted keys ``earlier * versions + later``, and the
-    original index of each.
-    """
+    """Return the sorted keys ``earlier * versions + later`` for binary search, and each one's original index."""
     codes = pairs.earlier.astype(np.int64) * versions + pairs.later
     places = np.argsort(codes, kind="stable")
     return codes[places], places

@@ -129,9 +129,7 @@ class Graph(NamedTuple):
 
 
 def build(txns: Spans, src: Int32, dst: Int32, cls: Classes, nodes: int, *, process: bool) -> Graph:
-    """Build the dependency graph from the edges ``src -> dst`` of type ``cls``. Real-time order is always added, and
-    process order if ``process`` is true.
-    """
+    """Build the graph of edges ``src -> dst`` of type ``cls``, real-time order and, if ``process``, process order."""
     slot = _slots(txns)
     if process:
         earlier, later = successive(slot)

@@ -251,9 +251,7 @@ def without_real_time(model: str) -> str:
 
 
 def known(model: str) -> str:
-    """Resolve an alias such as ``PL-3`` to the consistency model's canonical name. Raises ValueError if it is
-    unknown.
-    """
+    """Resolve an alias such as ``PL-3`` to the model's canonical name. Raises ValueError if it is unknown."""
     name = ALIASES.get(model, model)
     if name in FORBIDDEN:
         return name
@@ -272,9 +270,7 @@ def _above(model: str) -> frozenset[str]:
 
 
 def ruled_out(anomalies: Iterable[str]) -> tuple[list[str], list[str]]:
-    """Return the weakest models that a history with these anomalies violates, and the stronger ones that it therefore
-    violates too.
-    """
+    """Return the weakest models that these anomalies violate, and the stronger ones that they violate too."""
     present = frozenset(anomalies)
     impossible = [model for model, forbidden in FORBIDDEN.items() if not present.isdisjoint(forbidden)]
     above = frozenset[str]().union(*(_above(model) for model in impossible))

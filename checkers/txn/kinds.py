@@ -42,9 +42,7 @@ class Level(NamedTuple):
 
     @property
     def needed(self) -> int:
-        """The bit mask of the edge types that make a cycle a ``-process`` or ``-realtime`` anomaly. Such a cycle must
-        contain at least one edge of these types.
-        """
+        """The bit mask of edge types of which a ``-process`` or ``-realtime`` cycle must contain at least one."""
         return (self.ww | self.rw | self.order) & ~mask(WW, RW)
 
     @property

@@ -61,9 +61,7 @@ class ListAppend:
 
 
 def judge(checker: str, micro: Micro, options: Mapping[str, Any]) -> Result:
-    """Check list-append transactions against ``options["model"]``, and report the result under the name
-    ``checker``.
-    """
+    """Check list-append transactions against ``options["model"]``, and name the result ``checker``."""
     model = known(str(options.get("model") or DEFAULT))
     model = model if micro.history.is_timed else without_real_time(model)
     forbidden = FORBIDDEN[model]
@@ -85,9 +83,7 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any]) -> Result:
 
 
 def unknown_lists(found: Lists) -> str:
-    """Return the reason why the history cannot be declared valid even if it has no anomalies, for example that
-    nothing was read. Return "" if there is no such reason.
-    """
+    """Return why the history is not valid even without anomalies, for example that nothing was read; else ""."""
     micro = found.micro
     if not micro.known.any():
         return "no transaction committed"
@@ -102,9 +98,7 @@ def unknown_lists(found: Lists) -> str:
 
 
 class NonCycleAnomalies:
-    """A detector of the list-append anomalies that are not dependency cycles, such as aborted reads and lost
-    updates.
-    """
+    """Detects the list-append anomalies that are not cycles, such as aborted reads and lost updates."""
 
     def __init__(self, found: Lists, out: AnomalyCollector) -> None:
         self.found = found
@@ -148,9 +142,7 @@ class NonCycleAnomalies:
             self.out.report("internal", [self._txn(m)], sentence, key)
 
     def _expected(self, m: int) -> list[Any]:
-        """Return the list that read ``m`` should have returned, given the earlier reads and appends of its
-        transaction.
-        """
+        """Return the list that read ``m`` should have seen, given its transaction's earlier reads and appends."""
         micro, found = self.micro, self.found
         base: list[Any] = ["..."]
         own: list[Any] = []
@@ -253,9 +245,7 @@ class NonCycleAnomalies:
         return m, self._list(m)[int(position) - int(self.found.offsets[self.micro.key[m]])]
 
     def _followed_by_commit(self) -> Bools:
-        """Return a mask of the list elements that are followed, anywhere later in their list, by a committed
-        append.
-        """
+        """Return a mask of the elements that a committed append follows, anywhere later in their list."""
         found = self.found
         key = np.repeat(np.arange(len(found.offsets) - 1), np.diff(found.offsets))
         topped: Bools = found.after[np.arange(len(found.writers)) + key + 1] >= 0
@@ -303,9 +293,7 @@ class NonCycleAnomalies:
             self.out.report("dirty-update", [self._txn(one), self._txn(two)], sentence, name)
 
     def _non_prefix_reads(self) -> None:
-        """Report each read that is not a prefix of its key's longest read, under the most severe anomaly that
-        applies.
-        """
+        """Report each read that is no prefix of its key's longest read, as the most severe anomaly that applies."""
         found, micro = self.found, self.micro
         if not len(self.not_prefix):
             return

@@ -175,10 +175,7 @@ def _observed(
 def _ordered(
     micro: Micro, places: Int64, words: Int64, elements: Int64, top: Int32
 ) -> tuple[Int32, Int32, Int64, Int32, Int64]:
-    """Order each key's appends as they appear in its longest read, ``top[key]``.
-
-    Returns the ``Lists`` fields (table, ambiguous, offsets, writers, position).
-    """
+    """Order each key's appends as in its longest read, ``top[key]``. Return the fields of ``Lists``."""
     hashed, ambiguous = table(int(np.count_nonzero(micro.f == APPEND))), scratch(micro.keys)
     aborted = (micro.outcome == FAIL).astype(np.uint8)
     kernel.index(*map(view, (micro.txn, micro.f, micro.key, words, aborted, hashed, ambiguous)))
@@ -191,9 +188,7 @@ def _ordered(
 
 
 def _sizes(pool: Int64, lists: Int64) -> Int64:
-    """Return the lengths of the length-prefixed lists at the offsets ``lists`` in ``pool``; 0 for a negative
-    offset.
-    """
+    """Return the lengths of the length-prefixed lists at offsets ``lists`` in ``pool``; 0 for a negative offset."""
     return np.where(lists >= 0, pool[lists] if len(pool) else 0, 0)
 
 

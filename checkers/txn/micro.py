@@ -84,10 +84,7 @@ class Micro(NamedTuple):
 
 
 def extract(history: History, writes: str) -> Micro:
-    """Extract the transactions of a history. ``writes`` names the write micro-operation: ``append`` or ``w``.
-
-    Raises MalformedHistoryError for a malformed transaction.
-    """
+    """Extract a history's transactions. ``writes`` is ``append`` or ``w``. Raises MalformedHistoryError."""
     pairs = pair(history)
     code = history.code_of("txn")
     own = history.f[pairs.begin] == code
@@ -160,9 +157,7 @@ def _flat(history: History, word: Int64, known: Bools, writes: str) -> tuple[_Fl
 def _check_answers(
     history: History, begin: Int64, end: Int64, answered: Bools, completed: _Flat, writes: str
 ) -> None:
-    """Raise MalformedHistoryError if a transaction's completion differs from its invocation in functions, keys or
-    written values.
-    """
+    """Raise MalformedHistoryError if a completion's functions, keys or written values are not its invocation's."""
     numbers = np.flatnonzero(answered)
     requested, problem = _flat(
         history, history.value.word[begin[numbers]], np.zeros(len(numbers), bool), writes

@@ -127,9 +127,7 @@ class Past(NamedTuple):
         )
 
     def path(self, first: int, then: int) -> list[Edge]:
-        """Return a causal path from transaction ``first`` to ``then``, with consecutive process-order edges
-        merged.
-        """
+        """Return a causal path from ``first`` to ``then``, merging consecutive process-order edges."""
         process = int(self.slot[first])
         known = self.clock.reshape(-1, self.width)[:, process]
         edges: list[Edge] = []

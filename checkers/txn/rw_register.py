@@ -272,9 +272,7 @@ class _NonCycleAnomalies:
             self.out.report("lost-update", [self._txn(m) for m in members], sentence, key)
 
     def _cyclic(self) -> None:
-        """Report cycles in the version order that result from an assumption the user enabled, such as
-        ``wfr_keys``.
-        """
+        """Report version-order cycles that result from an assumption the user enabled, such as ``wfr_keys``."""
         micro, found = self.micro, self.found
         for versions, source in self.out.add("cyclic-versions", self.pairs.contradictions):
             shown = versions[:8]

@@ -44,10 +44,7 @@ class Snapshots:
         """inferred edge -> the rw edge that it follows from, and the second key, which both transactions wrote"""
 
     def search(self, graph: Graph, forbidden: frozenset[str]) -> Found | None:
-        """Add the inferred write-write edges to a graph that has no forbidden cycle yet, and search it again.
-
-        Returns None if no forbidden cycle is found.
-        """
+        """Add the inferred ww edges to a graph without a forbidden cycle. Search again; None if it still has none."""
         levels = [level for level in LEVELS if NAME + level.suffix in forbidden]
         if not levels or "G2-item" + levels[-1].suffix in forbidden:
             return None

@@ -85,9 +85,7 @@ def weigh(
 
 
 class _Order:
-    """The transitive closure of the known transaction order. ``after[t]`` and ``before[t]`` are bit sets of the
-    transactions that follow and precede t.
-    """
+    """The transitive closure of the known order, as bit sets of the transactions ``after`` and ``before`` each."""
 
     def __init__(self, graph: Graph, level: Level, name: str) -> None:
         self.graph = graph
@@ -132,9 +130,7 @@ class _Order:
     def _missed(
         self, reads: list[Read], sets: dict[int, int], forbidden: frozenset[str]
     ) -> InferredCycle | None:
-        """Add rw edges from each reader to the transactions that overwrote the value it read. Return a forbidden
-        cycle in the resulting graph, or None.
-        """
+        """Add rw edges from each reader to the overwriters of its value. Return a forbidden cycle, or None."""
         settled = len(self.added)
         for read in reads:
             if len(self.added) > MISSED_MAX:
@@ -264,9 +260,7 @@ class _Order:
         return path[::-1]
 
     def _edges(self, txn: int) -> Iterator[Edge]:
-        """Yield an edge from ``txn`` to each transaction that directly depends on it, using only the edge types in
-        ``self.level``.
-        """
+        """Yield the edges from ``txn`` to its direct dependents, of the types in ``self.level`` only."""
         for target, cls in self.graph.out(txn):
             open_ = [target] if self.level.all >> cls & 1 else []
             while open_:

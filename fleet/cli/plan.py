@@ -143,10 +143,7 @@ def _compare(
 
 
 def _changes(old: Task, task: Task, planned: Mapping[str, int]) -> Task:
-    """Return what a task of the plan changes. It removes only dependencies that are ``planned`` themselves.
-
-    The others may be prerequisites that agents have found.
-    """
+    """Return a planned task's changes. Only ``planned`` dependencies are removed: agents may have found others."""
     new = with_seconds(new_task(task))
     changes = {f: new[f] for f in ("what", *SETTINGS) if task.get(f) is not None and new[f] != old.get(f, 0)}
     edges = {

@@ -43,9 +43,7 @@ Files = tuple[tuple[str, bytes], ...]
 
 
 class RunRequest(msgspec.Struct, frozen=True):
-    """The input of a Dask task: the job, the user files that it needs (``own``), and the submitter's working
-    directory.
-    """
+    """A Dask task's input: the job, the user files that it needs, and the submitter's working directory."""
 
     job: Job | Batch
     own: Files
@@ -122,9 +120,7 @@ def _made(request: RunRequest) -> RunResponse:
 
 @cache
 def _user_folder(own: Files) -> TemporaryDirectory[str]:
-    """Write the user's files into a temporary folder, once in each process. The folder is removed when the process
-    ends.
-    """
+    """Write the user's files to a temporary folder, once per process. It is removed when the process ends."""
     folder = run_scratch()
     _write(Path(folder.name), own)
     for name, _ in own:
@@ -143,15 +139,10 @@ def _write(folder: Path, files: Files) -> None:
 
 
 class DaskCluster:
-    """A worker pool backed by the Dask scheduler at ``address``. ``runs`` optionally limits the number of
-    concurrent runs.
-    """
+    """A worker pool on the Dask scheduler at ``address``. ``runs``, if given, limits the concurrent runs."""
 
     def __init__(self, address: str, runs: int | None = None) -> None:
-        """Connect to the scheduler and wait for a worker.
-
-        Raises UsageError if that fails, or if a worker runs a different Splitbrain build.
-        """
+        """Connect and wait for a worker. Raises UsageError on failure, or if a worker runs a different build."""
         try:
             from distributed import Client  # noqa: PLC0415 (an extra)
         except ImportError as e:

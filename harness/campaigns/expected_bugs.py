@@ -50,9 +50,7 @@ def _hunt(cell: int, members: Sequence[Entry]) -> Hunt:
 
 
 def describe(hunt: Hunt) -> str:
-    """Describe whether a bug was caught, e.g. ``no-sessions caught by linearizability:nonlinearizable with seed
-    3, in 3 runs``.
-    """
+    """Say whether a bug was caught: ``no-sessions caught by CHECKER:ANOMALY with seed 3, in 3 runs``."""
     runs = "1 run" if hunt.runs == 1 else f"{hunt.runs} runs"
     seen = ", ".join(f"{sign} with seed {seed}" for sign, seed in hunt.seeds.items() if seed is not None)
     missing = ", ".join(sign for sign, seed in hunt.seeds.items() if seed is None)

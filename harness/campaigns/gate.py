@@ -41,10 +41,7 @@ class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 
 
 class Judgement(msgspec.Struct):
-    """The result of evaluating a campaign's pass criteria.
-
-    ``lines`` has one line per criterion, starting with ``met:`` or ``NOT MET:``. ``code`` is the exit code.
-    """
+    """The evaluated pass criteria: the exit ``code``, and ``lines`` that each start with ``met:`` or ``NOT MET:``."""
 
     passed: bool
     lines: list[str]

@@ -52,10 +52,7 @@ class Row(msgspec.Struct):
 
 
 def campaign_report(folder: Path) -> Path:
-    """Write the ``report.html`` of the campaign in ``folder``, and return its path.
-
-    Raises UsageError if there is no campaign.
-    """
+    """Write the campaign's ``report.html`` and return its path. Raises UsageError if ``folder`` has no campaign."""
     state = _read(folder / "campaign.json")
     runs = [run for run in _list(state.get("runs")) if isinstance(run, dict)]
     gate = state.get("gate") if isinstance(state.get("gate"), dict) else {}
@@ -216,10 +213,7 @@ def _cell(run: dict[str, Any]) -> tuple[str, str, str, str]:
 def _cells(
     runs: Sequence[dict[str, Any]], caught: AbstractSet[Any]
 ) -> list[tuple[str, str, str, str, dict[str, int], bool]]:
-    """Return a table row per tested configuration.
-
-    A row is (system, workload, nemesis, environment, run count per verdict, whether the verdicts were as expected).
-    """
+    """Return a row per configuration: (system, workload, nemesis, environment, runs per verdict, as expected?)."""
     cells: dict[tuple[str, str, str, str], list[dict[str, Any]]] = {}
     for run in runs:
         cells.setdefault(_cell(run), []).append(run)
@@ -270,9 +264,7 @@ def _failures(
 
 
 def _tracked_failures(known: Any, folder: Path) -> list[tuple[str, str]]:
-    """Return (status text, report URL) for each failure that is tracked from one execution of the campaign to the
-    next.
-    """
+    """Return (status text, report URL) for each failure that is tracked across executions of the campaign."""
     found = []
     for item in _list(known):
         with suppress(msgspec.ValidationError):

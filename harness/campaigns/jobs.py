@@ -1,6 +1,4 @@
-"""Executes runs in parallel in worker processes, either local (``worker_pool.py``) or on Dask
-(``dask_cluster.py``).
-"""
+"""Executes runs in parallel in worker processes: local (``worker_pool.py``) or on Dask (``dask_cluster.py``)."""
 
 from __future__ import annotations
 
@@ -62,9 +60,7 @@ class Job(msgspec.Struct, frozen=True):
 
 
 class Batch(msgspec.Struct, frozen=True):
-    """Many runs of the system in ``spec`` that leave no files. A worker calls ``work()`` and sends back its
-    result.
-    """
+    """Many runs of the system in ``spec`` that leave no files. A worker calls ``work()`` and returns its result."""
 
     name: str
     work: Callable[[], Any]
@@ -173,9 +169,7 @@ def blank(job: Job) -> Entry:
 
 @contextmanager
 def heartbeat(beat: Callable[[], None]) -> Iterator[None]:
-    """Call ``beat`` every ``PATIENCE_S`` while the block runs, so that the display shows progress even if no run
-    ends.
-    """
+    """Call ``beat`` every ``PATIENCE_S`` during the block, so that the display moves even if no run ends."""
     over = Event()
 
     def go_on() -> None:
@@ -200,9 +194,7 @@ def write_report(entry: Entry, folder: Path) -> None:
 
 
 def attempt(job: Job | Batch) -> Any:
-    """Execute a batch, or a run with its report. A run's error is returned as a ``Failure``, so that others
-    continue.
-    """
+    """Execute a batch, or a run with its report. A run's error becomes a ``Failure``, so that others continue."""
     if isinstance(job, Batch):
         return job.work()
     folder = Path(job.folder)
@@ -216,10 +208,7 @@ def attempt(job: Job | Batch) -> Any:
 
 
 def guarded(job: Job, made: Callable[[], Entry]) -> Entry | Failure:
-    """Execute a run by calling ``made()``, and convert any error into a ``Failure``.
-
-    Simulated runs are subject to the job's time and memory limits.
-    """
+    """Call ``made()``, turning any error into a ``Failure``. Simulated runs get the job's time and memory limits."""
     import traceback  # noqa: PLC0415 (rarely)
 
     until = time.monotonic() + job.within_s

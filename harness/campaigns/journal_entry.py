@@ -1,7 +1,4 @@
-"""Journal entries for a campaign's runs, and totals over them.
-
-An `Entry` is a line of `runs.jsonl` and an element of `runs` in `campaign.json`.
-"""
+"""A campaign's journal and its totals. An `Entry` is a line of `runs.jsonl`, and one of `campaign.json`'s `runs`."""
 
 from __future__ import annotations
 
@@ -93,9 +90,7 @@ class Entry(msgspec.Struct, kw_only=True):
 
     @property
     def task(self) -> str:
-        """The run's label: its workload, plus any parameters that the campaign varies, e.g.
-        ``register (nodes=3)``.
-        """
+        """The run's workload, plus any parameters that the campaign varies, such as ``register (nodes=3)``."""
         return f"{self.workload} ({self.setting})" if self.setting else self.workload
 
     @property
@@ -134,9 +129,7 @@ class Figures(msgspec.Struct, kw_only=True):
         )
 
     def bite_rate(self, family: str) -> float | None:
-        """Return the fraction of a family's injected faults that had an observable effect; None if none was
-        injected.
-        """
+        """Return the fraction of a family's faults that had an observable effect; None if none was injected."""
         counts = self.bite.get(family, Bite())
         applied = counts.effective + counts.ineffective
         return counts.effective / applied if applied else None
@@ -186,10 +179,7 @@ def convergence_s(results: Sequence[Result]) -> float | None:
 
 
 def recovery_s(results: Sequence[Result]) -> float | None:
-    """Return the longest time, in seconds, from the end of a fault to the next successful operation.
-
-    Intervals that overlap another fault are ignored.
-    """
+    """Return the longest time from a fault's end to the next success, ignoring spans that overlap other faults."""
     found = next((r for r in results if r.checker == "availability"), None)
     rows: list[dict[str, Any]] = found.coverage.get("faults", []) if found else []
     worst: float | None = None

@@ -1,7 +1,4 @@
-"""Renders a campaign's results as JUnit XML for CI systems.
-
-Test case names are unique and stable across executions, so that CI can track them.
-"""
+"""A campaign's results as JUnit XML. Case names are unique and stable across executions, so CI can track them."""
 
 from __future__ import annotations
 

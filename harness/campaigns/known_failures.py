@@ -175,9 +175,7 @@ def _attempts(spec: RunSpec) -> int:
 
 
 def tries(known: Sequence[Failure]) -> list[Planned]:
-    """Plan the runs that try to reproduce known failures. Once a failure reproduces, its remaining attempts are
-    skipped.
-    """
+    """Plan the runs that try to reproduce known failures. Once one reproduces, its other attempts are skipped."""
     return [
         Planned(FIRST - REPEATS * number - repeat, -1 - number, PLACE, "invalid", one.spec, [one.known.sign])
         for number, one in enumerate(known)
@@ -192,10 +190,7 @@ def recurrences(
     asked: Callable[[RunSpec], bool],
     now: str,
 ) -> list[Recurrence]:
-    """Return the status of each known failure, followed by the new failures found in ``runs``.
-
-    ``entries`` are the attempts to reproduce the known failures.
-    """
+    """Return each known failure's status, from its attempts in ``entries``, then the new failures in ``runs``."""
     tried: dict[int, list[Entry]] = {}
     for entry in entries:
         tried.setdefault(-1 - entry.cell, []).append(entry)
@@ -239,9 +234,7 @@ def first_of_each_kind(runs: Iterable[Entry]) -> list[Entry]:
 def remember(
     store: Store, campaign: Path, runs: Sequence[Entry], outcomes: Sequence[Recurrence], now: str
 ) -> None:
-    """Save a campaign's new failures (minimised, if available), and record whether each known one still
-    reproduces.
-    """
+    """Save a campaign's new failures (minimised, if available), and whether each known one still reproduces."""
     seen = {one.name: one for one in outcomes if one.state != "new"}
     for failure in failures(store):
         one = seen.get(failure.name)

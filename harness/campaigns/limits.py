@@ -33,9 +33,7 @@ class SpentError(BaseException):
 
 @contextmanager
 def within(limits: Limits) -> Iterator[None]:
-    """Raise SpentError inside the block when a limit is exceeded. Uses SIGALRM, so it only works in the main
-    thread.
-    """
+    """Raise SpentError inside the block when a limit is exceeded. Main thread only: it uses SIGALRM."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return

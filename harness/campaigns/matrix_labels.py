@@ -1,7 +1,4 @@
-"""Builds labels such as ``nodes=3`` that distinguish the cells of a campaign's parameter matrix.
-
-Fields that result tables already show as columns are omitted.
-"""
+"""Labels such as ``nodes=3`` for the cells of a campaign's matrix, without the fields that tables show as columns."""
 
 from __future__ import annotations
 

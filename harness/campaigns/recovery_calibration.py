@@ -72,9 +72,7 @@ def _key(spec: RunSpec) -> Key:
 
 
 def _leases(spec: RunSpec) -> bool:
-    """Return whether the workload takes leases from a third-party system and ``spec`` leaves their duration
-    unset.
-    """
+    """Return whether the workload takes leases from a third-party system and ``spec`` sets no duration."""
     subject = looked_up(spec)
     given = spec.options.get("workload", {})
     return "settle_s" not in subject.sut.stated and any(
@@ -83,10 +81,7 @@ def _leases(spec: RunSpec) -> bool:
 
 
 def recovery_s(subject: Subject) -> float | None:
-    """Return the system's fault recovery time in seconds, measuring it if the system declares none.
-
-    Return None if the measurement fails.
-    """
+    """Return the system's recovery time: declared or else measured. None if the measurement fails."""
     return subject.stated_recovery_s if "recovery_s" in subject.sut.stated else measured_s(subject)
 
 

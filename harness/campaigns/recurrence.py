@@ -28,9 +28,7 @@ class Recurrence(msgspec.Struct, kw_only=True):
 
     @property
     def line(self) -> str:
-        """A one-line status, such as ``new: linearizability:nonlinearizable (raft,
-        register)``.
-        """
+        """A status such as ``new: linearizability:nonlinearizable (raft, register)``."""
         words = {
             "again": f"recurred, known since {self.since}",
             "gone": f"not reproduced since {self.since}",

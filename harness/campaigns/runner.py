@@ -153,9 +153,7 @@ def _lane_of(run: Planned) -> tuple[bool, int]:
 
 
 class CampaignRunner:
-    """The executor of a campaign's planned runs. When resuming a campaign, it skips the runs that
-    already finished.
-    """
+    """Executes a campaign's planned runs. When resuming, it skips those that already finished."""
 
     def __init__(
         self,
@@ -196,10 +194,7 @@ class CampaignRunner:
         """by their numbers, the runs whose timing anomalies wait for confirmation"""
 
     def open(self, *, resume: bool) -> bool:
-        """Create the campaign's folder or, with ``resume``, reopen the newest unfinished one with the same plan.
-
-        Return whether an earlier execution is being resumed.
-        """
+        """Create the folder or, with ``resume``, reopen the newest unfinished one of this plan; True if reopened."""
         for folder in self.store.campaigns(self.campaign.name) if resume else ():
             header, entries = read_journal(folder)
             state = read_state(folder)
@@ -397,9 +392,7 @@ class CampaignRunner:
         return []
 
     def tried(self) -> Tried | None:
-        """Return coverage statistics, or None. Overridden by the ``hunt`` command, which generates runs at
-        random.
-        """
+        """Return coverage statistics, or None. Overridden by ``hunt``, which generates runs at random."""
         return None
 
     def simulated(self) -> int:

@@ -186,9 +186,7 @@ def cleaning_up(job: Job | Batch) -> Iterator[None]:
 
 
 def work(pipe: Connection) -> None:
-    """Receive functions with their arguments through the pipe, call them, and send the results back. End when the
-    pipe closes, or when no call has come for ``IDLE_S``.
-    """
+    """Call the functions that arrive on the pipe and send back results, until it closes or idles for ``IDLE_S``."""
     signal.signal(signal.SIGINT, lambda *_: None)  # nodes would inherit SIG_IGN
     with suppress(EOFError, OSError):
         while pipe.poll(IDLE_S):

@@ -91,10 +91,7 @@ _ParserError: Any = next(c for c in typer.BadParameter.__mro__ if c.__name__ == 
 
 
 def _format_parser_error(error: Exception) -> str:
-    """Prefix an argument error with the command name, e.g. ``cluster up: No such option: --nods``.
-
-    If a subcommand is missing, list the available ones.
-    """
+    """Prefix an argument error with its command, as in ``cluster up: ...``. List subcommands if one is missing."""
     context = getattr(error, "ctx", None)
     path = getattr(context, "command_path", "").removeprefix("splitbrain").strip()
     known = getattr(getattr(context, "command", None), "commands", None)

@@ -72,9 +72,7 @@ def parse(arguments: Sequence[str]) -> Request | None:
 
 
 class Found(NamedTuple):
-    """The result of a check. ``path``: the file that was checked; ``operations``: the number of operations that
-    clients invoked.
-    """
+    """A check's result, with the file checked (``path``) and the number of client ``operations`` invoked."""
 
     path: Path
     checkers: tuple[str, ...]

@@ -27,10 +27,7 @@ ETCD_REPORT_GLOB = "client-*/*.json"
 def load(
     history: Path, form: str = formats.AUTO, meant: formats.Meant = formats.OURS
 ) -> tuple[Path, History]:
-    """Read a history from a file, a run folder or standard input (``-``), and return (path, history).
-
-    Raises UsageError if it cannot be read.
-    """
+    """Return (path, history) from a file, run folder or standard input (``-``). Raises UsageError if unreadable."""
     with opened(history, form) as (path, read):
         return path, read(meant)
 

@@ -59,9 +59,7 @@ KNOWN = {
 
 
 def functions(ops: History) -> set[str]:
-    """Return the clients' operation names, taken from invocations, or from completions if there are
-    no invocations.
-    """
+    """Return the clients' operation names, from invocations or, if there are none, from completions."""
     client = ops.process != NEMESIS
     invoked = client & (ops.type == INVOKE)
     invoked = invoked if invoked.any() else client
@@ -111,9 +109,7 @@ def is_unwritten(ops: History) -> bool:
 
 
 def workload_of(path: Path, ops: History) -> str:
-    """Infer the workload from the names of the operations and the types of their values. Raises UsageError if it is
-    unclear.
-    """
+    """Infer the workload from the operations' names and value types. Raises UsageError if it is unclear."""
     ops = in_words_of(ops, KNOWN)
     seen = functions(ops)
     if "inc" in seen and _kinds(ops, "read", OK) <= {INT, FLOAT}:

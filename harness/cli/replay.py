@@ -210,10 +210,7 @@ def describe(difference: Difference) -> list[str]:
 
 
 def run_folder(folder: Path, store: Store) -> Path:
-    """Return the folder of the run to replay.
-
-    If ``folder`` holds a campaign, pick its first invalid or inconclusive run, falling back to its first run.
-    """
+    """Return the run to replay. Of a campaign, pick the first invalid or inconclusive run, else the first run."""
     if (folder / RUN_FILE).is_file():
         return folder
     state = read_state(folder)

@@ -18,10 +18,7 @@ STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unk
 def say_results(
     verdict: Verdict, results: Sequence[Result], first: Sequence[str] = (), *, verbose: bool = False
 ) -> None:
-    """Print the verdict, the lines in ``first``, and the results that explain or limit the verdict.
-
-    With ``verbose``, print the result of every checker.
-    """
+    """Print the verdict, the lines ``first``, and the results that explain or limit it (all, if ``verbose``)."""
     for line, style in result_lines(verdict, results, first, verbose=verbose):
         say(line, style)
 

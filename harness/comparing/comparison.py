@@ -166,10 +166,7 @@ def compare(first: Side, second: Side, tolerance: float = TOLERANCE) -> Comparis
 
 
 def _match(first: Side, second: Side) -> _Matched:
-    """Group the runs into blocks of comparable runs.
-
-    Two runs with the same configuration and seed form a block. The remaining runs are grouped by configuration.
-    """
+    """Group comparable runs into blocks: pairs with the same configuration and seed, the rest by configuration."""
     by_kind: dict[tuple[str, ...], tuple[list[Measured], list[Measured]]] = defaultdict(lambda: ([], []))
     for number, (side, kinds_) in enumerate(zip((first, second), kinds((first, second)), strict=True)):
         for run, kind in zip(side.runs, kinds_, strict=True):
@@ -250,10 +247,7 @@ def _chance(sample: Sample, tolerance: float) -> float:
 
 
 def _judge(answer: Answer, sample: Sample, tolerance: float, sure: float) -> None:
-    """Set ``answer.outcome`` to "worse", "better" or "same".
-
-    If the data are inconclusive, set ``answer.more`` to the estimated number of additional runs needed.
-    """
+    """Set ``answer.outcome`` to "worse", "better" or "same"; if inconclusive, estimate the ``more`` runs needed."""
     limit, z_score = _limit(sample, tolerance), sample.z_score()
     deviations = NormalDist().inv_cdf(1 - sure)
     if answer.chance <= SURE:

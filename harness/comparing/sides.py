@@ -98,10 +98,7 @@ def side(store: Store, text: str) -> Side:
 
 
 def campaign_folder(store: Store, text: str) -> Path:
-    """Resolve ``text`` to a campaign's result folder.
-
-    ``text`` is a path, the word ``latest``, or a campaign name, which selects that campaign's most recent results.
-    """
+    """Resolve a path, the word ``latest``, or a campaign's name (its newest results) to a result folder."""
     if "/" not in text and (found := store.campaigns(text)):
         return found[0]
     folder = store.find(text)
@@ -126,9 +123,7 @@ def _chosen(folder: Path, entries: list[Entry], field: str, value: str, text: st
 
 
 def _values(folder: Path, entry: Entry, field: str) -> set[str]:
-    """Return the run's setting ``field`` as a string in a one-element set, or an empty set if it has no such
-    setting.
-    """
+    """Return the run's setting ``field`` as a set of one string, or an empty set if it has none."""
     if field == "group":
         return {entry.group}
     value: Any = load_yaml(folder / entry.folder / RUN_FILE, "a run's run.yaml file")

@@ -60,9 +60,7 @@ class Sample(msgspec.Struct, frozen=True):
         return (np.cumsum(alike) - (alike - 1) / 2)[place]
 
     def z_score(self, shift: float = 0.0) -> float:
-        """Return the z-score of the test statistic, under the null hypothesis that the two groups differ by
-        ``shift``.
-        """
+        """Return the statistic's z-score, under the null hypothesis that the groups differ by ``shift``."""
         scores = self.scores(shift)
         size, second = np.bincount(self.block), np.bincount(self.block, self.second)
         mean = np.bincount(self.block, scores) / size
@@ -102,9 +100,7 @@ class Sample(msgspec.Struct, frozen=True):
         return (reached + 1) / (permutations + 1)
 
     def min_p_value(self) -> float:
-        """Return the smallest p-value that these runs could give: the p-value if all values of the second group were
-        greater than those of the first.
-        """
+        """Return the smallest possible p-value: that of all the second group's values exceeding the first's."""
         size, second = np.bincount(self.block), np.bincount(self.block, self.second)
         permutations = sum(
             math.lgamma(n + 1) - math.lgamma(k + 1) - math.lgamma(n - k + 1)

@@ -168,10 +168,7 @@ def work() -> bool:
 
 
 def check_server(name: str) -> int:
-    """Extract the example adapter file ``name`` from docs/mcp.md and use it to test an MCP server for lost writes.
-
-    Returns the exit code of ``splitbrain test``.
-    """
+    """Test an MCP server for lost writes with the adapter ``name`` from docs/mcp.md. Return the exit code."""
     files = dict(re.findall(r"```python\n# (\w+\.py)\n(.*?)```", PAGE.read_text(), re.DOTALL))
     (FOLDER / name).write_text(files[name])
     return splitbrain(["test", "--system", str(FOLDER / name), "--workload", "g-set", *RUN.split()])

@@ -12,10 +12,7 @@ POLL_NS = 250_000_000
 
 
 def from_leadership(incident: Incident, run: Evidence) -> Suspicion | None:
-    """Attribute the anomaly to a stale leader returning from a crash or pause, or to two simultaneous leaders.
-
-    Return None if neither occurred.
-    """
+    """Blame a stale leader back from a crash or pause, or two simultaneous leaders. None if neither occurred."""
     moment = min(incident.seen, run.roles.end - 1)
     for node in _leaders(run, moment, moment + POLL_NS):
         for away in reversed(run.roles.lanes[node]):

@@ -55,10 +55,7 @@ def _name(fault: Fault, faults: Sequence[Fault]) -> str:
 
 
 def _retry(fault: Fault, name: str, suspicion: Suspicion, run: Evidence) -> str:
-    """Describe how the fault made a client retry a request on another node, or return "".
-
-    Only requests that the diagnosis ``suspicion`` relies on are considered.
-    """
+    """Describe how the fault made a client retry, on another node, a request that ``suspicion`` relies on; or ""."""
     for index in sorted(suspicion.decisive & run.operations.keys()):
         operation = run.operations[index]
         invoke, other = operation.invoke, answered_by(operation)

@@ -210,10 +210,7 @@ def family_words(family: str) -> Words:
 
 
 def _phrase(wording: Words, fault: checkers.faults.Fault, nodes: Sequence[str]) -> Phrase:
-    """Describe a fault as subject, verb and complement: "n2", "was", "cut off from all others".
-
-    ``nodes`` lists all members of the cluster.
-    """
+    """Describe a fault as a phrase: "n2", "was", "cut off from all others". ``nodes`` is the whole cluster."""
     targets = fault.targets
     if len(nodes) > 2 and sorted(targets) == sorted(nodes):
         targets = ["all nodes"]

@@ -285,10 +285,7 @@ def _caveat(case: Case, found: Findings) -> str:
 
 
 def _proven_cause(found: Findings, without: Sequence[str]) -> str:
-    """Return the sentence that names the faults that shrinking proved necessary.
-
-    ``without`` has the verdicts of the runs that lack one of them.
-    """
+    """Name the faults that shrinking proved necessary. ``without`` has the verdicts of runs that lack one."""
     worst = found.incidents[0]
     faults = worst.suspects
     telling = sorted(

@@ -63,9 +63,7 @@ def _tenure(begun: TraceEvent, ended: TraceEvent | None) -> Tenure:
 
 
 def annotate(results: Sequence[Result], history: Sequence[Op], trace: Iterable[TraceEvent]) -> list[Result]:
-    """Return ``results``, adding to each anomaly about an acknowledged write which node was leader at the time of the
-    write, and which node succeeded it.
-    """
+    """Return ``results``, adding to each anomaly of an acknowledged write the leader then, and its successor."""
     if not any(result.anomalies for result in results):
         return list(results)
     # Ignore node exits after the last op: they are the harness shutting the cluster down.

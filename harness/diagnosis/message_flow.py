@@ -26,9 +26,7 @@ VALUE_MAX = 240
 
 
 def focus_ns(case: Case, found: Findings) -> int:
-    """Return when the worst anomaly was seen or, for an outage, when the nodes got stuck. Without an anomaly,
-    return the end of the run.
-    """
+    """Return when the worst anomaly was seen (for an outage, when the nodes got stuck), or else the run's end."""
     if not found.incidents:
         return case.end
     worst = found.incidents[0]

@@ -24,9 +24,7 @@ class Operation(msgspec.Struct, gc=False):
 
     @property
     def stop(self) -> int | None:
-        """Return the completion time in ns, or None if the operation never completed or is
-        indeterminate (``info``).
-        """
+        """Return the completion time in ns; None without a completion, or with an indeterminate one (``info``)."""
         return self.complete.time if self.complete is not None and self.complete.type != "info" else None
 
 
@@ -146,9 +144,7 @@ def answered_by(operation: Operation) -> str:
 
 
 def steps_on(operation: Operation, keys: Collection[str]) -> list[str]:
-    """Format a transaction's reads and writes of ``keys``. Return an empty list if the operation is not a
-    transaction.
-    """
+    """Format a transaction's reads and writes of ``keys``; an empty list for any other operation."""
     done = operation.complete
     value = done.value if done is not None and done.value is not None else operation.invoke.value
     steps = [s for s in value if prose.is_step(s)] if isinstance(value, list) else []

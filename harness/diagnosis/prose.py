@@ -106,10 +106,7 @@ def error(e: Any) -> str:
 
 
 def seconds(ns: int, digits: int = 3) -> str:
-    """Format nanoseconds as seconds: 4,103,900,000 gives ``4.103``.
-
-    The value is truncated rather than rounded, to match the times in the checkers' explanations.
-    """
+    """Format ns as seconds, truncated to match the checkers' explanations: 4,103,900,000 gives ``4.103``."""
     unit = SECOND // 10**digits
     scaled = abs(ns) // unit
     whole, part = divmod(scaled, 10**digits)
@@ -128,9 +125,7 @@ def span(start: int, stop: int | None, digits: int = 1) -> str:
 
 
 def measure(name: str, v: Any) -> tuple[str, str]:
-    """Format a checker statistic as (label, text), using the unit in its name: ``ok_ppm`` 930388 gives ("ok", "93.04
-    %").
-    """
+    """Format a statistic as (label, text) by the unit in its name: ``ok_ppm`` 930388 gives ("ok", "93.04 %")."""
     if isinstance(v, int) and name.endswith("_ppm"):
         return _plain(name.removesuffix("_ppm")), f"{v / 10_000:.2f} %"
     if isinstance(v, int) and name.endswith("_rate_milli"):

@@ -31,10 +31,7 @@ SPANS_MAX = 20_000
 
 
 class Span(msgspec.Struct, array_like=True):
-    """A period [start, stop), in ns, in which a node kept one role and term.
-
-    ``role`` is an index into ``LOOKS``. ``term`` is 0 if unknown.
-    """
+    """A period [start, stop), in ns, with one ``role`` (an index into ``LOOKS``) and ``term`` (0 if unknown)."""
 
     start: int
     stop: int

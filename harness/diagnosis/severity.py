@@ -1,7 +1,4 @@
-"""Ranks the anomalies of a run by severity.
-
-A *sign* is a failure signature of the form ``checker:anomaly``.
-"""
+"""Ranks a run's anomalies by severity. A *sign* is a failure signature of the form ``checker:anomaly``."""
 
 from __future__ import annotations
 

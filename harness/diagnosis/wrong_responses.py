@@ -130,9 +130,7 @@ def _diagnose_balances(incident: Incident, run: Evidence) -> Suspicion:
 
 
 def _diagnose_counter(incident: Incident, run: Evidence) -> Suspicion:
-    """Diagnose a wrong counter value. The node that served the read is not blamed, as the error may be another
-    node's.
-    """
+    """Diagnose a wrong counter value, without blaming the node that was read: the error may be another's."""
     how = incident.quote
     extra = _unrequested_update(run)
     if extra is None or extra.time > incident.seen:

@@ -22,9 +22,7 @@ SHARED = "nodes"
 
 
 def sources(spec: RunSpec) -> dict[str, Path]:
-    """Return the protocol's files by relative name: those in the packages that define its core and its base
-    classes.
-    """
+    """Return the files, by relative name, of the packages that define the protocol's core and its base classes."""
     if Coverage.current() is not None:  # a second measurement would suspend the first, such as pytest's --cov
         return {}
     system = under_test(spec)

@@ -79,9 +79,7 @@ def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -
 
 
 def _kinds(long: Sequence[Entry], short: ShortRuns) -> list[str]:
-    """Return one line for each kind of failure and for each checker that could not decide, with the number of
-    runs.
-    """
+    """Return a line, with the number of runs, for each kind of failure and each checker that could not decide."""
     failures = Counter(short.failures) + Counter(entry.sign for entry in long if entry.verdict == "invalid")
     both = ShortRuns()
     for entry in long:
@@ -112,9 +110,7 @@ def _code(code: CodeCoverage) -> list[str]:
 
 @contextmanager
 def preparing(console: Console) -> Iterator[Callable[[str], None]]:
-    """Yield a callback for the current step of preparation. It is shown with the time so far: as a status line on
-    a terminal, else every ``NEWS_S``.
-    """
+    """Yield a callback that shows the current step and time: live on a terminal, else every ``NEWS_S``."""
     began, step, over = time.monotonic(), "", Event()
     status = console.status("preparing")
 
@@ -138,9 +134,7 @@ def preparing(console: Console) -> Iterator[Callable[[str], None]]:
 
 
 class HuntProgress:
-    """The progress display of ``splitbrain hunt``. It prints the first failure of each kind at once, and totals
-    periodically.
-    """
+    """The display of ``splitbrain hunt``: the first failure of each kind at once, and totals periodically."""
 
     def __init__(self, space: SearchSpace, console: Console, seconds: float) -> None:
         self._space = space

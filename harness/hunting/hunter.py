@@ -345,9 +345,7 @@ class Hunter(CampaignRunner):
         return lines(self._runs(), self.tried(), together=True)
 
     def asks(self, failure: RunSpec) -> bool:
-        """Return whether the search space includes the workload, faults and checker options of the failed run
-        ``failure``.
-        """
+        """Return whether the search space includes the workload, faults and checker options of ``failure``."""
         space = self._space
         judged = {setting for setting in settings(failure) if setting.startswith("checker.")}
         return (

@@ -28,9 +28,7 @@ _encode = msgspec.json.Encoder().encode
 def run(
     opened: Open, subject: Subject, folder: Path, main: Main, hear: Hear = lambda *_: None
 ) -> LiveCluster:
-    """Open a cluster, run ``main`` on it, and return the cluster after closing it. Exceptions from ``main``
-    propagate.
-    """
+    """Open a cluster, run ``main`` on it, close it and return it. Exceptions from ``main`` propagate."""
 
     async def whole() -> LiveCluster:
         async with opened(subject, folder, hear) as cluster:
@@ -44,9 +42,7 @@ def run(
 
 
 async def either(work: Coroutine[Any, Any, None], failed: asyncio.Future[None]) -> None:
-    """Run ``work``. If the future ``failed`` receives an exception first, or the run is cut off, cancel the work and
-    raise that exception.
-    """
+    """Run ``work``. If ``failed`` gets an exception first, or the run is cut off, cancel it and raise that."""
     task, cut = asyncio.ensure_future(work), asyncio.ensure_future(cut_off.watch())
     try:
         await asyncio.wait({task, failed, cut}, return_when=asyncio.FIRST_COMPLETED)

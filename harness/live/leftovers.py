@@ -37,9 +37,7 @@ def scratch_prefix() -> str:
 
 
 def scratch() -> tempfile.TemporaryDirectory[str]:
-    """Create a temporary folder whose name includes this process's owner id, so that it can be cleaned up after a
-    crash.
-    """
+    """Create a temporary folder named with this process's owner id, so that it can be removed after a crash."""
     return tempfile.TemporaryDirectory(prefix=scratch_prefix())
 
 

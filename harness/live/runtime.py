@@ -71,10 +71,7 @@ def _wake(waiting: asyncio.Future[None]) -> None:
 
 
 class LiveRuntime:
-    """A real-time runtime whose clock starts when ``begin`` is called.
-
-    It sends requests to nodes through the callback ``post(client, node, line)``.
-    """
+    """A real-time runtime whose clock starts at ``begin``. It sends requests through ``post(client, node, line)``."""
 
     def __init__(self, post: Callable[[str, str, bytes], None]) -> None:
         self._post = post
@@ -141,9 +138,7 @@ class LiveRuntime:
                 asked.reply.set_result(dict(body))
 
     def in_progress(self, node: str, client: str, msg_id: int) -> bool:
-        """Return whether a pending request can still get a reply after its node has exited. False unless
-        overridden.
-        """
+        """Return whether a pending request can still get a reply after its node has exited."""
         del node, client, msg_id
         return False
 
@@ -152,9 +147,7 @@ class LiveRuntime:
         return sum(node in asked.nodes for asked in self._waiting.values())
 
     def replied(self, node: str, client: str, body: dict[str, Any]) -> bool:
-        """Deliver a node's reply to the client's pending request. Return False if that request is no longer
-        pending.
-        """
+        """Deliver a node's reply to the client's request. Return False if that is no longer pending."""
         in_reply_to = body.pop("in_reply_to", None)
         asked = self._waiting.get((client, in_reply_to)) if isinstance(in_reply_to, int) else None
         if asked is None or asked.reply.done():

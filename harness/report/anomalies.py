@@ -54,10 +54,7 @@ def card(incident: Incident, faults: Sequence[Fault]) -> Card:
 
 
 def by_relevance(faults: Sequence[Fault]) -> list[Fault]:
-    """Sort faults by relevance, alternating between fault families so that the first few are diverse.
-
-    Faults that had no observed effect come last.
-    """
+    """Sort faults by relevance, ineffective ones last, alternating families so that the first few are diverse."""
     seen: dict[str, int] = {}
     ranked = []
     for fault in sorted(faults, key=relevance_key):
@@ -85,10 +82,7 @@ def kinds(incidents: Sequence[Incident]) -> list[list[Incident]]:
 
 
 def count_similar(case: Case, group: Sequence[Incident], incidents: Sequence[Incident]) -> int:
-    """Return N for the label "N more like this" below the first anomaly of the group ``group``.
-
-    The count includes anomalies that were found but are not displayed.
-    """
+    """Return N for "N more like this" below the first anomaly of ``group``, counting those not displayed too."""
     first = group[0]
     same = [
         incident for incident in incidents if (incident.checker, incident.type) == (first.checker, first.type)

@@ -22,10 +22,7 @@ def _text(name: str) -> str:
 
 
 def render(template: str, scripts: tuple[str, ...], **values: Any) -> str:
-    """Render ``template`` as HTML with the CSS and ``scripts`` inlined.
-
-    The page's Content Security Policy forbids all other scripts and all network connections.
-    """
+    """Render ``template`` with CSS and ``scripts`` inlined. Its CSP forbids other scripts and all connections."""
     from markupsafe import Markup  # noqa: PLC0415 (imported late for a fast start)
 
     script = "\n".join(["(() => {", '"use strict";', *(_text(name) for name in scripts), "})();"])

@@ -103,10 +103,7 @@ def pack(
 
 
 def _codes(history: History, column: Column, lines: Int64) -> tuple[Int64, list[Any]]:
-    """Dictionary-encode ``column`` at the rows ``lines``: return a code per row, and the distinct values.
-
-    1, 1.0 and True count as distinct.
-    """
+    """Return a code for each of the rows ``lines`` of ``column``, and the distinct values. 1, 1.0 and True differ."""
     codes, firsts = history.codes(column, lines)
     return codes, [history.decode(column.kind[at], column.word[at]) for at in firsts.tolist()]
 

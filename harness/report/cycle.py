@@ -27,9 +27,7 @@ KINDS = {
 
 
 class Box(msgspec.Struct):
-    """A transaction's box in the diagram, with top left corner (``x``, ``y``), label ``lines`` and
-    tooltip ``title``.
-    """
+    """A transaction's box, with top left corner (``x``, ``y``), label ``lines`` and tooltip ``title``."""
 
     name: str
     x: int
@@ -96,9 +94,7 @@ def ring(cycle: Any) -> Ring | None:
 
 
 def _centres(n: int) -> tuple[list[tuple[float, float]], int]:
-    """Return the centres of ``n`` boxes, clockwise from the top, and the picture's height. If there are only two,
-    they stand side by side.
-    """
+    """Return the centres of ``n`` boxes, clockwise from the top (two go side by side), and the total height."""
     if n == 2:
         return [(BOX_WIDTH / 2 + 10, 110.0), (WIDTH - BOX_WIDTH / 2 - 10, 110.0)], 220
     across, down = WIDTH / 2 - BOX_WIDTH / 2 - 12, 70.0 + 26 * n
@@ -119,9 +115,7 @@ def _truncate(text: str) -> str:
 
 
 def _curve(part: Mapping[str, str], source: tuple[float, float], target: tuple[float, float]) -> Arrow:
-    """Draw an arrow between two boxes that stand side by side: above them if it points to the right, below them
-    otherwise.
-    """
+    """Draw an arrow between two boxes side by side: above them if it points right, else below."""
     side = -1 if source[0] < target[0] else 1
     (x1, y), (x2, _) = source, target
     start, end = y + side * (BOX_HEIGHT / 2 + GAP), y + side * (BOX_HEIGHT / 2 + GAP)

@@ -412,9 +412,7 @@ def _fault_bar(fault: Fault, x_of: Callable[[int], int]) -> Piece:
 
 
 def _steps(node: str, suspicion: Suspicion, x_of: Callable[[int], int], start: int, stop: int) -> list[Piece]:
-    """Return the diagram markers on ``node`` for the protocol violation and the earlier events that
-    it contradicts.
-    """
+    """Return the markers on ``node`` for the protocol violation and the earlier events that it contradicts."""
     marks = []
     for event in (*suspicion.earlier, suspicion.step):
         if event is not None and event.node == node:

@@ -66,10 +66,7 @@ class Row(msgspec.Struct):
 
 
 class HeightTable(msgspec.Struct):
-    """The table of proposals and votes at one block height.
-
-    Blocks are abbreviated as letters; ``values`` is the legend of (letter, block hash) pairs.
-    """
+    """The proposals and votes at one height. Letters stand for blocks; ``values`` lists (letter, block hash)."""
 
     height: int
     sentence: str

@@ -132,9 +132,7 @@ class _CampaignReader:
         return False
 
     def _new_entries(self) -> Iterator[Entry]:
-        """Yield the journal entries added since the last call, or all runs in ``campaign.json`` if there is no
-        journal.
-        """
+        """Yield the journal's entries since the last call; without a journal, all runs in ``campaign.json``."""
         path = self._folder / JOURNAL_FILE
         if not path.is_file():
             with suppress(OSError, msgspec.MsgspecError):

@@ -33,10 +33,7 @@ TIMES = (("", "any time"), ("1", "last day"), ("7", "last 7 days"), ("30", "last
 
 
 def listing(root: Path, view: View, query: Query, found: Found, first: int, *, part: bool) -> str:
-    """Render the list of campaigns and runs, starting at result number ``first``.
-
-    If ``part`` is true, return only the HTML fragment with the search results.
-    """
+    """Render the campaigns and runs from result number ``first``; with ``part``, only the results' HTML fragment."""
     parameters = {name: value for name, value in msgspec.to_builtins(query).items() if value}
     shown = found.runs[first : first + ROWS]
     campaigns = [] if first or set(parameters) - {"campaign", "every"} else _campaigns(view, query.campaign)

@@ -18,9 +18,7 @@ _ENDINGS = re.compile(r"(?<=\w{5})(?:ences?|ing|ed|es?|s)$")
 
 
 class Query(msgspec.Struct, frozen=True):
-    """Search filters; empty fields are ignored. ``find`` is free text, and ``campaign`` a campaign's folder or
-    name.
-    """
+    """Search filters; empty ones are ignored. ``find`` is free text, and ``campaign`` a folder or name."""
 
     find: str = ""
     verdict: str = ""
@@ -61,9 +59,7 @@ def search(view: View, query: Query) -> Found:
 
 
 def _named(phrases: Sequence[str], today: date) -> tuple[date | None, date]:
-    """Convert the first date phrase, such as "last week", to (first day, last day); (None, today) if there is
-    none.
-    """
+    """Convert the first date phrase, such as "last week", to (first day, last day); (None, today) without one."""
     if not phrases:
         return None, today
     last, unit = phrases[0].startswith("last"), phrases[0].rpartition(" ")[2]

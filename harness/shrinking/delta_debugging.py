@@ -83,9 +83,7 @@ def smallest(schedule: Schedule, fails: Callable[[Schedule], bool]) -> Schedule:
 
 
 def pinned(spec: RunSpec, planned: Schedule, history: Sequence[Op]) -> RunSpec:
-    """Return a copy of ``spec`` that lists the faults and client operations of ``history`` instead of generating them
-    randomly.
-    """
+    """Return ``spec`` with the faults and client operations of ``history`` listed instead of drawn at random."""
     origin = next((op.time for op in history if op.f == PHASE), 0)
     written: list[Fault] = []
     for hit in faults(history):
@@ -202,9 +200,7 @@ def fewer_faults(spec: RunSpec, find: Find) -> RunSpec:
 
 
 def fewer_operations(spec: RunSpec, find: Find) -> RunSpec:
-    """Remove operations that the failure does not need. Keep at least one, since an empty list means "generate
-    randomly".
-    """
+    """Remove operations that the failure does not need. Keep one, since an empty list means "generate randomly"."""
 
     def first_failing(parts: Iterable[list[Invocation]]) -> list[Invocation] | None:
         found = find(msgspec.structs.replace(spec, operations=part) for part in parts if part)
@@ -240,10 +236,7 @@ def fewer_nodes(spec: RunSpec, find: Find) -> RunSpec:
 
 
 def _without_nodes(spec: RunSpec, removed: Sequence[str]) -> RunSpec | None:
-    """Return ``spec`` with the ``removed`` nodes deleted and the rest renumbered.
-
-    Returns None if that would leave a fault without targets.
-    """
+    """Return ``spec`` without the ``removed`` nodes, renumbered; None if a fault would be left without targets."""
     smaller = msgspec.structs.replace(spec, nodes=spec.nodes - len(removed))
     left = [name for name in spec.node_names() if name not in removed]
     names = dict(zip(left, smaller.node_names(), strict=True))
@@ -282,9 +275,7 @@ def weaker_faults(spec: RunSpec, find: Find) -> RunSpec:
 
 
 def _weaker(fault: Fault, nodes: Sequence[str]) -> Iterator[Fault]:
-    """Yield weaker versions of the fault: healed, with fewer targets, shorter, or with smaller parameters. Those
-    that simplify the run most come first.
-    """
+    """Yield the fault healed, with fewer targets, shorter, or with smaller parameters; the simplest first."""
     replace, shrinking = msgspec.structs.replace, get(fault.family).shrinking
     if fault.permanent and fault.shape != NEVER_STARTS:
         yield replace(fault, permanent=False)

@@ -49,9 +49,7 @@ SEEDS = 20
 
 
 def shown(run: RunSpec | Mapping[str, Any], repeats: int = 1) -> list[str]:
-    """Execute ``run`` ``repeats`` times in temporary folders. Return the anomalies found, as ``checker:type``
-    strings.
-    """
+    """Execute ``run`` ``repeats`` times in temporary folders. Return the anomalies, as ``checker:type``."""
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     spec = run if isinstance(run, RunSpec) else msgspec.convert(run, RunSpec)
@@ -323,10 +321,7 @@ def _seen_ms(proof: Anomaly, history: Sequence[Op], trace: Path) -> int:
 
 
 def _truncated(played: RunSpec, folder: Path, sign: str) -> Iterator[RunSpec]:
-    """Yield two copies of ``played`` that end soon after the anomaly was observed: one without faults, one with them.
-
-    Yield nothing if that would not shorten the run.
-    """
+    """Yield ``played`` cut soon after the anomaly, without faults and then with them, if that shortens it."""
     history = list(read(folder / "history.jsonl"))
     proof = next(a for r, a in worst_first(recorded_results(folder)) if f"{r.checker}:{a.type}" == sign)
     began_ms = next((op.time for op in history if op.f == PHASE), 0) // 1_000_000

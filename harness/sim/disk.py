@@ -228,9 +228,7 @@ class SimFiles:
         return name in self._names
 
     def lose_power(self, stream: Stream) -> int:
-        """Simulate power loss: revert unsynced directory changes, and drop or tear unsynced data. Return the
-        bytes lost.
-        """
+        """Revert unsynced directory changes, and drop or tear unsynced data. Return the bytes lost."""
         kept = self._durable_names.values()
         vanished = sum(len(file.data) for file in self._names.values() if file not in kept)
         self._names = dict(self._durable_names)

@@ -30,10 +30,7 @@ class Finite(Protocol):
 
 
 class World:
-    """The simulated world. Its time is virtual, in integer ns from 0.
-
-    Each observer sees every trace event, as ``(index, time, node, kind, data)``.
-    """
+    """The simulated world, in virtual ns from 0. Observers see each event as ``(index, time, node, kind, data)``."""
 
     def __init__(self, streams: Streams, trace: BinaryIO | None, observers: list[Observer]) -> None:
         self.streams = streams

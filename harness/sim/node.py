@@ -159,9 +159,7 @@ class SimNode:
         return self._core if self._liar is None and not self._lies else None
 
     def start(self) -> None:
-        """Start or restart the node: recover its log and pass it to a new state machine. A corrupt log crashes
-        the node.
-        """
+        """Start or restart the node: recover its log for a new state machine. A corrupt log crashes the node."""
         assert self._core is None, f"{self.name} is already running"
         self.incarnation += 1
         self.exit_status = None

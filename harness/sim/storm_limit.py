@@ -38,10 +38,7 @@ class Budget(msgspec.Struct):
 
 
 class Pace:
-    """A detector of message storms, which limits each node to ``each`` events per virtual second.
-
-    It reports a storm by calling ``trace(node, kind, data)``.
-    """
+    """Detects message storms: over ``each`` events per node and virtual second. Reports them through ``trace``."""
 
     def __init__(self, each: int, trace: Callable[[str, str, dict[str, Any]], None]) -> None:
         self.each = each

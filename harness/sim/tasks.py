@@ -94,9 +94,7 @@ class Tasks:
         self._tasks: list[Task] = []
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any]) -> Task:
-        """Start a task. Its first step runs at the present virtual time, after everything that is already planned for
-        that time.
-        """
+        """Start a task at the present virtual time, after everything already planned for that time."""
         task = Task(coroutine)
         if len(self._tasks) >= 1024:
             self._tasks = [t for t in self._tasks if not t.done]

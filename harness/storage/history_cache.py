@@ -39,10 +39,7 @@ def write_cache(folder: Path) -> None:
 
 
 def read_run(folder: Path) -> History:
-    """Load a run's history from the ``history.npz`` cache if it is up to date, else from ``history.jsonl``.
-
-    Raises MalformedHistoryError and OSError.
-    """
+    """Load ``history.npz`` if up to date, else ``history.jsonl``. Raises MalformedHistoryError and OSError."""
     from checkers import npz  # noqa: PLC0415
     from checkers.formats import jsonl  # noqa: PLC0415
     from checkers.history import MalformedHistoryError  # noqa: PLC0415

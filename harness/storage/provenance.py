@@ -45,9 +45,7 @@ def made_by() -> dict[str, str]:
 
 
 def own_files(spec: RunSpec) -> list[str]:
-    """Return the paths of the user-written Python files that ``spec`` refers to, and of the modules beside them
-    that they import.
-    """
+    """Return the paths of the user's Python files in ``spec``, and of the neighbouring modules that they import."""
     given = spec.options.get("checker")
     model = given.get("model") if isinstance(given, dict) else None
     references = (

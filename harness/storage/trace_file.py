@@ -30,10 +30,7 @@ _decode_lines = msgspec.json.Decoder(_Unchecked).decode_lines
 
 
 class TraceFile:
-    """A reader of ``trace.jsonl`` that decodes it again each time it is iterated. It ignores a truncated last line.
-
-    ``source`` is the file's path or its content.
-    """
+    """Decodes ``trace.jsonl`` (``source``: path or content) on each iteration, ignoring a truncated last line."""
 
     def __init__(self, source: Path | bytes) -> None:
         self._source = source

@@ -12,9 +12,7 @@ HTTP_OK = 200
 
 
 class HttpError(Exception):
-    """A non-200 HTTP response. ``body`` is the parsed JSON, whose ``error`` field (``message`` in etcd 3.6) gives the
-    reason.
-    """
+    """A non-200 response. The reason is in the JSON ``body``, under ``error`` (``message`` in etcd 3.6)."""
 
     def __init__(self, status: int, body: dict[str, Any]) -> None:
         super().__init__(f"HTTP {status}: {body.get('error') or body.get('message', '')}")

@@ -13,9 +13,7 @@ DEFINITE = frozenset({1, 10, 11, 12, 14, 20, 21, 22, 30})
 
 
 class LineClient:
-    """A client of any program that answers requests in JSON lines. Error codes have the meaning that Maelstrom's
-    protocol gives them.
-    """
+    """A client of any program that answers requests in JSON lines, with Maelstrom's error codes."""
 
     def __init__(self, host: str, port: int) -> None:
         self._connections = Connections(host, port)

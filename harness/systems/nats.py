@@ -61,9 +61,7 @@ cluster {{
 
 
 class Message(msgspec.Struct, frozen=True):
-    """A NATS message. Only server-generated replies have a ``status`` and ``headers``; the defaults are 0 and
-    empty.
-    """
+    """A NATS message. Only the server's own replies have a ``status`` and ``headers``."""
 
     payload: bytes
     status: int
@@ -179,9 +177,7 @@ def _message(content: bytes, header_bytes: int) -> Message:
 
 
 def _raise_on_error(answer: Message) -> None:
-    """Raise UnknownError if the answer is an error. The outcome is unknown because the server may have stored the
-    message all the same.
-    """
+    """Raise UnknownError if the answer is an error: the server may have stored the message all the same."""
     error = msgspec.json.decode(answer.payload, type=dict[str, Any]).get("error")
     if error:
         raise UnknownError(str(error.get("description", error)))
@@ -253,9 +249,7 @@ class Nats(Adapter):
         return NatsClient(place)
 
     async def probe(self, place: Place, client: Client) -> list[Event]:
-        """Return the member's role in the stream's Raft group. On the first member, create the stream if it is
-        missing.
-        """
+        """Return the member's role in the stream's Raft group. The first member creates the stream if missing."""
         assert isinstance(client, NatsClient)
         groups = [group for name, group in (await client.groups()).items() if name.startswith("S-")]
         if groups:

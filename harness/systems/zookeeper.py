@@ -245,9 +245,7 @@ class ZooKeeper(Adapter):
         return ZooClient(place)
 
     async def probe(self, place: Place, client: Client) -> list[Event]:
-        """Return the server's role and epoch (the upper 32 bits of its last zxid), using the ``srvr`` admin
-        command.
-        """
+        """Return the server's role and epoch (the upper 32 bits of its last zxid), from the ``srvr`` command."""
         del place
         assert isinstance(client, ZooClient)
         status = await ask_word(*client.endpoint, "srvr")

@@ -1,8 +1,4 @@
-"""The Tendermint state machine.
-
-It extends the consensus rules (nodes/bft/rules.py) with client handling, persistence and catch-up for lagging
-members.
-"""
+"""The Tendermint state machine: the consensus rules (rules.py) plus clients, persistence and catch-up."""
 
 from __future__ import annotations
 

@@ -42,9 +42,7 @@ UNWRITABLE = (TypeError, ValueError, OverflowError, RecursionError)
 
 
 class Member:
-    """A wrapper around ``core`` that verifies incoming signatures and signs outgoing messages. To make the member
-    Byzantine, the harness wraps ``core`` in a ``Liar``.
-    """
+    """Verifies ``core``'s incoming messages and signs its outgoing ones. A Byzantine ``core`` is a ``Liar``."""
 
     protocol = Tendermint
     vote_log = VoteLog
@@ -71,10 +69,7 @@ class Member:
         """(the message that was signed last, the same message with its signature)"""
 
     def read_keys(self, folder: Path) -> None:
-        """Use the keys in a folder instead of those derived from the chain's name.
-
-        Raises ValueError with a one-line message.
-        """
+        """Use a folder's keys instead of those derived from the chain's name. Raises a one-line ValueError."""
         public, private = self._keys.read(folder)
         if public.chain != self._public.chain or sorted(public.members) != sorted(self._members):
             text = (

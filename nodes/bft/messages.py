@@ -116,10 +116,7 @@ class Proposal(Message, frozen=True, tag="proposal", gc=False, omit_defaults=Tru
 
 
 class Certificate(Message, frozen=True, tag="certificate", gc=False, omit_defaults=True):
-    """A quorum of matching signed votes. A prevote quorum justifies a lock; a precommit quorum proves a decision.
-
-    ``signatures`` maps each voter to its signature.
-    """
+    """A quorum of matching votes, with ``signatures`` by voter. Prevotes justify a lock, precommits a decision."""
 
     kind: Kind
     height: int
@@ -133,10 +130,7 @@ class Certificate(Message, frozen=True, tag="certificate", gc=False, omit_defaul
 
 
 class Status(Message, frozen=True, tag="status", gc=False):
-    """A progress report (height and round) that prompts peers to resend missed messages.
-
-    It is unsigned, because forging it is harmless.
-    """
+    """A height and round, which prompt peers to resend missed messages. Unsigned: forging it is harmless."""
 
     height: int
     round: int
@@ -190,10 +184,7 @@ class Locked(Record, frozen=True, tag="locked", gc=False):
 
 
 class Decided(Record, frozen=True, tag="decided", gc=False):
-    """The quorum of precommits that decided a height.
-
-    Its batch is omitted if the log already has it, in the ``Locked`` record of the same value.
-    """
+    """The precommits that decided a height. The batch is omitted if the log has it in a ``Locked`` record."""
 
     certificate: Certificate
 

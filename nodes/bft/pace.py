@@ -4,10 +4,7 @@ from __future__ import annotations
 
 
 class Pace:
-    """A moving average of the time needed to decide a full batch.
-
-    Samples are capped at twice the average, so that one stall does not distort it.
-    """
+    """The moving average time to decide a full batch. Samples are capped at twice that, to damp one stall."""
 
     __slots__ = ("_at_ns", "_mean_ns", "_was_full")
 

@@ -52,10 +52,7 @@ PROPOSE = "propose"
 
 
 class Rules:
-    """The consensus state and rules for the current height. Subclasses implement ``_decide``.
-
-    Each method in ``RULES`` returns whether its rule applied.
-    """
+    """One height's state and rules. Subclasses implement ``_decide``. ``RULES`` return whether they applied."""
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: BftConfig) -> None:
         self.id = node_id
@@ -111,15 +108,11 @@ class Rules:
         return 2 * len(self.members) // 3 + 1
 
     def _may_prevote(self, valid_round: int) -> bool:
-        """Return whether the lock allows prevoting a proposal with this ``valid_round`` (the paper's lines 23 and
-        29).
-        """
+        """Return whether the lock allows prevoting a proposal with this ``valid_round`` (paper, lines 23, 29)."""
         return self.locked_round <= valid_round
 
     def _is_proved(self, valid_round: int, value: str | None) -> bool:
-        """Return whether a proposal's ``valid_round``, if any, is backed by a known prevote quorum (the paper's
-        line 28).
-        """
+        """Return whether a known prevote quorum backs the proposal's ``valid_round``, if any (paper, line 28)."""
         return valid_round == NO_ROUND or (
             valid_round in self.proofs and self.proofs[valid_round].value == value
         )
@@ -333,9 +326,7 @@ class Rules:
         return self.round == 0 or (self.height + self.round) % 2 == 0
 
     def _has_work(self) -> bool:
-        """Return whether there is something to decide: a request is pending, or f+1 members are active at this
-        height.
-        """
+        """Return whether a request is pending, or f+1 members are active at this height."""
         return len(self.speakers) > self.liars_max or len(self.pool) > 0
 
     def _waiting_max(self) -> int:

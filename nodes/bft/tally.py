@@ -21,10 +21,7 @@ class Tally:
         return self._said.get((round_, kind), [])
 
     def add(self, new: Statement) -> bool:
-        """Add a vote. Return whether it completes a quorum.
-
-        A quorum of disagreeing votes counts too, since it starts a timeout.
-        """
+        """Add a vote. Return whether it completes a quorum, even of disagreeing votes, which starts a timeout."""
         place = (new.round, new.kind)
         said = self._said.setdefault(place, [])
         said.append(new)

@@ -22,9 +22,7 @@ ASKED_MAX = 8
 
 
 class Clocks:
-    """Estimates of the peers' wall clocks. They are stored as offsets from the local monotonic clock, so that they
-    stay valid if the local wall clock jumps.
-    """
+    """Estimates of peers' wall clocks, as offsets from the monotonic clock, so that they survive local jumps."""
 
     __slots__ = ("_answers", "_asked", "_heard", "_off_max_ns")
 

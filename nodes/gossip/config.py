@@ -94,10 +94,7 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
-    """Choose random settings that suit a link delay of ``trip_ms`` and an fsync time of ``sync_ms``.
-
-    The probe timeout always exceeds a round trip.
-    """
+    """Choose random settings for link delay ``trip_ms`` and fsync time ``sync_ms``. Probes outlast a round trip."""
     timeout_ms = max(5, (2 * trip_ms + sync_ms + 1) * draws.choice((2, 4)))
     interval_ms = timeout_ms * draws.choice((2, 3))
     return {

@@ -723,7 +723,7 @@ class _View:
 
 
 def _applied(records: Sequence[Any]) -> list[Any]:
-    """Return the records of a log without a joined group at its end whose last update is missing."""
+    """Return the records, leaving out joined updates whose group was only partly logged."""
     last: Have = {}
     for record in records:
         if type(record) is Update and not record.joined and record.seq > last.get(record.origin, 0):

@@ -131,10 +131,7 @@ class Log:
     # --- protocol rules, which bugs.py overrides to plant bugs --------------------------------------------
 
     def _is_next(self, update: Update, have: int) -> bool:
-        """Return whether the previous update by the same writer has arrived.
-
-        ``have`` is the sequence number up to which that writer's updates have been received.
-        """
+        """Return whether the writer's previous update has arrived, given its updates up to number ``have``."""
         return update.after <= have
 
     def _everywhere(self, have: Have, others: list[Have]) -> Have:
@@ -318,9 +315,7 @@ class Log:
 
     @property
     def collectable(self) -> bool:
-        """Whether the log has a tombstone that is not its writer's latest update. Only such tombstones are ever
-        garbage-collected.
-        """
+        """Whether the log has a tombstone that is not its writer's latest update. Only those are collected."""
         return any(seq < self.have[origin] for origin, seq in self._tombstones)
 
     def is_tombstone(self, dot: Dot) -> bool:

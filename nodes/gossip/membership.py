@@ -130,9 +130,7 @@ class Membership:
         return [self.members.claim(member) for member in refuted]
 
     def adjust_health(self, change: int) -> None:
-        """Add ``change`` to Lifeguard's local health score. A higher score means that this member itself seems
-        slow.
-        """
+        """Add ``change`` to Lifeguard's local health score, which is higher when this member itself seems slow."""
         if self._config.lifeguard:
             self.health = min(max(0, self.health + change), self._config.awareness_max_multiplier - 1)
 
@@ -267,9 +265,7 @@ class Membership:
             self._out.cancel(SUSPICION)
 
     def _confirm(self, claim: Claim, now_ns: int) -> None:
-        """Record that one more member suspects ``claim.member``, shorten the suspicion timeout, and gossip
-        ``claim``.
-        """
+        """Count one more member that suspects ``claim.member``, shorten the timeout, and gossip ``claim``."""
         suspicion = self._suspicions.get(claim.member)
         wanted = accusers_wanted(self.members.size, self._config)
         if (
@@ -309,9 +305,7 @@ class Membership:
             self._given_up()
 
     def renew(self, incarnation: int) -> None:
-        """Announce this member as alive, with an incarnation number that overrides all claims up to
-        ``incarnation``.
-        """
+        """Announce this member as alive, with a number that overrides all claims up to ``incarnation``."""
         self.incarnation = self._refuting(incarnation)
         self.announce("alive")
 

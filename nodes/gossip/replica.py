@@ -181,9 +181,7 @@ class Replica:
         return update
 
     def learn(self, updates: Iterable[Update], src: str, *, bulk: bool = False) -> None:
-        """Apply and persist updates from ``src``, and queue them for gossip unless they are part of a bulk
-        transfer.
-        """
+        """Apply and persist updates from ``src``. Queue them for gossip unless they come in a bulk transfer."""
         fresh: list[Update] = []
         for update in self.log.take(u for u in updates if not self.log.has(u.dot) and is_valid(u)):
             self._apply(update)
@@ -319,9 +317,7 @@ class Replica:
         return -1 if self._unstored else self.log.standing
 
     def probed(self, src: str, held: int, standing: int) -> None:
-        """Compare the checksums in a probe from ``src`` with the local ones, and start anti-entropy if they
-        differ.
-        """
+        """Start anti-entropy if the checksums in a probe from ``src`` differ from the local ones."""
         if held != self.log.checksum:
             self._agreed = 0
             self.compare(src, answer=True)

@@ -57,9 +57,7 @@ def _fit(numbers: Iterable[int]) -> bool:
 
 
 def is_well_formed(message: GossipMessage) -> bool:
-    """Return whether a message's numbers are in range. Its decoder has checked the types; ``is_valid`` checks its
-    updates.
-    """
+    """Return whether a message's numbers are in range. The decoder checks types, and ``is_valid`` updates."""
     match message:
         case Ping():
             return _fit((message.seq, *(claim.incarnation for claim in message.claims)))

@@ -71,10 +71,7 @@ def _is_request(event: kernel.Event) -> bool:
 
 
 class Raft:
-    """A Raft node. ``node_ids``: the cluster's initial members.
-
-    A node that is not in ``node_ids`` starts as a spare, and joins when a leader sends it the log.
-    """
+    """A Raft node. One outside the initial ``node_ids`` is a spare, and joins when a leader sends it the log."""
 
     machine_type: ClassVar[type[Machine]] = KeyValue
     first_version: ClassVar[int] = 0
@@ -858,10 +855,7 @@ class Raft:
         return self.commit >= self.term_start
 
     def _propose(self, members: Configuration) -> None:
-        """Append a configuration to the log and switch to it.
-
-        The entry is sent before switching, so that a removed member still learns of its removal.
-        """
+        """Append a configuration, send it, and only then switch to it, so that a removed member learns of it."""
         self._append_own(members=members)
         self._save_own()
         self.configurations.add(self.log.last_index, members)
@@ -1329,10 +1323,7 @@ class Raft:
         return self.now_ns - self.rounds.contact_ns > self._timeout_ns
 
     def _fail_clients(self) -> None:
-        """Fail all pending client requests after a leader change.
-
-        Reads get a definite error. All others get an "outcome unknown" error, since they may take effect.
-        """
+        """Fail pending requests after a leader change: reads definitely, the rest as unknown, as they may apply."""
         unknown = kernel.error(
             kernel.TIMEOUT, f"{self.leader} is no longer the leader; the outcome is unknown"
         )

@@ -16,10 +16,7 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 class Log:
-    """A member's log: the entries after the index ``start``, up to ``last_index``. Earlier ones have been dropped.
-
-    The term of the entry at ``start`` is still known.
-    """
+    """The entries after index ``start``, up to ``last_index``. Of earlier ones, the term at ``start`` is known."""
 
     __slots__ = ("_ends", "_entries", "last_index", "start")
 
@@ -74,10 +71,7 @@ class Log:
         return tuple(self._entries[at:end])
 
     def match_below(self, prev: int, commit: int) -> int:
-        """Return the index from which a leader should retry after a mismatch at ``prev``.
-
-        It skips the whole conflicting term, but no entry up to ``commit``.
-        """
+        """Return where to retry after a mismatch at ``prev``, skipping its term but nothing up to ``commit``."""
         if prev > self.last_index:
             return self.last_index
         conflict = self.term_at(prev)

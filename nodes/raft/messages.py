@@ -16,10 +16,7 @@ use new features once all of them have reported that they know them
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One log entry.
-
-    ``body`` is the client's request; None in the empty entry of a new leader, and in an entry with a configuration.
-    """
+    """A log entry. ``body`` is the client's request; None for a new leader's empty entry or a configuration."""
 
     term: int
     client: str
@@ -125,10 +122,7 @@ class InstallSnapshot(Message, frozen=True, tag="install_snapshot", gc=False, om
 
 
 class SnapshotArrived(Message, frozen=True, tag="install_snapshot_ok", gc=False):
-    """An acknowledgement of snapshot ``index`` up to chunk ``number``.
-
-    With ``number`` 0 it requests a snapshot that ends at ``index`` or later.
-    """
+    """Acknowledges snapshot ``index`` up to chunk ``number``; 0 requests one that ends at ``index`` or later."""
 
     term: int
     index: int
@@ -227,10 +221,7 @@ class Entries(Record, frozen=True, tag="entries", gc=False):
 
 
 class Beginning(Record, frozen=True, tag="beginning", gc=False):
-    """A log record that marks ``index`` as committed.
-
-    If recovery finds no entry at ``index``, the recovered log starts at ``index + 1``.
-    """
+    """A record that ``index`` is committed. If recovery finds no entry there, the log starts at ``index + 1``."""
 
     index: int
     term: int

@@ -12,9 +12,7 @@ from nodes.raft.messages import PendingRead
 
 
 class Rounds:
-    """A leader's numbered heartbeat rounds. ``contact_ns``: the start of the last round acknowledged by a
-    majority.
-    """
+    """A leader's numbered heartbeat rounds. ``contact_ns``: when the last one acknowledged by a majority began."""
 
     __slots__ = ("_answered", "_began", "_lease_after", "_others", "confirmed", "contact_ns", "number")
 

@@ -39,10 +39,7 @@ def address(text: str) -> Address:
 
 
 async def answers(member: Address, line: bytes) -> dict[str, Any] | None:
-    """Send a request to a member and return the answer; None if the member hangs up first.
-
-    Raises OSError, or ValueError for a malformed answer.
-    """
+    """Return a member's answer to a request; None if it hangs up. Raises OSError, or ValueError if malformed."""
     reader, writer = await asyncio.open_connection(*member, limit=ANSWER_MAX)
     try:
         writer.write(line + b"\n")

@@ -51,10 +51,7 @@ class RequestHandler(Protocol):
 
 
 class Connection(ReadingProtocol):
-    """A client connection, which several logical clients may share.
-
-    ``name`` is the default client name for requests without a ``src``.
-    """
+    """A connection that several logical clients may share. ``name`` is the client of requests without a ``src``."""
 
     authenticated = True
 

@@ -1,7 +1,4 @@
-"""A node's metrics and their rendering in Prometheus text format 0.0.4.
-
-Counters are plain attributes that other modules increase.
-"""
+"""A node's metrics, in Prometheus text format 0.0.4. Counters are plain attributes that other modules increase."""
 
 from __future__ import annotations
 

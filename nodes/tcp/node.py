@@ -52,10 +52,7 @@ WATCH_S = 1.0
 
 
 class Node:
-    """A node that is reached over TCP.
-
-    ``exit_with(status)`` is called once, after a fatal error or a graceful shutdown.
-    """
+    """A node reached over TCP. It calls ``exit_with(status)`` once, after a fatal error or a graceful shutdown."""
 
     def __init__(
         self, config: TcpConfig, settings: Settings, log: Log, exit_with: Callable[[int], None]

@@ -188,9 +188,7 @@ class Acceptor:
         return _without_absent(self._challenge)
 
     def admit(self, body: bytes, *, replays: bool = False) -> tuple[str, Opener]:
-        """Verify the initiator's proof. Return its name and an ``Opener`` to verify its frames. Raises
-        RefusedError.
-        """
+        """Verify the initiator's proof. Return its name and an ``Opener`` for its frames. Raises RefusedError."""
         hello, proof = self._hello, _step(body, Proof)
         assert hello is not None, "received a handshake proof before sending the challenge"
         if not compare_digest(proof.tag, _tag(self._key, "dialler", hello, self._nonce)):

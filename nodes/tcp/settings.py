@@ -158,9 +158,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def from_environment(parser: argparse.ArgumentParser, environment: Mapping[str, str]) -> None:
-    """Use ``SPLITBRAIN_*`` environment variables as defaults for the flags. Raises ValueError for an invalid
-    value.
-    """
+    """Use ``SPLITBRAIN_*`` variables as defaults for the flags. Raises ValueError for an invalid value."""
     for action in parser._actions:  # noqa: SLF001  argparse has no public list of them
         value = environment.get(PREFIX + action.dest.upper())
         if value is None or not action.option_strings or isinstance(action, argparse._HelpAction):  # noqa: SLF001

@@ -135,10 +135,7 @@ def mark(time: int, f: str, value: Any = None) -> Op:
 
 
 def sooner(ctx: Context, answers: Sequence[tuple[int, Op]]) -> int:
-    """Return the position of the earliest op in ``answers``, which are pairs (position, op).
-
-    Ties are broken at random, so that no generator starves.
-    """
+    """Return the position of the earliest (position, op) in ``answers``. Ties are random, so that none starves."""
     earliest = min(op.time for _, op in answers)
     tied = [position for position, op in answers if op.time == earliest]
     return tied[0] if len(tied) == 1 else tied[ctx.stream.below(len(tied))]

@@ -80,10 +80,7 @@ class Reserve(msgspec.Struct, frozen=True):
 
 
 class EachThread(msgspec.Struct, frozen=True):
-    """Runs a copy of ``gen`` on every thread.
-
-    ``copies``: thread -> its copy, or None if that is exhausted; threads that have not begun are missing.
-    """
+    """Runs a copy of ``gen`` per thread. ``copies`` has one for each thread that has begun; None once exhausted."""
 
     gen: Gen
     copies: dict[int, Gen | None]
@@ -138,10 +135,7 @@ class Synchronize(msgspec.Struct, frozen=True):
 
 
 class ProcessLimit(msgspec.Struct, frozen=True):
-    """A generator that stops ``gen`` before it uses more than ``n`` distinct process ids.
-
-    A thread gets a new process id after each operation with an unknown outcome.
-    """
+    """Stops ``gen`` before it uses over ``n`` process ids. A thread gets a new id after each unknown outcome."""
 
     n: int
     gen: Gen

@@ -33,11 +33,7 @@ def spacing(mean_ns: int, stream: Draws) -> int:
 
 
 class Spaced(msgspec.Struct, frozen=True):
-    """A generator that spaces the operations of all threads ``gap_ns`` apart: on average if ``randomized``, else
-    exactly.
-
-    It does not catch up after a delay.
-    """
+    """Spaces all threads' operations ``gap_ns`` apart (on average, if ``randomized``). It never catches up."""
 
     gap_ns: int
     gen: Gen

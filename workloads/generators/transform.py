@@ -28,10 +28,7 @@ class Map(msgspec.Struct, frozen=True):
 
 
 class Filter(msgspec.Struct, frozen=True):
-    """Passes the operations that satisfy ``predicate``, and skips others.
-
-    It loops for ever if no operation satisfies the predicate and ``gen`` never ends.
-    """
+    """Passes only operations that satisfy ``predicate``. Loops for ever if none does and ``gen`` never ends."""
 
     predicate: Callable[[Op], bool]
     gen: Gen
@@ -51,9 +48,7 @@ class Filter(msgspec.Struct, frozen=True):
 
 
 class UntilOk(msgspec.Struct, frozen=True):
-    """A generator that runs ``gen`` until an operation succeeds. ``in_flight`` lists the processes awaiting a
-    reply.
-    """
+    """Runs ``gen`` until an operation succeeds. ``in_flight`` lists the processes awaiting a reply."""
 
     gen: Gen
     in_flight: tuple[int | str, ...] = ()

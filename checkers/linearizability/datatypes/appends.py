@@ -63,9 +63,7 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 
 
 def _parts(objects: Objects) -> Int64:
-    """Translate the operation names in ``objects.fs`` to integer codes. Names other than read, put and append become
-    NONE.
-    """
+    """Translate the names in ``objects.fs`` to integer codes; NONE for all but read, put and append."""
     return np.array([pieces.PARTS.get(f, NONE) for f in objects.fs], np.int64)
 
 

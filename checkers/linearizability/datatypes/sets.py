@@ -201,9 +201,7 @@ ELEMENT = Model("an element of a set", False, _membership, reads=SET.reads)
 def _searched(
     objects: Objects, decisions: Decisions, element: Int64, chosen: Int64, key: Int64, budget: Budget
 ) -> None:
-    """Check the elements in ``chosen`` with the general search, each as a separate object, and update
-    ``decisions``.
-    """
+    """Check each element in ``chosen`` as its own object with the general search, and update ``decisions``."""
     order = np.argsort(element, kind="stable")
     sizes = np.bincount(element, minlength=len(key))
     by_element = objects.among(order)
@@ -239,9 +237,7 @@ class _Shown(NamedTuple):
 
 
 def _check_grow_only(objects: Objects, timeline: Timeline, decisions: Decisions, keys: Int64) -> None:
-    """Check the ``keys`` whose set is read as a whole, and update ``decisions``. Only grow-only sets are
-    supported.
-    """
+    """Check the ``keys`` whose set is read whole, and update ``decisions``. Supports only grow-only sets."""
     observed = _contents(objects, timeline, _supported(objects, timeline, decisions, keys))
     key_of_add, key_of_read = timeline.key[observed.add], timeline.key[observed.read]
     sizes = np.bincount(observed.reader, minlength=len(observed.read))

@@ -163,10 +163,7 @@ def remove_own(client: Any) -> None:
 
 
 def make_network(client: Any, name: str, marks: dict[str, str]) -> tuple[Any, str]:
-    """Create a Docker network for up to 250 static addresses. Raises UsageError.
-
-    Return the network and its address prefix, such as ``198.18.7``.
-    """
+    """Return a new network for up to 250 static addresses, and its prefix (``198.18.7``). Raises UsageError."""
     # Start at a pid-dependent subnet, so that concurrent harness processes rarely collide.
     first = os.getpid() % SUBNETS
     last: BaseException | None = None

@@ -114,9 +114,7 @@ class Containers:
         self._exits = Exits(host.client, asyncio.get_running_loop())
 
     async def open(self, *, between: bool) -> None:
-        """Create the signing keys and the network. ``between`` enables link faults other than partitions, such as
-        delays.
-        """
+        """Create the signing keys and the network. ``between`` enables link faults other than partitions."""
         signing_keys.generate(self._subject, self._folder)
         name = f"splitbrain-{os.getpid()}-{self._streams.stream('network').bits() >> 40:06x}"
         made = await asyncio.to_thread(engine.make_network, self._host.client, name, self._marks)
@@ -140,10 +138,7 @@ class Containers:
             self.means["link"] = "proxies"
 
     def _uses_netem(self) -> bool:
-        """Return whether netem does the link faults. Blocking.
-
-        Raises UsageError if the run asks for netem and this machine cannot do it.
-        """
+        """Return whether netem does the link faults. Blocks. Raises UsageError if it is demanded but unavailable."""
         if self._spec.options.get("link_faults") != "netem":
             return False
         here = LocalRemote("this machine")
@@ -308,9 +303,7 @@ class Exits:
         threading.Thread(target=self._read, daemon=True, name="splitbrain-exits").start()
 
     def watch(self, container: str, ended: Callable[[int], None]) -> None:
-        """Register ``ended`` to be called with the container's exit status. Register before starting the
-        container.
-        """
+        """Have ``ended`` called with the container's exit status. Register before starting the container."""
         self._watched[container] = ended
 
     def close(self) -> None:

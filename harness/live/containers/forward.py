@@ -35,16 +35,12 @@ END_S = 5.0
 
 
 def _host(there: SplitResult) -> str:
-    """Return the URL's host with its case preserved: ssh_config(5) is case-sensitive, but ``.hostname`` lowercases
-    it.
-    """
+    """Return the URL's host in its own case: ssh_config(5) is case-sensitive, but ``.hostname`` lowercases."""
     return there.netloc.rpartition("@")[2].removesuffix(f":{there.port}").strip("[]")
 
 
 class Forward:
-    """An SSH tunnel from a local Unix socket (``path``, inside ``folder``) to a remote Docker socket. Raises
-    UsageError.
-    """
+    """An SSH tunnel from the Unix socket ``path`` in ``folder`` to a remote Docker socket. Raises UsageError."""
 
     def __init__(self, url: str, folder: Path) -> None:
         self.path = folder / "engine"

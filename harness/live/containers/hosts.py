@@ -57,9 +57,7 @@ class ContainerHosts:
         self._network = f"splitbrain-{os.getpid()}-{streams.stream('network').bits() >> 40:06x}"
 
     def open(self) -> Found:
-        """Create the containers and return them as hosts. This call blocks, and raises UsageError or a Docker
-        error.
-        """
+        """Create the containers and return them as hosts. Blocks; raises UsageError or a Docker error."""
         client = self._host.client
         image = ensure(client, self._base)
         _, prefix = engine.make_network(client, self._network, self._marks)
@@ -88,9 +86,7 @@ class ContainerHosts:
         )
 
     def gone(self) -> str:
-        """Return "" if all of the run's containers are running, else an error message. Blocks, retrying for up to
-        ``LOST_S``.
-        """
+        """Return an error message, or "" if all containers are running. Blocks, retrying for up to ``LOST_S``."""
         mark = f"{engine.RUN}={self._marks[engine.RUN]}"
         running = {"label": mark, "status": "running"}
         deadline = time.monotonic() + LOST_S
@@ -133,9 +129,7 @@ class ContainerHosts:
 async def opened(
     subject: Subject, folder: Path, able: frozenset[str], hear: Hear
 ) -> AsyncIterator[LiveCluster]:
-    """Open a cluster with containers as its hosts. The containers are removed when the block ends. Raises
-    UsageError.
-    """
+    """Open a cluster whose hosts are containers, which are removed when the block ends. Raises UsageError."""
     async with engine.held(len(subject.spec.node_names())) as host:
         try:
             found = await asyncio.to_thread(ContainerHosts(subject.spec, folder, subject.streams, host).open)

@@ -55,10 +55,7 @@ class Place(Protocol):
 
 
 class GatedMember(ContainerMember):
-    """A containerised node that waits to start until the harness has applied the active network faults.
-
-    The harness signals this by creating the file ``gate``.
-    """
+    """A container node that starts only once the harness has applied the network faults and created file ``gate``."""
 
     def __init__(
         self, name: str, folder: Path, place: Place, watch: Watch, on_line: OnLine, on_exit: OnExit
@@ -104,9 +101,7 @@ class GatedMember(ContainerMember):
         }
 
     async def _listening(self) -> None:
-        """Wait up to ``LISTEN_S`` for the node's /healthz to respond. A timeout raises no error here, because the
-        following ``init`` request will fail.
-        """
+        """Wait up to ``LISTEN_S`` for /healthz. A timeout is no error here: the following ``init`` will fail."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + LISTEN_S
         while self.up and loop.time() < deadline:

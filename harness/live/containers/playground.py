@@ -85,9 +85,7 @@ class Health(msgspec.Struct):
 
 
 class PlayNode(msgspec.Struct):
-    """A node of a cluster. ``state``: the state of its container or process, such as ``running``. ``client`` and
-    ``metrics``: its ports; 0 if not open.
-    """
+    """A node: its container's or process's ``state``, and its ``client`` and ``metrics`` ports (0 if not open)."""
 
     name: str
     state: str
@@ -143,10 +141,7 @@ def look(play: Play, name: str) -> list[PlayNode]:
 
 
 def await_ready(play: Play, name: str, *, led: bool) -> list[PlayNode]:
-    """Wait until every node answers and, if ``led`` (the system has leaders), one of them is leader.
-
-    Raises UsageError if a node ends or the time runs out.
-    """
+    """Wait until all nodes answer and, if ``led``, one leads. Raises UsageError if a node ends or time runs out."""
     deadline = time.monotonic() + READY_S
     while True:
         found = look(play, name)
@@ -447,9 +442,7 @@ class ProcessPlay:
         (self._root / name / STATE_FILE).write_bytes(msgspec.json.encode(running))
 
     def _plan(self, name: str) -> Plan:
-        """Read the cluster's saved launch parameters. Raises UsageError if there are none (older releases saved
-        none).
-        """
+        """Read the saved launch parameters. Raises UsageError if there are none, as with older releases."""
         try:
             return msgspec.json.decode((self._root / name / PLAN_FILE).read_bytes(), type=Plan)
         except (OSError, msgspec.MsgspecError) as e:

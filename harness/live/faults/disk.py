@@ -32,10 +32,7 @@ _CHANGES = {
 
 
 def damage(remote: Remote, folder: str, damage: Damage) -> int:
-    """Corrupt or wipe a stopped node's data in ``folder``. Return the number of bytes changed or removed.
-
-    Raises RemoteError.
-    """
+    """Corrupt or wipe a stopped node's data in ``folder``. Return the bytes affected. Raises RemoteError."""
     place, aside = shlex.quote(folder), shlex.quote(f"{folder}.before")
     wipe = {LOST: _loss, LOST_SNAPSHOTS: _snapshot_loss}.get(damage.how)
     answer = checked(remote, wipe(place, aside) if wipe else _change(place, aside, damage))

@@ -197,9 +197,7 @@ class FakeClock:
         return exact if least <= _ahead(exact) <= most else ((before + after) // 2, wall)
 
     def _read_locked(self) -> Reading:
-        """Read the helper process's clock under a lock, since overlapping faults may call this from several
-        threads.
-        """
+        """Read the helper process's clock under a lock: overlapping faults may call from several threads."""
         with self._lock:
             return self._ask()
 

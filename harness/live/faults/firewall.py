@@ -81,9 +81,7 @@ class Firewall:
             await self._settle()
 
     async def rebuilt(self, node: str) -> None:
-        """Reinstall the iptables chain and active rules after a node's network was recreated, e.g. by a container
-        restart.
-        """
+        """Reinstall the iptables chain and rules after a node's network was recreated, as by a container restart."""
         async with self._lock:
             self._gone.discard(node)
             self._in_force[node] = []

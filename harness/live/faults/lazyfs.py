@@ -88,11 +88,7 @@ class Lossy:
         await self._answer("mounted")
 
     async def lose(self, seed: int) -> dict[str, int]:
-        """Simulate a power loss after the node was killed. Return the loss statistics (the fields of
-        ``unsynced.Lost``).
-
-        Raises StartError.
-        """
+        """Simulate a power loss after a kill. Return the fields of ``unsynced.Lost``. Raises StartError."""
         assert self._process is not None
         assert self._process.stdin is not None
         with suppress(OSError):  # the FUSE process has died, which is reported below
@@ -135,10 +131,7 @@ class Lossy:
 
 
 def settle(folder: Path) -> None:
-    """Fsync everything in the folder, so that a power loss affects only later writes.
-
-    Files that the running node deletes meanwhile are skipped.
-    """
+    """Fsync the folder's files, so that a power loss affects only later writes. Skip those deleted meanwhile."""
     for path in (folder, *folder.rglob("*")):
         if path.is_symlink() or not (path.is_file() or path.is_dir()):
             continue
@@ -151,10 +144,7 @@ def settle(folder: Path) -> None:
 
 
 def sweep(warn: Callable[[str], None] = lambda _: None) -> int:
-    """Remove the mounts left by dead harness processes, and return how many were removed.
-
-    ``warn`` is called with a message for each mount that cannot be removed.
-    """
+    """Remove the mounts of dead harness processes and return how many. ``warn`` of each that cannot be removed."""
     removed = 0
     for folder, source in mounts():
         pid, _, started = source.removeprefix(SOURCE).partition("-")

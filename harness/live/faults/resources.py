@@ -68,10 +68,7 @@ def throttled_ns(remote: Remote, pid: int) -> int:
 
 
 def limit_memory(remote: Remote, pid: int, headroom_kb: int | None) -> None:
-    """Limit the process's address space to its current size plus ``headroom_kb``.
-
-    None removes the limit. Raises RemoteError.
-    """
+    """Limit the address space to its current size plus ``headroom_kb``; None lifts the limit. Raises RemoteError."""
     if headroom_kb is None:
         script = f"prlimit --pid {pid} --as=unlimited:"
     else:

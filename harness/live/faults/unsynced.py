@@ -57,10 +57,7 @@ class Lost(msgspec.Struct):
 
 
 class Unsynced:
-    """The unsynced changes of one file: its durable size, and the durable contents of pages that were written.
-
-    ``since``: when the first unsynced change was made.
-    """
+    """A file's durable size and its written pages' durable contents. ``since``: the first unsynced change's time."""
 
     __slots__ = ("fresh", "pages", "since", "size", "writes")
 
@@ -117,9 +114,7 @@ class Disk:
     # --- file contents ------------------------------------------------------------------------------------
 
     def open(self, path: str, flags: int, mode: int = 0o644) -> int:
-        """Open a file and return a descriptor to pass to this object's ``write``, ``truncate``, ``sync`` and
-        ``close``.
-        """
+        """Open a file and return a descriptor for this object's ``write``, ``truncate``, ``sync`` and ``close``."""
         created = False
         if flags & os.O_CREAT:
             created = not os.path.lexists(self.at(path))
@@ -232,10 +227,7 @@ class Disk:
             self._folders[inode] = os.open(parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
 
     def _keep(self, path: str) -> None:
-        """Preserve ``path`` in the holding directory (``limbo``) so that a power loss can undo its removal.
-
-        A file is hard-linked there; an empty directory is moved.
-        """
+        """Hard-link a file, or move an empty directory, into ``limbo``, so that a power loss can undo its removal."""
         found = os.lstat(self.at(path))
         place = self._limbo / str(found.st_ino)
         if stat.S_ISDIR(found.st_mode):
@@ -324,9 +316,7 @@ class Disk:
 
 
 def _data(fd: int, start: int, end: int) -> int:
-    """Count the non-zero bytes between the offsets ``start`` and ``end`` of a file, skipping sparse holes for
-    speed.
-    """
+    """Count a file's non-zero bytes between offsets ``start`` and ``end``, skipping holes for speed."""
     found = 0
     while start < end:
         try:

@@ -168,9 +168,7 @@ class Feed:
                 time.sleep(PAUSE_S)
 
     def _follow(self, channel: Channel) -> NodeExit | None:
-        """Read events until the node exits; return None if the connection drops. Raises OSError, EOFError or
-        SSHException.
-        """
+        """Read events until the node exits; None if disconnected. Raises OSError, EOFError or SSHException."""
         channel.settimeout(READ_AGAIN_S)
         partial, readings = b"", 0
         asked_ns, asking = time.monotonic_ns(), True

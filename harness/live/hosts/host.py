@@ -71,9 +71,7 @@ echo "cannot remove $run"; exit 1"""
 
 
 class Lease(msgspec.Struct, frozen=True):
-    """The content of a host's lock file: the owning harness process (machine, pid, start time) and its run
-    folder.
-    """
+    """A host's lock file: the owning harness process (machine, pid, start time) and its run folder."""
 
     machine: str
     pid: int
@@ -87,9 +85,7 @@ class Lease(msgspec.Struct, frozen=True):
 
     @property
     def dead(self) -> bool:
-        """Whether the harness process that holds this lease has exited. Always False for a process on another
-        machine.
-        """
+        """Whether the harness process that holds this lease has exited. Always False on another machine."""
         return self.machine == socket.gethostname() and start_time(self.pid) != self.start
 
 
@@ -210,9 +206,7 @@ class Machine:
         return f"{self.name}: iptables does not work on this host: {done.last_line}" if done.status else ""
 
     def sweep(self, *, force: bool = False) -> int:
-        """Remove runs whose harness process has died (all runs, with ``force``), and return how many were
-        removed.
-        """
+        """Remove the runs whose harness process has died (all runs, with ``force``), and return how many."""
         folder = quote(self.host.folder)
         listing = self.station.run(
             f"cd {folder} 2>/dev/null || exit 0\n"
@@ -375,9 +369,7 @@ class Machine:
         checked(self.station, f"{LIVING}\nrun={quote(run)}\n{CLEAN}", repeatable=True)
 
     def _clear_filters(self) -> None:
-        """Remove the harness's packet filters, ignoring errors: a user who cannot remove rules cannot have added
-        any.
-        """
+        """Remove the harness's packet filters, ignoring errors: who cannot remove rules cannot have added any."""
         self._as_root.run(f"{PATH}; {CLEAR}", repeatable=True)
 
 

@@ -102,9 +102,7 @@ class Fleet:
             )
 
     def open(self) -> None:
-        """Remove stale runs from the hosts, reserve them, and install the node software. Blocks; raises
-        RemoteError or UsageError.
-        """
+        """Sweep and reserve the hosts, and install the node software. Blocks; raises RemoteError or UsageError."""
         machines = self._machines
         everywhere(list(machines.values()), Machine.sweep)
         lease = Lease.own(self._folder)
@@ -277,8 +275,6 @@ def warn(line: str) -> None:
 
 
 def everywhere(machines: Sequence[Machine], act: Callable[[Machine], T]) -> list[T]:
-    """Run ``act`` on all hosts in parallel and return the results. If any call fails, wait for the rest, then
-    raise.
-    """
+    """Run ``act`` on all hosts in parallel and return the results. If one fails, wait for the rest, then raise."""
     with ThreadPoolExecutor(max(len(machines), 1)) as pool:
         return [f.result() for f in [pool.submit(act, machine) for machine in machines]]

@@ -113,9 +113,7 @@ class HostMember:
             self._connect()
 
     async def _try_tunnel(self) -> None:
-        """Check that the host forwards connections to the node's client port. If not, kill the node and raise
-        StartError.
-        """
+        """Kill the node and raise StartError unless the host forwards connections to its client port."""
         try:
             address = self.machine.host.dialled_there, self.ports["client"]
             channel = await asyncio.to_thread(self.machine.station.dial, address)
@@ -158,9 +156,7 @@ class HostMember:
             await asyncio.to_thread(self.machine.signal, self.process, name, until)
 
     async def paused(self) -> bool:
-        """Return whether the process is stopped. The host is queried only if ``pause`` was called on this
-        process.
-        """
+        """Return whether the process is stopped. Asks the host only if ``pause`` was called on this process."""
         if not self.up or not self._was_paused or self.process is None:
             return False
         try:

@@ -32,9 +32,7 @@ LINE_MAX = 1 << 20
 
 
 class Setup(msgspec.Struct):
-    """The first message to a relay: each peer's address (``peers``) and the local port to proxy it on (``ports``;
-    0 for any).
-    """
+    """A relay's first message: the addresses of its ``peers``, and the local ``ports`` for them (0 for any)."""
 
     node: str
     seed: int
@@ -44,10 +42,7 @@ class Setup(msgspec.Struct):
 
 
 class FaultState(msgspec.Struct):
-    """A message that replaces a relay's fault state: the peers to block (``cuts``) and per-peer fault rules.
-
-    The reply echoes the sequence ``number``.
-    """
+    """Replaces a relay's blocked peers (``cuts``) and per-peer fault rules. The reply echoes ``number``."""
 
     number: int
     cuts: list[str]

@@ -6,9 +6,7 @@ import msgspec
 
 
 class Reading(msgspec.Struct):
-    """The body of a ``splitbrain_clock_ok`` reply: simultaneous readings of a node's skewed clocks and the real
-    clocks.
-    """
+    """The body of ``splitbrain_clock_ok``: simultaneous readings of a node's skewed clocks and the real ones."""
 
     monotonic_ns: int
     wall_ns: int

@@ -1,6 +1,4 @@
-"""Byzantine faults in real clusters. Built-in nodes misbehave on request; for others the harness alters their
-messages.
-"""
+"""Byzantine faults in real clusters. Built-in nodes misbehave on request; the harness alters others' messages."""
 
 from __future__ import annotations
 

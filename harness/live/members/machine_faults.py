@@ -22,9 +22,7 @@ ERRNOS = {"full": errno.ENOSPC, "read-only": errno.EROFS, "failed-sync": errno.E
 
 
 class DiskReading(msgspec.Struct):
-    """The body of a ``splitbrain_disk_ok`` reply: the active disk fault, and disk counters since the process
-    started.
-    """
+    """The body of ``splitbrain_disk_ok``: the active disk fault, and disk counters since the process started."""
 
     refuses: str = ""
     delay_us: int = 0

@@ -35,9 +35,7 @@ class Store(Protocol):
     """whether a ``cas`` may create a key"""
 
     def view(self, client: str, *, update: bool) -> None:
-        """Begin a request of ``client``: choose which state of the store the request sees, the newest or an older
-        one.
-        """
+        """Begin a request of ``client``: choose whether it sees the store's newest state or an older one."""
         ...
 
     def get(self, key: bytes) -> Any: ...

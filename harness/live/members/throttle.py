@@ -1,7 +1,4 @@
-"""Throttles a process's CPU without cgroups, by stopping it for part of every period.
-
-Unlike a kernel quota, this also delays a process that is mostly idle.
-"""
+"""CPU throttling without cgroups: stops a process for part of each period, even an idle one, unlike a quota."""
 
 from __future__ import annotations
 
@@ -14,9 +11,7 @@ FULL_PERCENT = 100
 
 
 class Throttle:
-    """A CPU throttle for one process. ``hold`` stops the process and returns whether it did; ``release`` resumes
-    it.
-    """
+    """One process's CPU throttle. ``hold`` stops the process and returns whether it did; ``release`` resumes it."""
 
     def __init__(self, hold: Callable[[], Awaitable[bool]], release: Callable[[], Awaitable[None]]) -> None:
         self._hold = hold
@@ -46,9 +41,7 @@ class Throttle:
         return self._stopped_ns + (time.monotonic_ns() - self._since_ns if self._since_ns else 0)
 
     async def set(self, percent: int) -> None:
-        """Limit the process to ``percent`` of CPU time. When removing the limit, wait until the process has
-        resumed.
-        """
+        """Limit the process to ``percent`` of CPU time. When lifting the limit, wait until it has resumed."""
         async with self._setting:
             self._percent = percent
             if self._task is None and self.limited:

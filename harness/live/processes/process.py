@@ -214,9 +214,7 @@ class ProcessMember(LocalData):
             os.killpg(self._process.pid, number)
 
     def _exited(self) -> None:
-        """Clean up after the process exits: read its remaining output, kill its process group, and call
-        ``on_exit``.
-        """
+        """Read the exited process's remaining output, kill its process group, and call ``on_exit``."""
         assert self._process is not None
         pid = self._process.pid
         asyncio.get_running_loop().remove_reader(self._pidfd)
@@ -288,10 +286,7 @@ class StdioMember(ProcessMember):
 
 
 def own_command(spec: RunSpec, folder: Path, seed: int, incarnation: int) -> list[str]:
-    """Return the command that starts a built-in node.
-
-    It uses ``python -P`` so that a ``nodes`` folder in the working directory cannot shadow the real package.
-    """
+    """Return a built-in node's command. ``-P`` keeps a ``nodes`` in the working directory from shadowing ours."""
     return [
         *(sys.executable, "-P", "-m", "nodes", *own_arguments(spec)),
         *("--data", str(folder / "data"), "--power"),

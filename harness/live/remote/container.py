@@ -95,9 +95,7 @@ class ExecChannel:
             self._raw += more
 
     def _when_ready(self, act: Callable[[], T], event: int) -> T:
-        """Run the non-blocking socket call ``act``, polling for ``event`` until it succeeds. Raises TimeoutError
-        or OSError.
-        """
+        """Retry the socket call ``act``, polling for ``event``, until it succeeds. Raises TimeoutError or OSError."""
         timeout_s = self._timeout_s
         while True:
             with self._lock, suppress(BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
@@ -179,10 +177,7 @@ class ContainerRemote:
 
 
 def namespaces(name: str, container: Any, kinds: str = "--net") -> LocalRemote | None:
-    """Return a shell in the container's namespaces, or None if we are not root or the container is remote.
-
-    ``kinds``: flags of nsenter(1).
-    """
+    """Return a shell in the container's namespaces (nsenter flags ``kinds``); None unless root and local."""
     if not is_here(container):
         return None
     pid = int(container.attrs["State"]["Pid"])

@@ -58,9 +58,7 @@ class Host(Access, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
     @property
     def listens_on(self) -> str:
-        """The address that the node binds to. The default, all interfaces, is safe because nodes authenticate
-        peers.
-        """
+        """The address to bind to. The default, all interfaces, is safe because nodes authenticate peers."""
         return self.bind or ("::" if ":" in self.at else "0.0.0.0")  # noqa: S104
 
     @property

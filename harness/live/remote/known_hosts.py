@@ -50,9 +50,7 @@ def _entries(path: Path) -> Iterator[tuple[str, str, paramiko.PKey]]:
 
 
 def _is_for(names: str, host: str) -> bool:
-    """Return whether ``host`` matches a pattern in the ``known_hosts`` field ``names``, and no negated (``!``)
-    pattern.
-    """
+    """Return whether ``host`` matches a pattern in the ``known_hosts`` field ``names``, and no negated one."""
     if names.startswith(HASHED):
         return HostKeys.hash_host(host, names) == names
     patterns = names.split(",")

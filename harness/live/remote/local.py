@@ -49,11 +49,7 @@ class PipeStream:
 
 
 class LocalRemote:
-    """A ``Remote`` for the local machine.
-
-    ``enter`` is a command prefix for the shell, such as ``nsenter -t PID -n``. File transfers are relative to
-    ``root``.
-    """
+    """The local machine. ``enter`` prefixes the shell (``nsenter -t PID -n``). Transfers are relative to ``root``."""
 
     def __init__(self, name: str, enter: Sequence[str] = (), root: Path = Path("/")) -> None:
         self.name = name

@@ -54,9 +54,7 @@ class Remote(Protocol):
         ...
 
     def put(self, source: Path, target: str, *, mode: int = 0o644) -> None:
-        """Copy a file to the machine, into a folder that exists. Readers there see the whole file or nothing. Raises
-        RemoteError.
-        """
+        """Copy a file into an existing folder on the machine, atomically for its readers. Raises RemoteError."""
 
     def get(self, source: str, target: Path) -> None:
         """Copy a file from the machine. Raises RemoteError."""

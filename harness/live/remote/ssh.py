@@ -41,9 +41,7 @@ TRANSIENT = (socket.timeout, TimeoutError, ConnectionError, EOFError)
 
 
 class SshRemote:
-    """A host over SSH. ``jump``: a machine to connect through. The first command connects, and may raise
-    RemoteError.
-    """
+    """A host over SSH, through ``jump`` if given. The first command connects, and may raise RemoteError."""
 
     def __init__(self, host: Host, jump: Access | None = None) -> None:
         self.name = host.name
@@ -174,11 +172,7 @@ class SshRemote:
 
 
 def connected(access: Access, through: paramiko.Channel | None) -> paramiko.SSHClient:
-    """Log in and return the client.
-
-    Permanent failures, such as a wrong key, raise RemoteError. Other errors propagate, so that the caller can
-    retry.
-    """
+    """Log in. Permanent failures, like a wrong key, raise RemoteError; others propagate for a retry."""
     client = paramiko.SSHClient()
     where = f"{access.user}@{access.host}:{access.port}"
     key = str(Path(access.key).expanduser()) if access.key else None
