@@ -14,7 +14,8 @@
 | declarations, options | what a checker declares about itself; shared options, and the validation of options |
 | functions | normalizes operation names (``Op.f``) and rejects unsupported ones |
 | synonyms | the everyday names of operations |
-| unused, attempts, answers | evidence is checked or reported; one check; values that checkers skip |
+| unused, answers | evidence that a check did not use; the values that checkers skip |
+| attempts, rechecks | one check; further checks with the unused evidence |
 | selftest, pairs | tries every checker on pairs of histories that differ in one op |
 | online, running, stepwise, following | online checking (during a run): its interface and three implementations |
 | operations, micro_ops, requests | paired invocations and completions; their reads and writes; log entries |
@@ -47,10 +48,11 @@ from checkers.formats import Meant, reader, translated
 from checkers.formats import read_in_order as read_history
 from checkers.history import MalformedHistoryError, Op
 from checkers.models import Model
+from checkers.rechecks import Checked, settle
 from checkers.record import Checker, Record, TraceEvent
 from checkers.registry import UnknownCheckerError, create, names, with_declarations
 from checkers.result import Anomaly, Result, merge
-from checkers.unused import Checked, Options, settle
+from checkers.unused import Options
 
 __all__ = [
     "Anomaly",

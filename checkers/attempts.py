@@ -1,4 +1,4 @@
-"""One check of a history with given options: what ``checkers.unused.settle`` repeats with other options."""
+"""One check of a history with given options: what ``checkers.rechecks.settle`` repeats with other options."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from checkers import answers, functions, initial_state, registry
 from checkers.columns import NEMESIS, History
 from checkers.formats import Meant
 from checkers.models import MODELS, Model
+from checkers.rechecks import Checked
 from checkers.record import Checker
 from checkers.result import Result, merge
 from checkers.synonyms import synonym
-from checkers.unused import ANY, INVALID, Checked, Options, Then, Unused
+from checkers.unused import ANY, INVALID, Options, Then, Unused
 
 LINEARIZABILITY = "linearizability"
 

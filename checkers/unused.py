@@ -1,28 +1,16 @@
 """The rule that no verdict rests on ignored evidence: each part of a history is checked, or reported as unused.
 
 Readers (checkers/formats), models (checkers/answers.py) and the code that guesses a model describe what they pass
-over as ``Unused``, with the options under which it would be used. They decide nothing. ``settle`` checks the history
-again with these options, and is the only place where unused evidence changes an answer.
-
-Checks that can only add a note are limited to 100,000 history entries and two seconds.
+over as ``Unused``, with the options under which it would be used. They decide nothing: checkers/rechecks.py does.
 """
 
 from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from enum import Enum, auto
-from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, NamedTuple
-
-import msgspec
-
-from checkers.history import MalformedHistoryError
-from checkers.result import UNUSED, Result, merge
-
-if TYPE_CHECKING:
-    from checkers.columns import History
+from typing import Any, NamedTuple
 
 Options = Mapping[str, Any]
 """options of a check by name, where ``model`` and ``workload`` stand for the flags of these names"""
@@ -32,10 +20,6 @@ ERROR = "error"
 VALID, INVALID = frozenset({"valid"}), frozenset({"invalid"})
 NOT_INVALID = frozenset({"valid", "unknown"})
 ANY = frozenset({"valid", "invalid", "unknown", ERROR})
-
-REMARK_BUDGET_S = 2.0
-REMARK_OPS_MAX = 100_000
-"""limits of a check that only adds a remark"""
 
 
 class Then(Enum):
@@ -69,144 +53,6 @@ class Unused(NamedTuple):
     ignore: Options | None = None
     quiet: bool = False
     """whether it is left out of the notes if it changes nothing"""
-
-
-class Checked(NamedTuple):
-    """One check of a history. If the checkers rejected it, ``error`` says why, and there are no results."""
-
-    history: History
-    results: list[Result]
-    unused: Sequence[Unused] = ()
-    notes: tuple[str, ...] = ()
-    error: Exception | None = None
-    options: Options = MappingProxyType({})
-    """the options that the checkers got"""
-
-    @property
-    def verdict(self) -> str:
-        return ERROR if self.error is not None else merge(self.results)
-
-
-Attempt = Callable[[Options], Checked]
-"""Checks the history with the given options. Raises ValueError if it cannot be read with them."""
-
-
-def settle(attempt: Attempt, options: Options) -> Checked:
-    """Check a history, and account for everything that the check did not use.
-
-    Raises ValueError if the history is rejected. Its message has the option that works, if one is known.
-    """
-    found = _settled(attempt, options, attempt(options))
-    if found.error is not None:
-        raise found.error
-    return found
-
-
-def _settled(attempt: Attempt, options: Options, found: Checked, *, remarks: bool = True) -> Checked:
-    notes: list[str] = []
-    for part in sorted(found.unused, key=lambda part: part.then.value):
-        if found.verdict not in part.could_change:
-            notes += [] if part.then is Then.HINT or part.quiet else [part.what]
-        elif part.then in (Then.TELL, Then.HINT):
-            notes += _remark(attempt, options, found, part) if remarks else []
-        elif part.then in (Then.USE, Then.TRY):
-            if (used := _used(attempt, options, part, remarks=remarks)) is not None:
-                return used
-            found = _withheld(found, options, part, part.readings[0])
-        elif not part.readings:
-            found = _withheld(found, options, part)
-        elif (other := _differing(attempt, options, found, part.readings, _doubts(part))) is not None:
-            found = _withheld(found, options, part, *other)
-        elif not part.quiet:
-            notes.append(part.what)
-    return found._replace(notes=tuple(dict.fromkeys((*found.notes, *notes))))
-
-
-def _tried(attempt: Attempt, options: Options, *, remarks: bool = False) -> Checked | None:
-    try:
-        return _settled(attempt, options, attempt(options), remarks=remarks)
-    except ValueError:
-        return None
-
-
-def _used(attempt: Attempt, options: Options, part: Unused, *, remarks: bool) -> Checked | None:
-    """Return the check that uses ``part``, or None if no reading explains it."""
-    chosen = None
-    for reading in part.readings:
-        other = _tried(attempt, merged(options, reading), remarks=remarks)
-        if other is None and chosen is None:
-            break  # the likeliest reading was rejected, so no other may make the history invalid
-        if other is not None and (other.verdict == "valid" or (chosen is None and part.then is Then.USE)):
-            chosen = other._replace(
-                notes=(
-                    *other.notes,
-                    f"{part.what}: the check was run as if you had passed {flags(options, reading)}",
-                )
-            )
-            if other.verdict == "valid":
-                break
-    return chosen
-
-
-def _doubts(part: Unused) -> frozenset[str]:
-    """Return the verdicts of another reading that put the first one in doubt.
-
-    A field that is tried in a wrong place often makes the verdict unknown, which is no reason to reject a file.
-    """
-    return VALID | INVALID if part.then is Then.REFUSE else NOT_INVALID | INVALID
-
-
-def _differing(
-    attempt: Attempt,
-    options: Options,
-    found: Checked,
-    readings: Sequence[Options],
-    verdicts: frozenset[str] = VALID | INVALID,
-) -> tuple[Options, str] | None:
-    """Return the first reading that gives one of ``verdicts`` where ``found`` does not, and that verdict."""
-    for reading in readings:
-        other = _tried(attempt, merged(options, reading))
-        if other is not None and other.verdict in verdicts - {found.verdict}:
-            return reading, other.verdict
-    return None
-
-
-def _remark(attempt: Attempt, options: Options, found: Checked, part: Unused) -> list[str]:
-    if part.readings and len(found.history) <= REMARK_OPS_MAX:
-        limited = {**options, "budget_s": min(options.get("budget_s", REMARK_BUDGET_S), REMARK_BUDGET_S)}
-        if (other := _differing(attempt, limited, found, part.readings)) is not None:
-            return [f"{part.what}: with {flags(options, other[0])} the history is {other[1]}"]
-    if part.then is Then.HINT:
-        return []
-    return [part.what + (f"; see {flags(options, part.readings[0])}" if part.readings else "")]
-
-
-def _withheld(
-    found: Checked, options: Options, part: Unused, reading: Options | None = None, verdict: str = ""
-) -> Checked:
-    """Replace the verdict by unknown, or by an error, with the options that decide the matter."""
-    why = part.what
-    if reading is not None:
-        given = flags(options, reading)
-        why += f"; {given} makes the history {verdict}" if verdict else f"; pass {given} to check this"
-    if found.error is not None:
-        return (
-            found._replace(error=MalformedHistoryError(f"{found.error}; {why}"), unused=())
-            if verdict
-            else found
-        )
-    if part.ignore is not None:
-        why += f"; pass {flags(options, part.ignore)} to ignore this"
-    if part.then is Then.REFUSE:
-        raise MalformedHistoryError(why)
-    return found._replace(
-        results=[
-            msgspec.structs.replace(r, verdict="unknown", anomalies=[], why=why, reason=UNUSED)
-            if r.verdict == found.verdict
-            else r
-            for r in found.results
-        ]
-    )
 
 
 def merged(options: Options, more: Options) -> dict[str, Any]:

@@ -120,7 +120,7 @@ class Kafka(Running):
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
-        self._allowed = frozenset(self.options.get("allow", ("int-send-skip",)))
+        self._allowed = frozenset(self.option("allow"))
         unrecognized = sorted(self._allowed - set(self.anomalies))
         if unrecognized:
             raise ValueError(

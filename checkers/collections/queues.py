@@ -245,8 +245,8 @@ class TotalQueue(Queue):
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
-        self._drained = self.options.get("drained", "auto") is not False
-        self._at_end = self.options.get("drained", "auto") is True
+        self._drained = self.option("drained") is not False
+        self._at_end = self.option("drained") is True
         self._crashed_take = self.option("crashed_take")
 
     def _missing(self, queue: _Queue) -> tuple[list[_Value], Op | None]:

@@ -57,7 +57,7 @@ class CausalRegister(Running):
         if op.type != "ok" or (invoke.f != "write" and invoke.f not in READS):
             return
         self._checked += 1
-        register = self._registers.setdefault(identity(invoke.key), _Register(self.options.get("initial", 0)))
+        register = self._registers.setdefault(identity(invoke.key), _Register(self.option("initial")))
         linked = isinstance(op.value, dict) and "value" in op.value
         value = op.value["value"] if linked else op.value
         self._seen += linked or invoke.f in READS

@@ -59,7 +59,7 @@ class Monotonic(Running):
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
         self._realtime = self.option("realtime")
-        self._fs = frozenset(self.options.get("fs", ("read",)))
+        self._fs = frozenset(self.option("fs"))
         self._by_process: dict[int | str, dict[Hashable, Seen]] = {}
         self._greatest: dict[Hashable, Seen] = {}
         self._at_start: dict[int | str, dict[Hashable, Seen]] = {}

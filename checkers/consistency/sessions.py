@@ -191,7 +191,7 @@ class Sessions(Running):
         super().__init__(options)
         demanded = self.options.get("guarantees", GUARANTEES)
         unrecognized = [g for g in demanded if g not in GUARANTEES]
-        order = self.options.get("version_order", "unknown")
+        order = self.option("version_order")
         if unrecognized:
             raise ValueError(
                 f"sessions: unknown guarantee {unrecognized[0]!r}; expected one of {', '.join(GUARANTEES)}"

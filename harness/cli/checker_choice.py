@@ -18,10 +18,11 @@ from checkers.formats import AUTO, Meant
 from checkers.history import Op
 from checkers.honest_trace import HonestTrace
 from checkers.lost_disks import inputs
+from checkers.rechecks import Checked, settle
 from checkers.record import Checker, Record, TraceEvent
 from checkers.result import Result
 from checkers.stepwise import Stepwise
-from checkers.unused import Checked, Options, settle
+from checkers.unused import Options
 from harness.cli import guesses, inference, run_folder
 from harness.cli.aliases import checker_of_model
 from harness.cli.check_request import Found, Request

@@ -11,7 +11,8 @@ from checkers.columns import OK, History
 from checkers.formats import AUTO
 from checkers.linearizability.descriptions import value
 from checkers.models import MODELS, thaw
-from checkers.unused import INVALID, VALID, Checked, Options, Then, Unused
+from checkers.rechecks import Checked
+from checkers.unused import INVALID, VALID, Options, Then, Unused
 from harness.cli.check_request import Request
 
 _REPLICAS: list[Options] = [{"workload": "causal"}, {"workload": "sessions"}]
