@@ -158,10 +158,13 @@ def test_the_ban_sees_what_it_should() -> None:
     assert banned(ROOT / "harness" / "campaign.py", ast.parse("datetime.now(UTC)"))
 
 
-@pytest.mark.parametrize("room", sorted(BARRED))
-def test_what_a_room_may_not_touch(room: str) -> None:
+@pytest.mark.parametrize("package", sorted(BARRED))
+def test_barred_modules_are_not_imported(package: str) -> None:
     found = {
-        (path.name, name) for path in sources(room) for name in imported(parsed(path)) if name in BARRED[room]
+        (path.name, name)
+        for path in sources(package)
+        for name in imported(parsed(path))
+        if name in BARRED[package]
     }
     # a budget is the only thing that checkers read a clock for, and that is the ban's above
     assert found == set()
@@ -223,6 +226,49 @@ def test_modules_say_what_may_live_in_them() -> None:
         if path.read_text().strip() and not ast.get_docstring(parsed(path))
     ]
     assert silent == []
+
+
+PHRASE = re.compile(r"(?:(?<![\w=-])[A-Za-z][a-z']*[,:;.]? ){4}[A-Za-z][a-z']*")
+STILL_QUOTING = ("tests/checkers/liveness", "tests/checkers/replicas", "tests/fleet")
+
+
+def expectations(node: ast.AST) -> list[ast.expr]:
+    """Return the condition of an assertion, a ``match=`` pattern, the words of ``refused`` or a table of cases."""
+    match node:
+        case ast.Assert(test=value) | ast.keyword(arg="match", value=value):
+            return [value]
+        case ast.Call(func=ast.Name(id="refused") | ast.Attribute(attr="parametrize"), args=[_, *rest]):
+            return rest
+    return []
+
+
+def phrases(source: str) -> list[int]:
+    """Return the lines that expect five words in a row, unless they are marked ``# data``."""
+    lines = source.split("\n")
+    return [
+        text.lineno
+        for node in ast.walk(ast.parse(source))
+        for expected in expectations(node)
+        for text in ast.walk(expected)
+        if isinstance(text, ast.Constant) and isinstance(text.value, str) and PHRASE.search(text.value)
+        if not any(line.endswith("# data") for line in lines[text.lineno - 1 : text.end_lineno])
+    ]
+
+
+def test_no_test_depends_on_the_wording_of_a_message() -> None:
+    """Assert fields, or the words that matter (tests/text.py). Mark input and stable formats with ``# data``."""
+    checked = [path for path in sources("tests") if not inside(path, STILL_QUOTING)]
+    assert [f"{path}:{line}" for path in checked for line in phrases(path.read_text())] == []
+
+
+@pytest.mark.parametrize(
+    "template",
+    ["assert {} in out", "raises(E, match={})", "refused(called, {})", "mark.parametrize('x', [(1, {})])"],
+)
+def test_a_phrase_is_found_wherever_it_is_expected(template: str) -> None:
+    sentence = template.format("'the file does not exist'")
+    assert phrases(sentence) == [1]
+    assert phrases(f"{sentence}  # data") == phrases(template.format("'does not exist'")) == []
 
 
 def names(requirements: list[str]) -> set[str]:
