@@ -296,7 +296,7 @@ def _run_twins(liar: Liar, event: Event, now: Now) -> list[Effect]:
     seconds: list[bool] = [False]
     match event:
         case Receive(src=liar.name):
-            seconds = [liar.twin.said(event.message)]
+            seconds = [liar.twin.has_sent(event.message)]
         case Receive():
             seconds = [event.src in liar.plan.victims]
         case Request():
@@ -326,7 +326,7 @@ def _forget(liar: Liar, event: Event, now: Now) -> list[Effect]:
     elif time >= liar.earlier[0] + liar.plan.span_ms * MS:
         liar.twin, liar.earlier = liar.earlier[1], (time, Twin(liar.core, liar.name))
         liar.lies += 1
-    if isinstance(event, Receive) and event.src == liar.name and liar.twin.said(event.message):
+    if isinstance(event, Receive) and event.src == liar.name and liar.twin.has_sent(event.message):
         return liar.twin.handle(event, now)
     effects: list[Effect] = []
     if not (isinstance(event, Timer) and event.name.startswith(MARK)):

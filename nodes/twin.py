@@ -24,14 +24,14 @@ class Twin:
         self._core = deepcopy(core)
         self._name = name
         self._timers: set[str] = set()
-        self._said: list[Any] = []
+        self._in_flight: list[Any] = []
         """messages that the twin has sent to itself and not received yet"""
 
-    def said(self, message: Any) -> bool:
+    def has_sent(self, message: Any) -> bool:
         """Return whether this clone, rather than the original node, sent the given loopback message."""
-        mine = next((own for own in self._said if _becomes(own, message)), None)
+        mine = next((own for own in self._in_flight if _is_signed_copy(own, message)), None)
         if mine is not None:
-            self._said.remove(mine)
+            self._in_flight.remove(mine)
         return mine is not None
 
     def handle(self, event: Event, now: Now) -> list[Effect]:
@@ -50,7 +50,7 @@ class Twin:
                         stored = effect.token
                     case Send() | Reply():
                         if isinstance(effect, Send) and effect.to == self._name:
-                            self._said.append(effect.message)
+                            self._in_flight.append(effect.message)
                         effects.append(replace(effect, after=None))
                     case SetTimer() | CancelTimer():
                         self._timers.add(effect.name)
@@ -60,13 +60,13 @@ class Twin:
         return effects
 
 
-def _becomes(said: Any, heard: Any) -> bool:
-    """Return whether ``heard`` is the message ``said`` after signing: empty strings in ``said`` match anything."""
-    if said in ("", heard):
+def _is_signed_copy(sent: Any, received: Any) -> bool:
+    """Return whether ``received`` is the message ``sent`` after signing: empty strings in ``sent`` match anything."""
+    if sent in ("", received):
         return True
-    fields = getattr(said, "__struct_fields__", ())
+    fields = getattr(sent, "__struct_fields__", ())
     return (
-        type(said) is type(heard)
+        type(sent) is type(received)
         and bool(fields)
-        and all(_becomes(getattr(said, name), getattr(heard, name)) for name in fields)
+        and all(_is_signed_copy(getattr(sent, name), getattr(received, name)) for name in fields)
     )

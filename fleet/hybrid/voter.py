@@ -144,7 +144,7 @@ class Voter(Member):
 
     def _tick(self) -> None:
         super()._tick()
-        if self.role is not LEADER or self._not_now(*self.configurations.latest):
+        if self.role is not LEADER or self._why_change_must_wait(*self.configurations.latest):
             return
         if not self.edge.membership.left:
             self._steer(self.members)

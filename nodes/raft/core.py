@@ -167,7 +167,7 @@ class Raft:
                 self._save_own()
             self._handle(event)
         if self.unsettled and self.role is LEADER:
-            self._go_on_with_members()
+            self._advance_membership_change()
         if own.unsaved:
             self._save_own()
         if self.reads.queued and self._may_read():
@@ -811,7 +811,7 @@ class Raft:
             self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
         elif last is not None and (last.client, last.msg_id) == (client, msg_id):
             self._await_commit(client, msg_id, origin)
-        elif why := self._not_now(at, members) or self._endangers_quorum(members, change):
+        elif why := self._why_change_must_wait(at, members) or self._endangers_quorum(members, change):
             self._decline(client, msg_id, why, origin)
         else:
             self.pending[client, msg_id] = (origin,)
@@ -830,7 +830,7 @@ class Raft:
             return changes.reject(members, change, why)
         return changes.add_learner(members, change, address)
 
-    def _not_now(self, at: int, members: Configuration) -> str:
+    def _why_change_must_wait(self, at: int, members: Configuration) -> str:
         """Return why a membership change cannot start right now, or "" if it can."""
         if self.version < 1:
             return "some members may still run an earlier release"
@@ -861,7 +861,7 @@ class Raft:
         self.configurations.add(self.log.last_index, members)
         self._reconfigure()
 
-    def _go_on_with_members(self) -> None:
+    def _advance_membership_change(self) -> None:
         """Take the next step of a change, which an earlier leader may have begun, once the last one is committed."""
         at, members = self.configurations.latest
         if at > self.commit or not self._may_change_members():
