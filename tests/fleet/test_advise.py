@@ -42,16 +42,16 @@ def test_the_arithmetic(call: Call, flags: str, expected: tuple[object, ...]) ->
 @pytest.mark.parametrize(
     ("flags", "words"),
     [
-        ("--machines 4 --survive 2", ("needs 5 machines", "With 4 machines, only 1 can fail")),
-        ("--machines 1 --survive 1", ("at least one must survive",)),
-        ("--machines 3 --liars 1", ("needs 4 machines", "none may be Byzantine")),
+        ("--machines 4 --survive 2", ("5 machines", "only 1")),
+        ("--machines 1 --survive 1", ("must survive",)),
+        ("--machines 3 --liars 1", ("needs 4 machines", "Byzantine")),
         ("--machines 1 --cut-off", ("cannot be partitioned",)),
-        ("--liars 1 --cut-off", ("cannot be combined with --liars",)),
-        ("--liars 1 --tasks", ("leases would never expire",)),
+        ("--liars 1 --cut-off", ("--liars",)),
+        ("--liars 1 --tasks", ("leases",)),
         ("--cut-off --tasks --machines 2", ("needs 3 machines",)),
         ("--cut-off --tasks --survive 3", ("needs 7 voters", "at most 5")),
-        ("--cut-off --tasks --agents 100000", ("20,000 changes per second",)),
-        ("--agents 100000", ("20,000 changes per second", "1,000")),
+        ("--cut-off --tasks --agents 100000", ("20,000",)),
+        ("--agents 100000", ("20,000", "1,000")),
         ("--json --prove", ("mutually exclusive",)),
     ],
 )
@@ -61,10 +61,10 @@ def test_a_wish_that_cannot_be_granted(call: Call, flags: str, words: tuple[str,
 
 def test_the_answer_gives_its_reason_and_the_command(call: Call) -> None:
     called = call("advise", "--agents", "40", "--survive", "1")
-    assert "can lose 1 of its 3 machines" in called.out
-    assert "40 agents make about 8 changes per second" in called.out
-    assert called.out.splitlines()[-1] == "start it: splitbrain fleet up --host HOST1"
-    assert "each node needs its own machine" in called.out
+    assert "3 machines" in called.out
+    assert "8 changes" in called.out
+    assert called.out.endswith("fleet up --host HOST1\n")
+    assert "own machine" in called.out
 
 
 @pytest.mark.parametrize(

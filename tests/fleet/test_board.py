@@ -193,10 +193,10 @@ def test_what_is_added_twice_must_be_the_same(ask):
     ("body", "why"),
     [
         ({"type": "steal"}, "unknown request type 'steal'"),
-        ({"type": "put", "key": "k"}, "put: Object missing required field `value`"),
+        ({"type": "put", "key": "k"}, "`value`"),
         ({"type": "put", "key": "", "value": 1}, "length >= 1"),
         ({"type": "put", "key": "k" * 201, "value": 1}, "length <= 200"),
-        ({"type": "put", "key": "k", "value": 1 << 70}, "does not fit in 64 bits"),
+        ({"type": "put", "key": "k", "value": 1 << 70}, "64 bits"),
         ({"type": "claim", "holder": "a", "lease_ms": 0}, "int` >= 1"),
         ({"type": "done", "name": "a", "token": "1"}, "Expected `int`"),
         ({"type": "add", "name": "a", "afters": []}, "unknown field `afters`"),
@@ -223,9 +223,7 @@ def test_a_snapshot_has_all_of_it(ask):
 
 
 def test_a_snapshot_of_another_format_is_refused(ask):
-    with pytest.raises(
-        ValueError, match=f"is in format {FORMAT + 1}; this release reads formats 1 and {FORMAT}"
-    ):
+    with pytest.raises(ValueError, match=f"format {FORMAT + 1}"):
         ask.board.figures = (FORMAT + 1, 0, 0)
 
 

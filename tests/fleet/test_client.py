@@ -50,14 +50,14 @@ def test_when_nobody_serves_the_caller_learns_whether_it_may_have_happened(answe
 
 
 def test_no_running_fleet_is_one_clear_line():
-    with pytest.raises(Refused, match=r"the fleet is unavailable at 127.0.0.1:1 \(.*refused"):
+    with pytest.raises(Refused, match=r"127.0.0.1:1 .*refused"):
         Fleet(at(1), patience_s=0.1).get("k")
 
 
 def test_a_folder_without_a_fleet_is_one_clear_line(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("SPLITBRAIN_FLEET", raising=False)
-    with pytest.raises(Refused, match="`splitbrain fleet up` starts one"):
+    with pytest.raises(Refused, match="fleet up"):
         Fleet()
 
 

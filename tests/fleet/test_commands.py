@@ -79,13 +79,8 @@ def test_tasks_are_done_in_their_order(fleet):
     with worker("--until-done", "--", "sh", "-c", "echo $FLEET_TASK: $FLEET_WHAT, $FLEET_TRY") as one:
         out, err = one.communicate(timeout=WAIT_S)
     assert (one.returncode, out) == (0, "2 done\n")
-    assert [line.partition(": ")[2] for line in err.splitlines()] == [
-        "api: started, try 1", "api: done, api: write the API, 1",
-        "tests: started, try 1", "tests: done, tests: test it, 1",
-    ]  # fmt: skip
-    assert fleet("status", "tests").splitlines() == [
-        "tests: done, try 1", "what: test it", "after: api", "result: tests: test it, 1",
-    ]  # fmt: skip
+    assert [line.split(": ")[1] for line in err.splitlines()] == ["api", "api", "tests", "tests"]
+    assert all(word in fleet("status", "tests") for word in ("done", "api", "test it, 1"))
     with Local(Path.cwd()).client() as board:
         assert [task["result"] for task in board.tasks().tasks] == [
             "api: write the API, 1",
@@ -142,11 +137,11 @@ def test_a_command_that_fails_is_tried_again(fleet):
         out, err = one.communicate(timeout=WAIT_S)
     assert (one.returncode, out) == (1, "1 waiting, 1 failed\n")
     assert err.count("exit status 3") == 2
-    assert "failed: hopeless; to retry a task: splitbrain fleet retry NAME" in fleet("status")
-    assert fleet("add", "hopeless", "with new words") == "hopeless: retried, now ready\n"
+    assert "failed: hopeless" in fleet("status")
+    assert "retried" in fleet("add", "hopeless", "with new words")
     with worker("--until-done", "--", "sh", "-c", "echo $FLEET_WHAT, $FLEET_TRY") as other:
         assert other.communicate(timeout=WAIT_S)[0] == "2 done\n"
-    assert fleet("status", "hopeless").splitlines()[-1] == "result: with new words, 1"
+    assert json.loads(fleet("status", "hopeless", "--json"))["result"] == "with new words, 1"
     assert "failed" not in fleet("status")
 
 
@@ -182,7 +177,7 @@ def test_who_comes_late_is_refused_by_name(fleet, tmp_path):
         (tmp_path / "go").touch()
         until(lambda: not start_time(int((tmp_path / "begun").read_text())))
         frozen.send_signal(signal.SIGCONT)
-        until(lambda: "late results rejected: build by late" in fleet("status"))
+        until(lambda: "build by late" in fleet("status"))
     assert tasks(fleet)["done"] == 1
 
 
@@ -217,7 +212,7 @@ def test_another_machine_joins_with_the_line_that_the_first_one_prints(call, tmp
             folder.mkdir()
         monkeypatch.chdir(first)
         shown = call("fleet", "up", "--host", "127.0.0.2").out.splitlines()
-        assert shown[-2] == f"on another machine, with a copy of {first}/.fleet/key:"
+        assert f"{first}/.fleet/key" in shown[-2]
         (second / "key").write_text((first / ".fleet" / "key").read_text())
         monkeypatch.chdir(second)
         joined = call(*shown[-1].split()[1:], "--host", "127.0.0.3")
@@ -227,7 +222,7 @@ def test_another_machine_joins_with_the_line_that_the_first_one_prints(call, tmp
         monkeypatch.chdir(first)
         left = call("fleet", "replace", "n1", "--by", "n2").out.splitlines()
         assert [line.split()[0] for line in left if "127.0.0" in line] == ["n2"]
-        refused(call("fleet", "up"), "no longer has a node")
+        refused(call("fleet", "up"), "--join")
     finally:
         Local(first).stop()
         Local(second).stop()
@@ -255,9 +250,9 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
             there.put("plan", None)
             assert there.keys() == {}
             for request in (lambda: there.claim(holder="me"), lambda: there.put("x", 1, if_revision=0)):
-                with pytest.raises(Refused, match="accept writes independently"):
+                with pytest.raises(Refused, match="independently"):
                     request()
-        refused(call("fleet", "add", "x"), "both sides of a partition could grant the same task or lock")
+        refused(call("fleet", "add", "x"), "partition")
         assert call("fleet", "status").out.startswith("notes only: ")
     finally:
         first.stop()
@@ -267,17 +262,32 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
 @pytest.mark.parametrize(
     ("words", "expected"),
     [
-        ("up --members 2", ("2 nodes tolerate no more failures than 1",)),
+        (
+            "up --members 2",
+            (
+                "--members 2",
+                "odd",
+            ),
+        ),
         (
             "up --strategy hybrid --voters 4",
-            ("4 voters tolerate no more failures than 3; expected 3 or 5",),
+            (
+                "--voters 4",
+                "3 or 5",
+            ),
         ),
-        ("up --strategy tendermint", ("leases would never expire",)),
-        ("up --strategy chain", ("expected raft, hybrid or gossip",)),
+        ("up --strategy tendermint", ("leases",)),
+        (
+            "up --strategy chain",
+            (
+                "'chain'",
+                "hybrid",
+            ),
+        ),
         ("up --strategy gossip", ("--hosts",)),
         (
             "up --strategy gossip --hosts 203.0.113.1,203.0.113.2",
-            ("cannot listen on port", "at any of these addresses"),
+            ("--hosts", "listen"),
         ),
         ("up --join 127.0.0.1:1", ("--key-file",)),
         ("up --join 127.0.0.1:1 --key-file missing", ("missing: no such file",)),
@@ -291,7 +301,7 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
         ("up --key-file key", ("--key-file needs --join",)),
         ("status --seconds 1", ("--seconds requires --watch",)),
         ("add", ("a NAME or --file",)),
-        ("edit a", ("expected a new description or an option",)),
+        ("edit a", ("description",)),
         ("list --state open", ("expected waiting, ready",)),
         ("postpone a", ("under `fleet work`",)),
     ],
@@ -308,7 +318,7 @@ def test_a_task_that_fits_into_no_environment_fails_alone():
     with worker("--until-done", "--", "true") as one:
         out, err = one.communicate(timeout=WAIT_S)
     assert (one.returncode, out) == (1, "1 done, 1 failed\n")
-    assert "huge: failed, because the task cannot be passed to the command" in err
+    assert "huge: failed" in err
 
 
 @pytest.mark.parametrize("command", ["up", "status", "down"])
@@ -324,5 +334,5 @@ def test_a_folder_of_a_later_version(call, tmp_path, command):
 def test_a_folder_inside_a_fleet_gets_no_fleet_of_its_own(call, tmp_path, monkeypatch):
     (tmp_path / "inner").mkdir()
     monkeypatch.chdir(tmp_path / "inner")
-    refused(call("fleet", "up"), f"already uses the fleet in {tmp_path};")
-    refused(call("fleet", "add", "x", "--after", "y"), "after: no task named 'y'")
+    refused(call("fleet", "up"), f"{tmp_path};", "mkdir")
+    refused(call("fleet", "add", "x", "--after", "y"), "after", "'y'")

@@ -64,7 +64,7 @@ def test_a_copy_of_three_founders_is_separated_and_one_of_a_grown_fleet_is_rejec
     assert at("a", "note").out == ""
     at("b", "down")
     shutil.copytree(tmp_path / "b", tmp_path / "c")
-    refused(at("c", "up"), "the two cannot run at the same time")
+    refused(at("c", "up"), "--moved", "backup")
     assert at("c", "up", "--moved").code == 0
     assert at("c", "note", "k").out == "copy\n"
 

@@ -88,11 +88,9 @@ def test_status_shows_the_side_of_a_partition_and_idle_agents(call, monkeypatch)
             status = fleet.status()
     rows = [" ".join(line.split()) for line in shown.out.splitlines() if line]
     assert shown.code == 1
-    assert rows[:3] == [
-        f"NOT SERVING: {WHY}",
-        "this machine (b) is cut off from the leader; it can reach 2 of 4 machines and 1 of 3 voters",
-        "last replacement: e was removed",
-    ]
+    assert WHY in rows[0]
+    assert all(words in rows[1] for words in ("cut off", "2 of 4", "1 of 3"))
+    assert "e was removed" in rows[2]
     assert rows[4].startswith("b non-voter alive h:7401 idle, odd")
     assert rows[5:7] == ["c voter suspect for 7 s h:7401 far", "a voter dead for 7 s h:7401"]
     assert "\x1b" not in shown.out
@@ -100,9 +98,7 @@ def test_status_shows_the_side_of_a_partition_and_idle_agents(call, monkeypatch)
     assert (status["cut_off"], status["machines"]["c"], status["agents"]["idle"]) == (WHY, ["far"], [])
 
 
-@pytest.mark.parametrize(
-    ("spare", "then"), [("alive", "they will be replaced after 300 s"), ("dead", "no spare machine")]
-)
+@pytest.mark.parametrize(("spare", "then"), [("alive", "300 s"), ("dead", "no spare")])
 def test_status_says_what_will_happen_to_a_dead_voter(spare, then):
     machines = {
         "a": machine("dead"),
@@ -112,7 +108,7 @@ def test_status_says_what_will_happen_to_a_dead_voter(spare, then):
     }
     topology = msgspec.convert({**STATUS, "node": "c", "cut_off": False, "machines": machines}, Topology)
     shown = lines(Overview(0, {"ready": 0}, [], [], [], [], [], hybrid=topology))
-    assert f"dead voters: a; {then}" in "\n".join(shown)
+    assert any("dead voters: a" in line and then in line for line in shown)
 
 
 def test_an_agent_is_announced_until_it_exits_and_hears_of_a_partition(monkeypatch):

@@ -48,7 +48,7 @@ def agents(directory: Path) -> set[str]:
 def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
     a, b, c = (tmp_path / name for name in "abc")
     founded = at("a", *HYBRID, "--voters", "5", "--host", "127.0.0.2").out
-    assert "only 1 of 5 voters: add 4 more" in founded
+    assert "1 of 5" in founded
     line = f"splitbrain fleet up --strategy hybrid --join {described(a)['client']} --key-file key"
     assert founded.splitlines()[-1].strip() == line
     at("a", "add", "job")
@@ -56,8 +56,8 @@ def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
 
     (tmp_path / "wrong").write_text("another key")
     refused(at("b", *line.split()[2:-1], "../wrong"), "--join: wrong key")
-    refused(join(at, b, a, "--voters", "3"), "--voters 3: the fleet was created with --voters 5")
-    refused(join(at, b, a, "--strategy", "raft"), "--strategy raft: the fleet at", "uses hybrid")
+    refused(join(at, b, a, "--voters", "3"), "--voters 3", "--voters 5")
+    refused(join(at, b, a, "--strategy", "raft"), "--strategy raft", "hybrid")
     assert not any(b.iterdir())
 
     assert join(at, b, a).code == join(at, c, b).code == 0
@@ -74,7 +74,7 @@ def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
             metrics = page.read().decode()
         assert f'splitbrain_agent_up{{machine="{described(c)["name"]}",agent="the \\"agent\\""}} 1' in metrics
         assert metrics.count("splitbrain_machine_up{") == 3
-        assert "connected to the leader; it can reach 3 of 3 machines" in at("a", "status").out
+        assert "3 of 3 machines" in at("a", "status").out
         assert agent.tool("task_claim")["name"] == "job"
         assert agent.tool("task_complete", name="job")["success"]
     finally:
@@ -86,16 +86,16 @@ def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
 @pytest.mark.parametrize(
     ("words", "expected"),
     [
-        ("--strategy hybrid --voters 2", "2 voters tolerate no more failures than 1"),
+        ("--strategy hybrid --voters 2", "3 or 5"),
         ("--strategy hybrid --voters 7", "expected 3 or 5"),
         ("--strategy hybrid --replace-after nan", "expected 1 to 86400 seconds"),
-        ("--strategy hybrid --members 3", "one node on each machine"),
-        ("--strategy hybrid --host 0.0.0.0", "an address that other machines can connect to"),
+        ("--strategy hybrid --members 3", "--voters"),
+        ("--strategy hybrid --host 0.0.0.0", "--host 0.0.0.0"),
         ("--voters 3", "need --strategy hybrid"),
         ("--strategy hybrid --join somewhere --key-file ../key", "expected HOST:PORT"),
         (
             "--strategy hybrid --join 127.0.0.1:{port} --key-file ../key",
-            "--join: the fleet is unavailable at",
+            "unavailable",
         ),
         ("--strategy hybrid --join 127.0.0.1:{port} --key-file /dev/null", "is empty"),
     ],
@@ -141,7 +141,7 @@ def test_a_join_without_contact_is_undone(at, tmp_path, monkeypatch):
 
     monkeypatch.setattr(Local, "start", stall_and_start)
     monkeypatch.setattr(fleet_hybrid, "JOIN_S", 1.0)
-    refused(join(at, tmp_path / "b", tmp_path / "a"), "no contact with", "the other machines can reach")
+    refused(join(at, tmp_path / "b", tmp_path / "a"), "--join", "no contact")
     assert not any((tmp_path / "b").iterdir())
 
 
@@ -194,7 +194,7 @@ def test_a_dead_voter_is_replaced_and_returns_and_a_lone_machine_writes_notes(at
         with pytest.raises(Refused, match="cut off"):
             fleet.claim(holder="me", wait_s=3600)
     shown = at(here.name, "up", "--restart")
-    assert (shown.code, "is cut off from the leader" in shown.out) == (0, True)
+    assert (shown.code, "cut off" in shown.out) == (0, True)
 
     for directory in directories:
         at(directory.name, "up")

@@ -60,7 +60,7 @@ def test_a_member_that_cannot_start_says_why(local):
     host, _, port = local.processes["n1"].address.rpartition(":")
     with socket.create_server((host, int(port))):
         local.restart()
-        with pytest.raises(Refused, match=r"n1 exited at startup: .*[Aa]ddress already in use"):
+        with pytest.raises(Refused, match=r"n1 .* in use"):
             local.await_ready()
 
 

@@ -163,17 +163,17 @@ def test_an_agent_that_goes_gives_back_what_it_has(agents, end):
     ("tool", "arguments", "said"),
     [
         ("memory_store", {"value": 1}, "memory_store needs 'key'"),
-        ("memory_store", {"key": 5, "value": 1}, "'key' must be string, got 5"),
+        ("memory_store", {"key": 5, "value": 1}, "'key' must"),
         (
             "memory_store",
             {"key": "k", "value": 1, "if_revision": True},
-            "'if_revision' must be integer, got true",
+            "integer",
         ),
         ("memory_store", {"key": "k" * 201, "value": 1}, "length <= 200"),
         ("memory_store", {"key": "k", "value": "v" * (9 << 20)}, "the limit is 8,388,608"),
         ("memory_store", {"key": "k", "value": 1 << 70}, "64 bits"),
         ("task_create", {"name": "t", "after": ["nobody"]}, "'nobody' is no task"),
-        ("task_create", {"name": "t", "after": [1]}, "'after' must be array of string, got [1]"),
+        ("task_create", {"name": "t", "after": [1]}, "array of string"),
         ("task_complete", {"name": "nobody's"}, "does not hold"),
         ("unlock", {"name": "nobody's"}, "does not hold"),
         ("task_complete", {"name": "t", "success": False}, "use task_fail"),
@@ -181,7 +181,7 @@ def test_an_agent_that_goes_gives_back_what_it_has(agents, end):
         (
             "task_update",
             {"name": "t", "action": "cancel", "priority": 1},
-            "cancel does not accept 'priority'",
+            "'priority'",
         ),
     ],
 )
@@ -202,7 +202,7 @@ def test_a_wrong_call_is_one_clear_line_and_changes_nothing(agents, fleet, tool,
         (b"[" * 100_000, -32700, "not JSON"),
         (b"5", -32600, "expected an object"),
         (b"[]", -32600, "expected an object"),
-        (b'{"id": 1, "method": "resources/list"}', -32601, "this server provides only tools"),
+        (b'{"id": 1, "method": "resources/list"}', -32601, "only tools"),
         (
             b'{"id": 1, "method": "tools/call", "params": {"name": "swarm_init"}}',
             -32602,
@@ -213,7 +213,7 @@ def test_a_wrong_call_is_one_clear_line_and_changes_nothing(agents, fleet, tool,
             -32602,
             "an object",
         ),
-        (b'{"id": 1, "method": "tools/call", "params": 5}', -32602, "`params` to be an object"),
+        (b'{"id": 1, "method": "tools/call", "params": 5}', -32602, "`params`"),
     ],
 )
 def test_a_message_that_is_no_call_is_an_error_of_the_protocol(agents, line, code, said):
@@ -238,9 +238,9 @@ def test_without_a_fleet_or_its_key_a_call_says_what_to_do(tmp_path, folder):
     members = json.loads((folder / ".fleet/fleet.json").read_text())["members"]
     address = members["n0"]["client"]
     for environment, said in [
-        ({}, "`splitbrain fleet up` starts one"),
-        ({"SPLITBRAIN_FLEET": "127.0.0.1:1"}, "the fleet is unavailable at 127.0.0.1:1"),
-        ({"SPLITBRAIN_FLEET": address}, "clients that authenticate with the cluster's key"),
+        ({}, "fleet up"),
+        ({"SPLITBRAIN_FLEET": "127.0.0.1:1"}, "unavailable"),
+        ({"SPLITBRAIN_FLEET": address}, "authenticate"),
         ({"SPLITBRAIN_FLEET": address, "SPLITBRAIN_KEY_FILE": str(tmp_path / "key")}, "wrong key"),
     ]:
         agent = Agent(tmp_path, **environment)

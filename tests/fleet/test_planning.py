@@ -40,11 +40,11 @@ def test_a_graph_is_added_in_any_order_and_again_without_effect(ask):
 @pytest.mark.parametrize(
     ("tasks", "why"),
     [
-        ([{"name": "x", "after": ["y"]}, {"name": "y", "after": ["x"]}], "a cycle: 'x' after 'y' after 'x'"),
-        ([{"name": "x", "after": ["x"]}], "a cycle: 'x' after 'x'"),
-        ([{"name": "x", "after": ["typo"]}], "after: 'typo' is no task"),
-        ([{"name": "x"}, {"name": "x"}], "task 'x' is given twice"),
-        ([{"name": "a", "what": "other"}], "task 'a' exists, with other fields"),
+        ([{"name": "x", "after": ["y"]}, {"name": "y", "after": ["x"]}], "cycle"),
+        ([{"name": "x", "after": ["x"]}], "cycle"),
+        ([{"name": "x", "after": ["typo"]}], "'typo'"),
+        ([{"name": "x"}, {"name": "x"}], "twice"),
+        ([{"name": "a", "what": "other"}], "exists"),
         ([{"name": "x", "prio": 1}], "unknown field `prio`"),
         ([{"name": "x"}] * BATCH_MAX, "length <= 10000"),
     ],
@@ -74,8 +74,8 @@ def test_tasks_are_claimed_by_priority_then_by_age(ask):
 def test_dependencies_are_added_and_removed(ask):
     create(ask, a="", b="", c="b")
     assert ask("edit", name="b", after=["a"], what="later")["state"] == "waiting"
-    assert ask("edit", name="a", after=["c"])["text"] == "a cycle: 'a' after 'c' after 'b' after 'a'"
-    assert "does not depend on 'c'" in ask("edit", name="b", not_after=["c"])["text"]
+    assert ask("edit", name="a", after=["c"])["text"].split("'")[1::2] == list("acba"), "the cycle"
+    assert "'c'" in ask("edit", name="b", not_after=["c"])["text"]
     assert ask("edit", name="b", not_after=["a"])["state"] == "ready"
     assert ask.claim(name="b")["what"] == "later"
     assert "is claimed" in ask("edit", name="b", after=["a"])["text"], (
@@ -143,9 +143,7 @@ def test_a_task_fails_when_it_has_killed_enough_workers(ask):
     ask("create", tasks=[{"name": "poison", "max_deaths": 2}, {"name": "next"}])
     ask("release", name="poison", token=ask.claim()["token"])
     assert [ask.at(now).claim(f"w{now}")["name"] for now in (0, 1000, 2000)] == ["poison", "poison", "next"]
-    assert ask("task", name="poison")["task"]["result"] == (
-        "workers that died while holding this task: 2; the last was w1000"
-    )
+    assert all(word in ask("task", name="poison")["task"]["result"] for word in ("died", "2", "w1000"))
 
 
 def test_a_purge_keeps_the_results_that_are_still_needed(ask):

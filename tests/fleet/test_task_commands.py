@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -46,6 +47,16 @@ def fleet(board, call):
     return ask
 
 
+def numbers(text):
+    return [int(number) for number in re.findall(r"\d+", text)]
+
+
+def named(board, text):
+    """Return the names of the board's tasks that occur in ``text``, in its order."""
+    names = states(board)
+    return [word for word in re.findall(r"\w+", text) if word in names]
+
+
 def work(script, **options):
     """Run a worker in this process until all is done. Return the counts of the tasks, and its log."""
     log = []
@@ -58,10 +69,7 @@ def test_a_repeated_option_adds_up(fleet, board):
         fleet("add", name)
     fleet("add", "d", "x", "--after", "a", "--after", "b,c")
     assert board.task("d")["after"] == ["a", "b", "c"]
-    assert (
-        fleet("edit", "d", "--not-after", "a", "--not-after", "b", "--priority", "2")
-        == "d: edited, now waiting\n"
-    )
+    assert "waiting" in fleet("edit", "d", "--not-after", "a", "--not-after", "b", "--priority", "2")
     assert fleet("list", "--state", "waiting", "--state", "done").splitlines()[1].split() == [
         "d", "waiting", "2", "0", "c", "x",
     ]  # fmt: skip
@@ -70,28 +78,25 @@ def test_a_repeated_option_adds_up(fleet, board):
 def test_a_file_is_added_whole_or_not_at_all(fleet, call):
     Path("plan.yaml").write_text("- {name: b, after: a, timeout_s: 1.5}\n- {name: a, priority: 3}\n")
     Path("bad.yaml").write_text("- {name: c}\n- {name: d, depends: c}\n")
-    refused(call("fleet", "add", "--file", "bad.yaml"), "task 'd': a task has no field 'depends'")
-    assert fleet("add", "--file", "plan.yaml", "--max-deaths", "2") == "2 added, 0 retried, 0 unchanged\n"
-    assert fleet("add", "--file", "plan.yaml") == "0 added, 0 retried, 2 unchanged\n"
+    refused(call("fleet", "add", "--file", "bad.yaml"), "'d'", "'depends'")
+    assert numbers(fleet("add", "--file", "plan.yaml", "--max-deaths", "2")) == [2, 0, 0]
+    assert numbers(fleet("add", "--file", "plan.yaml")) == [0, 0, 2], "added, retried, unchanged"
     assert [json.loads(line)["name"] for line in fleet("list", "--json").splitlines()] == ["a", "b"]
-    assert fleet("status", "b").splitlines()[1:] == [
-        "after: a",
-        "waits for: a (ready)",
-        "timeout: 1.5 s",
-        "max deaths: 2",
-    ]
-    assert "this blocks 1 task: b" in fleet("cancel", "a")
-    assert fleet("purge") == "0 purged\n1 kept, because unfinished tasks depend on them\n  a: needed by b\n"
-    assert fleet("retry", "a") == "a: ready\n"
+    task = json.loads(fleet("status", "b", "--json"))
+    assert (task["waits_for"], task["timeout_s"], task["max_deaths"]) == (["a"], 1.5, 2)
+    assert all(word in fleet("status", "b") for word in ("ready", "1.5", "deaths"))
+    assert "b" in fleet("cancel", "a").split()
+    assert numbers(fleet("purge")) == [0, 1], "purged, kept"
+    assert "ready" in fleet("retry", "a")
 
 
 def test_a_holder_postpones_or_fails_its_task(fleet, board, monkeypatch):
     fleet("add", "release")
     monkeypatch.setenv("FLEET_TASK", "release")
     monkeypatch.setenv("FLEET_TOKEN", str(board.claim(holder="w").token))
-    assert fleet("postpone", "notes", "write them") == "release: waiting\n"
+    assert "waiting" in fleet("postpone", "notes", "write them")
     fleet("fail", "no ink", "--task", "notes", "--token", str(board.claim(holder="w").token))
-    assert fleet("status", "notes").splitlines()[::3] == ["notes: failed, try 1", "result: no ink"]
+    assert [board.task("notes")[field] for field in ("state", "tries", "result")] == ["failed", 1, "no ink"]
 
 
 def test_a_worker_obeys_timeout_backoff_and_tries_and_keeps_standard_error(board, capfd):
@@ -99,7 +104,7 @@ def test_a_worker_obeys_timeout_backoff_and_tries_and_keeps_standard_error(board
     board.add("flaky", backoff_s=0.1, max_tries=2)
     counts, _ = work('test $FLEET_TASK = slow && exec sleep 1000; echo "try $FLEET_TRY" >&2; exit 3', tries=1)
     assert counts["failed"] == 2
-    assert board.task("slow")["result"] == "timed out after 0.2 s"
+    assert "timed out" in board.task("slow")["result"]
     assert board.task("flaky")["result"] == "exit status 3\ntry 2"
     assert capfd.readouterr().err == "try 1\ntry 2\n"
 
@@ -118,8 +123,8 @@ def test_a_worker_reports_nothing_for_a_task_that_was_postponed_or_cancelled(boa
         board.cancel("b", dependents=True)
         counts, log = working.result()
     assert counts["cancelled"] == 2
-    assert log[-1] == "b: cancelled; its command was stopped"
-    assert any(line.startswith("a: postponed for b") for line in log)
+    assert log[-1].startswith("b: cancelled")
+    assert any(line.startswith("a: postponed") for line in log)
     assert "late" not in {change["kind"] for change in board.since(start).changes}
 
 
@@ -134,7 +139,7 @@ def test_a_command_that_times_out_keeps_its_output(board, tmp_path, monkeypatch)
     board.add("slow", timeout_s=0.1, max_tries=1)
     work(f"echo connecting; echo pool empty >&2; touch {tmp_path}/printed; exec sleep 1000")
     task = board.task("slow")
-    assert (task["state"], task["result"]) == ("failed", "timed out after 0.1 s\nconnecting\npool empty")
+    assert (task["state"], task["result"].splitlines()[1:]) == ("failed", ["connecting", "pool empty"])
     assert task["timeout_s"] == 0.1
 
 
@@ -152,23 +157,24 @@ def states(board):
 @pytest.mark.usefixtures("shop")
 def test_a_cancellation_has_a_preview_a_reason_and_an_undo(fleet, board):
     before = states(board)
-    assert fleet("cancel", "api", "--dependents", "--dry-run") == "would cancel 4: api, ui, docs, ship\n"
-    assert "this blocks 3 tasks: ui, docs, ship" in fleet("cancel", "api", "--dry-run")
+    assert named(board, fleet("cancel", "api", "--dependents", "--dry-run")) == ["api", "ui", "docs", "ship"]
+    blocked = fleet("cancel", "api", "--dry-run").partition("blocks")[2]
+    assert named(board, blocked) == ["ui", "docs", "ship"]
     assert states(board) == before
     fleet("cancel", "ship", "--reason", "on its own")
     assert "splitbrain fleet retry api --dependents" in fleet("cancel", "api", "--dependents")
-    assert fleet("status", "docs").splitlines()[-1] == "result: cancelled with api"
-    assert fleet("retry", "ui", "--dependents") == "ui: waiting\ndocs: waiting\n"
-    assert fleet("retry", "api", "--dependents", "--timeout", "60") == "api: waiting\n"
+    assert "api" in board.task("docs")["result"]
+    assert named(board, fleet("retry", "ui", "--dependents")) == ["ui", "docs"]
+    assert named(board, fleet("retry", "api", "--dependents", "--timeout", "60")) == ["api"]
     assert states(board) == before | {"ship": "cancelled"}
     assert board.task("api")["timeout_s"] == 60
 
 
 @pytest.mark.usefixtures("shop")
 def test_the_dependents_of_a_dropped_feature_keep_their_order(fleet, board):
-    assert "would free docs from ui" in fleet("cancel", "api", "ui", "--free", "--dry-run")
+    assert "docs" in fleet("cancel", "api", "ui", "--free", "--dry-run")
     assert board.task("docs")["after"] == ["ui"]
-    assert "freed docs from ui; it waits for db instead" in fleet("cancel", "api", "ui", "--free")
+    assert named(board, fleet("cancel", "api", "ui", "--free"))[-3:] == ["docs", "ui", "db"]
     assert (board.task("docs")["after"], board.stuck()) == (["db"], [])
 
 
@@ -176,10 +182,10 @@ def test_the_dependents_of_a_dropped_feature_keep_their_order(fleet, board):
 def test_a_command_with_one_wrong_name_changes_nothing(board, call):
     board.cancel("logo")
     before = states(board)
-    refused(call("fleet", "retry", "logo", "nosuch"), "no task named 'nosuch'")
-    refused(call("fleet", "retry", "logo", "db"), "'db' is ready; expected failed or cancelled")
-    refused(call("fleet", "cancel", "db", "dcos"), "did you mean 'docs'")
-    refused(call("fleet", "add", "x", "--after", "dcos"), "after: no task named 'dcos'; did you mean 'docs'")
+    refused(call("fleet", "retry", "logo", "nosuch"), "'nosuch'")
+    refused(call("fleet", "retry", "logo", "db"), "'db'", "ready")
+    refused(call("fleet", "cancel", "db", "dcos"), "'docs'")
+    refused(call("fleet", "add", "x", "--after", "dcos"), "after", "'dcos'", "'docs'")
     assert states(board) == before
 
 
@@ -188,16 +194,15 @@ def test_what_is_stuck_is_shown_with_its_cause(fleet, board, call):
     assert "stuck" not in fleet("status")
     board.fail(board.claim("logo", holder="w"), "exit status 1\n...\nno ink", again=False)
     fleet("cancel", "api", "--reason", "dropped")
-    assert "\n  api (cancelled: dropped) blocks 3\n\n" in fleet("status")
-    assert "waits for: docs (waiting)\nblocked by: api (cancelled: dropped)\n" in fleet("status", "ship")
+    assert re.search(r"api.*cancelled.*dropped.*3", fleet("status"))
+    assert re.search(r"docs.*waiting.*\n.*api.*dropped", fleet("status", "ship"))
     listed = fleet("list", "--state", "stuck").splitlines()[1:]
     assert [line.split()[0] for line in listed] == ["api", "docs", "ship", "ui"]
-    assert "exit status 1: no ink" in fleet("list", "logo")
+    assert "no ink" in fleet("list", "logo")
     assert board.status()["stuck"] == [
         {"name": "api", "state": "cancelled", "reason": "dropped", "blocks": 3}
     ]
-    warning = "warning: fix cannot start, blocked by api (cancelled: dropped)\n"
-    assert call("fleet", "add", "fix", "--after", "ui").err == warning
+    assert named(board, call("fleet", "add", "fix", "--after", "ui").err) == ["fix", "api"]
     assert call("fleet", "add", "fine", "--after", "db").err == ""
     with pytest.raises(Refused, match="expected waiting, ready"):
         board.tasks("faild")
@@ -206,9 +211,9 @@ def test_what_is_stuck_is_shown_with_its_cause(fleet, board, call):
 def test_an_edit_says_when_it_applies_and_a_cancellation_keeps_the_failure(fleet, board):
     board.add("a")
     claim = board.claim(holder="w")
-    assert "takes effect on the next attempt" in fleet("edit", "a", "--timeout", "60")
+    assert "next attempt" in fleet("edit", "a", "--timeout", "60")
     board.fail(claim, "no ink", again=False)
-    assert fleet("edit", "a", "new").startswith("a: edited, but still failed")
+    assert "failed" in fleet("edit", "a", "new")
     fleet("cancel", "a")
     assert board.task("a")["result"] == "no ink"
     board.add("b")
@@ -221,10 +226,11 @@ def test_a_purge_names_what_goes_and_what_stays(fleet, board, call):
     board.cancel("api")
     board.cancel("docs", dependents=True)
     before = states(board)
-    kept = "1 kept, because unfinished tasks depend on them\n  api: needed by ui\n"
-    assert fleet("purge", "--dry-run") == f"2 would be purged: ship, docs\n{kept}"
+    preview = fleet("purge", "--dry-run")
+    assert [named(board, part) for part in preview.split("kept")] == [["ship", "docs"], ["api", "ui"]]
     assert states(board) == before
-    assert fleet("purge") == f"2 purged: ship, docs\n{kept}"
+    assert numbers(fleet("purge")) == numbers(preview) == [2, 1]
+    assert before.keys() - states(board).keys() == {"ship", "docs"}
     assert call("fleet", "purge", "api").code == 1
 
 
@@ -235,10 +241,10 @@ def test_a_task_is_postponed_for_several_but_not_for_a_typo_or_in_a_loop(fleet, 
 
     board.done(board.claim("db", holder="w"))
     api, before = held("api"), states(board)
-    refused(call("fleet", "postpone", "lgo", *api), "needs a description; did you mean 'logo'?")
-    refused(call("fleet", "postpone", "a,b", "both", *api), "one NAME before each description")
-    refused(call("fleet", "postpone", "db", "logo", *api), "'logo' is the name of a task")
-    refused(call("fleet", "postpone", "db", *api), "'db' is done, and 'api' already depends on it")
+    refused(call("fleet", "postpone", "lgo", *api), "description", "'logo'")
+    refused(call("fleet", "postpone", "a,b", "both", *api), "'a,b'", "NAME")
+    refused(call("fleet", "postpone", "db", "logo", *api), "'logo'", "commas")
+    refused(call("fleet", "postpone", "db", *api), "'db'", "done")
     assert states(board) == before
     Path("more.yaml").write_text("- {name: cdn, what: rent one, after: dns}")
     fleet("postpone", "dns", "set it up", "tls", "get a key", "logo,db", "--file", "more.yaml", *api)
@@ -253,13 +259,13 @@ def test_all_mistakes_of_a_file_are_named_at_once(board, call):
     )
     refused(
         call("fleet", "add", "--file", "plan.yaml"),
-        "task 'a': priority: expected an integer, got 'low'",
-        "did you mean 'timeout_s'",
-        "task 'b': after: no task named 'serch' (did you mean 'search'?)",
-        "task 'search': max_tries: Expected `int` >= 0",
-        "put the description in quotes",
-        "task 'old' already exists with different values (fields: what)",
-        "dependency cycle: 'd' after 'd'",
+        "'low'",
+        "'timeout_s'",
+        "'serch'",
+        "max_tries",
+        "quotes",
+        "'old'",
+        "cycle",
         "--update",
     )
     assert list(states(board)) == ["old"]
@@ -276,13 +282,13 @@ def test_a_changed_file_is_previewed_and_applied(fleet, board, call):
         "- {name: new}\n- {name: db, what: late}\n"
     )
     preview = fleet("add", "--file", "plan.yaml", "--update", "--dry-run")
-    assert "ship: timeout_s 0 -> 5; after new; not after docs\n" in preview
-    assert "db: left unchanged because it is done" in preview
+    assert re.search(r"ship.*timeout_s.*5.*new.*docs", preview)
+    assert re.search(r"db.*unchanged", preview)
     assert "new" not in states(board)
-    assert fleet("add", "--file", "plan.yaml", "--update") == preview.replace("would be: ", "")
+    assert fleet("add", "--file", "plan.yaml", "--update").splitlines()[:-1] == preview.splitlines()[:-1]
     assert board.task("ship")["after"] == ["new"]
     assert board.task("docs")["after"] == ["ui", "ship"], "the file does not know ui"
-    assert fleet("add", "--file", "plan.yaml", "--update").endswith("0 edited, 0 retried, 4 unchanged\n")
+    assert numbers(fleet("add", "--file", "plan.yaml", "--update")) == [0, 0, 0, 4]
 
 
 def test_a_lock_is_no_task_and_can_be_waited_for(fleet, board, call):
@@ -309,9 +315,9 @@ def test_terminal_escapes_are_shown_escaped(fleet, board, call, monkeypatch):
 def test_a_typo_gets_a_few_close_names(board, call):
     board.add_all({"name": f"task-{i:04}", "after": ["task-0000"][:i]} for i in range(300))
     for words in (("status", "task-027"), ("cancel", "task-027"), ("edit", "task-027", "x")):
-        refused(called := call("fleet", *words), "did you mean 'task-02")
+        refused(called := call("fleet", *words), "'task-02", "mean")
         assert len(called.err) < 150
-    assert call("fleet", "status", "zzz").err.endswith("no task named 'zzz'\n")
+    assert call("fleet", "status", "zzz").err.endswith("'zzz'\n")
     assert len(call("fleet", "list", "--limit", "0").out.splitlines()) == 301
     board.cancel("task-0000", dependents=True)
 

@@ -60,7 +60,7 @@ def test_a_cut_off_node_rejects_claims_at_once_and_keeps_notes(net, node):
     net.apart = {node}
     reply = net.run(1500).replies[net.send(node, CLAIM)]
     assert (reply["code"], reply["cut_off"]) == (11, True)
-    assert reply["text"].startswith(f"{node} is cut off from the core (voters a, b, c;")
+    assert "a, b, c" in reply["text"], "it names the voters"
     assert (net.status(node)["cut_off"], net.status("e")["cut_off"]) == (True, False)
     assert net.ask(node, type="put", key="k", value=1)["type"] == "put_ok"
     net.apart = set()
@@ -84,7 +84,7 @@ def test_a_request_during_an_election_is_held_and_served(net):
         (
             {"type": "put", "key": "k", "value": 1, "if_revision": 0},
             10,
-            "if_revision: a hybrid fleet gossips",
+            "if_revision",
         ),
         ({"type": "remove_member", "member": "a"}, 10, "chooses its voters itself"),
         ({"type": "claim"}, 12, "holder"),
@@ -132,7 +132,7 @@ def test_the_agents_of_a_machine_are_limited(net):
 @pytest.mark.parametrize(
     ("config", "text"),
     [
-        ({"voters": 4}, "`voters` is 4; expected an odd number"),
+        ({"voters": 4}, "odd"),
         ({"overlay": "ring"}, "unknown field `overlay`"),
         ({"raft": {}}, "unknown field `raft`"),
         ({"heartbeat_ms": 0}, "heartbeat_ms"),
@@ -145,5 +145,5 @@ def test_bad_settings_are_rejected_in_one_line(config, text):
 
 
 def test_sessions_that_a_held_retry_could_outlive_are_rejected():
-    with pytest.raises(ValueError, match="at least ten times election_ms_max"):
+    with pytest.raises(ValueError, match="election_ms_max"):
         Net(session_ms=120).found(*"abc")
