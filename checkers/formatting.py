@@ -61,9 +61,7 @@ def quantiles_ms(durations_ns: Sequence[int]) -> dict[str, float]:
 
 
 def perhaps_initial(value: Any) -> str:
-    """Return a hint to set the option ``initial`` if a value that was read but never written looks like a default (0
-    or the empty string). Otherwise return an empty string.
-    """
+    """Return a hint at the option ``initial`` if an unwritten value looks like a default (0 or ""); else ""."""
     if type(value) not in (int, str) or value not in (0, ""):
         return ""
     return f" If that is the initial value, set the option initial={canonical(value).decode()}."

@@ -75,10 +75,7 @@ def _accepted(checker: str) -> tuple[Option, ...] | None:
 
 
 def check(options: Mapping[str, Any], checkers: Iterable[str]) -> None:
-    """Raise ValueError for an option that no checker has, or for a value of the wrong type.
-
-    Unknown options are accepted if one of ``checkers`` does not declare its options.
-    """
+    """Raise ValueError for a wrong type, or for an unknown option if all ``checkers`` declare their options."""
     chosen = list(checkers)
     for name, value in options.items():
         wanted = declared(chosen).get(name) or declared().get(name)

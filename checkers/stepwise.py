@@ -32,9 +32,7 @@ class Stepwise:
     name = ""
     anomalies: tuple[str, ...] = ()
     counted: tuple[str, ...] = ()
-    """the kinds of trace events that the checker counts as ``events`` in its coverage, so that callers can compare
-    that number with their own count
-    """
+    """the kinds of trace events counted as ``events`` in the coverage, which callers compare with their count"""
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         self.options: dict[str, Any] = dict(options or {})

@@ -1,7 +1,4 @@
-"""The requests that change the plan: they add, edit, cancel and purge tasks.
-
-Each function checks everything before it changes anything, so a rejected request has no effect.
-"""
+"""Requests that add, edit, cancel and purge tasks. Each checks everything first, so a rejected one has no effect."""
 
 from __future__ import annotations
 

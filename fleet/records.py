@@ -27,9 +27,7 @@ class Claim(msgspec.Struct, frozen=True, array_like=True):
     deadline: int = 0
     """when the task times out; 0: never"""
     reserves_name: bool = False
-    """in format 2: whether this lock was taken with ``claim``, whose senders expect locks and tasks to share
-    their names
-    """
+    """in format 2: whether taken with ``claim``, whose senders expect locks and tasks to share their names"""
 
 
 class Task(msgspec.Struct, frozen=True, array_like=True):

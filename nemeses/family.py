@@ -223,10 +223,7 @@ class Family(msgspec.Struct, frozen=True):
 
 
 class Variant(msgspec.Struct, frozen=True):
-    """A variant that is defined in a file of its own (nemeses/variants/).
-
-    ``applied`` and ``phrase``, if given, replace the family's ``applied`` and ``words.phrase`` for this variant.
-    """
+    """A variant with its own file in nemeses/variants/. ``applied`` and ``phrase`` can replace the family's."""
 
     shape: Shape
     applied: Applied | None = None

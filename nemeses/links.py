@@ -1,7 +1,4 @@
-"""Sets of directed links, represented by node groups so that their size is linear in the number of nodes.
-
-Each set supports membership tests and, for small clusters, iteration.
-"""
+"""Sets of directed links, stored as node groups for linear size. Only those of small clusters can be iterated."""
 
 from __future__ import annotations
 
@@ -100,9 +97,7 @@ class Distant(Links):
 
 
 def frames(port: FaultPort, links: Links, what: str) -> dict[str, int]:
-    """Return the counter ``what`` (``refused`` or ``altered`` messages) per link, with keys like ``n0>n1``. In
-    large clusters, counts are summed per pair of node groups.
-    """
+    """Return the ``refused`` or ``altered`` messages per link (``n0>n1``); in large clusters, per pair of groups."""
     counts = port.links()
     if len(port.nodes) <= EACH_MAX:
         return {f"{src}>{dst}": getattr(counts.get((src, dst), NONE), what) for src, dst in links}

@@ -18,9 +18,7 @@ from nemeses.targets import resolve
 PATIENCE_NS = 10_000_000_000
 """A membership change that fails is tried again for the planned length of the fault, but at least for this long"""
 RETURN = 6
-"""The attempts to restore the cluster's size may take this many times as long as those to change it, because other
-faults may have to end first
-"""
+"""Restoring the cluster's size may take this many times as long as changing it: other faults may have to end."""
 UNFINISHED = frozenset({"not done in time", "given up"})
 """the last lines of a log of ``regroup`` after which the members are not known for sure"""
 

@@ -38,10 +38,7 @@ DISABLING = frozenset({LIFE, STABILITY, EXECUTION, MESSAGES})
 def aimed(
     one: tuple[Family, Fault], two: tuple[Family, Fault], nodes: Sequence[str], stream: Draws
 ) -> list[Fault]:
-    """Make two faults hit the same members, by giving one the target of the other. Returns both faults.
-
-    If neither fault can have the other's target, both are returned unchanged.
-    """
+    """Return both faults, giving one the other's target if possible, so that they hit the same members."""
     ways = _ways(*one), _ways(*two)
     targets = _same_members((one[1].target, two[1].target), ways, nodes, stream)
     return [

@@ -83,10 +83,7 @@ class SetLie(msgspec.Struct, tag_field="type", tag="splitbrain_lie"):
 
 
 def set_lie(settings: Settings, name: str, body: msgspec.Raw, host: Host | None) -> dict[str, Any]:
-    """Handle a ``splitbrain_lie`` request: set the Byzantine behaviour if one is given.
-
-    The reply reports the current behaviour and the number of messages tampered with.
-    """
+    """Handle ``splitbrain_lie``: set any given behaviour. Reply with the current one and the messages altered."""
     if not settings.power or host is None:
         return error(
             NOT_SUPPORTED, "splitbrain_lie requires an initialized node that was started with --power"

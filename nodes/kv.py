@@ -110,9 +110,7 @@ class KeyValue(Machine):
         self._elements: Table[bytes, Any] = Table()
         self._messages: Table[bytes, Any] = Table()
         self._sum: int | None = None
-        """the counter; None until something was added to it. A read without a key returns the counter or, if that is
-        None, the set
-        """
+        """the counter; None before the first addition, and then a read without a key returns the set"""
         self._topics = Topics()
         self.tables = (self._values, self._elements, self._messages, *self._topics.tables)
         self.digest = 0

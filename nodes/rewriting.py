@@ -1,8 +1,4 @@
-"""Protocol-independent message tampering for Byzantine nodes.
-
-A message is a protocol struct or a JSON object. Client data are recognised by Maelstrom's field names, at any
-depth.
-"""
+"""Tampers with any protocol's structs or JSON. Client data are recognised by Maelstrom's field names at any depth."""
 
 from __future__ import annotations
 
@@ -24,10 +20,7 @@ FIXED = frozenset({"type", "msg_id", "in_reply_to"})
 
 
 def otherwise(message: M) -> M:
-    """Return a conflicting copy of the message, with client values altered and booleans negated.
-
-    The change is deterministic, so Byzantine nodes collude without communicating.
-    """
+    """Return a copy with client values altered and booleans negated: deterministically, so that liars collude."""
     return _possible(message, _contents(message, inside=False))
 
 

@@ -15,10 +15,7 @@ _found: dict[str, tuple[System, System]] = {}
 
 
 def system_in(reference: str) -> System | None:
-    """Return the protocol that ``FILE.py``, ``FILE.py:NAME`` or ``<object>`` names. Raises UserFileError.
-
-    The result is None for a plain name, and for a file that defines no protocol.
-    """
+    """Return the protocol in ``FILE.py``, ``FILE.py:NAME`` or ``<object>``, else None. Raises UserFileError."""
     if not (is_file(reference) or is_local(reference)):
         return None
     file, name = split(reference)

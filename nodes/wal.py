@@ -263,11 +263,7 @@ class Wal:
             self._first_is_empty = True
 
     def _empty_first(self) -> None:
-        """Truncate the first log segment to its header.
-
-        The header makes older Splitbrain releases refuse to start. Without the file, they would start with an empty
-        log.
-        """
+        """Truncate the first segment to its header, which stops older releases from starting with an empty log."""
         name = self._name + ".tmp"
         self._files.append(name, header(VERSION, SECTOR | FOLLOWED).ljust(SECTOR, b"\0"))
         self._files.fdatasync(name)
@@ -293,10 +289,7 @@ class Wal:
     # --- recovery -------------------------------------------------------------------------------------------
 
     def recover(self) -> list[Any]:
-        """Return all surviving records, oldest first: those of the latest usable snapshot, then the log after it.
-
-        A missing file is an empty log. Raises WalCorruptError.
-        """
+        """Return the latest usable snapshot's records, then the log's (none if missing). Raises WalCorruptError."""
         files, name = self._files, self._name
         for leftover in [n for n in files.list() if n.endswith(".tmp") and self._parse(n[:-4])[0]]:
             files.remove(leftover)

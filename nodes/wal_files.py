@@ -69,9 +69,7 @@ class Header(NamedTuple):
     synced: int
     followed: bool
     more: int
-    """in version 2: the offset where the file's first frame ends; in version 3: the length of the log's previous
-    file, or 0
-    """
+    """in version 2: where the file's first frame ends; in version 3: the length of the previous log file, or 0"""
 
 
 def read_header(name: str, data: bytes, *, first: bool = False) -> Header:

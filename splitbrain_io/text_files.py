@@ -11,9 +11,7 @@ MARKS = {
     codecs.BOM_UTF16_LE: "utf-16-le",
     codecs.BOM_UTF16_BE: "utf-16-be",
 }
-"""byte order mark -> encoding. The first mark that fits decides, so UTF-32 comes before UTF-16: the mark of utf-32-le
-begins with that of utf-16-le.
-"""
+"""byte order mark -> encoding. The first fit decides, so UTF-32 comes first: its LE mark begins with UTF-16's."""
 
 
 def encoding_of(head: bytes) -> tuple[str, int]:

@@ -1,6 +1,4 @@
-"""``python -m splitbrain_loader MODULE ARGUMENT...``: like ``python -m MODULE``, for a module of Splitbrain in a
-process whose ``sys.path`` may begin with a user's project.
-"""
+"""Like ``python -m MODULE ARGUMENT...``, for Splitbrain's modules when a user's project leads ``sys.path``."""
 
 import runpy
 import sys

@@ -1,7 +1,4 @@
-"""Leases: one client at a time holds a lease, for a limited time that it can renew.
-
-``use`` is allowed only for the holder: the system must refuse it once the lease is over.
-"""
+"""Leases: one client at a time holds one, for a renewable time. The system must refuse ``use`` once it is over."""
 
 from __future__ import annotations
 

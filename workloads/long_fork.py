@@ -21,10 +21,7 @@ OPTIONS = (Option("group_size", 3, 2, 20, "number of keys that are read together
 
 
 class Forks(msgspec.Struct, frozen=True):
-    """A generator of single-key writes and of reads of ``group`` adjacent keys.
-
-    ``unread_writes`` holds a (thread, key) pair for each thread that has yet to read back its last write.
-    """
+    """Writes single keys, reads ``group`` adjacent ones. ``unread_writes``: each (thread, key) yet to read back."""
 
     group: int
     next_key: int = 0

@@ -1,7 +1,4 @@
-"""A queue of jobs: clients enqueue messages, and dequeue each of them once.
-
-Every message is unique. At the end every thread dequeues messages until the queue is empty.
-"""
+"""A job queue: clients enqueue unique messages and dequeue each once. At the end, every thread drains the queue."""
 
 from __future__ import annotations
 

@@ -28,9 +28,7 @@ from checkers.record import TraceEvent
 from checkers.result import Result
 
 HEIGHTS_MAX = 10_000
-"""All statements of this many latest heights are kept. Those of an earlier height are kept only if they were the
-first to convict some member.
-"""
+"""This many latest heights keep all statements; earlier ones only those that first convicted a member."""
 CONVERSATIONS_MAX = 3
 """the result quotes the members' statements of at most this many heights"""
 
@@ -156,10 +154,7 @@ class Accountability(HonestChecker):
         return result
 
     def _authentic(self, chain: Chain, height: int, heard: Heard) -> list[Statement]:
-        """Return the authentic statements in ``heard``, and report the others as forged.
-
-        A statement is authentic if its signature is valid or it appears in its signer's own trace.
-        """
+        """Return the statements in ``heard`` with a valid signature or in their signer's trace; report the rest."""
         sound = []
         for stmt, by in heard.items():
             if (stmt.by in by and stmt.by in chain.keys) or chain.signed(stmt):

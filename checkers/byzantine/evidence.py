@@ -26,9 +26,7 @@ from checkers.byzantine.statement import TEXT, Conviction, Offence, Statement, o
 from checkers.result import Result
 
 _BEGIN, _END = b'{\n  "evidence": 1,\n', b'"\n}\n'
-"""The beginning and the end of an evidence file. A file with only one of them is a damaged evidence file; a file with
-neither is something else.
-"""
+"""How an evidence file begins and ends. With only one of them it is damaged; with neither, something else."""
 
 
 class NoEvidenceError(ValueError):

@@ -33,9 +33,7 @@ from checkers.running import Findings, Running, conclude
 
 SIGNS = {"add": 1, "increment": 1, "inc": 1, "decrement": -1, "dec": -1}
 SPAN_MAX = 1 << 22
-"""The widest range of possible sums that is tracked exactly, as a bitmap. Beyond it, a read is only checked against
-the lower and upper bound.
-"""
+"""The widest range of sums that is tracked exactly, as a bitmap. Beyond it, only a read's bounds are checked."""
 OUT_OF_BOUNDS = {
     "counter-overshoot": "a counter was higher than the sum of all attempted increments",
     "counter-undershoot": "a counter was lower than the sum of the acknowledged increments",

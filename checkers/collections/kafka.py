@@ -190,10 +190,7 @@ class Kafka(Running):
                     self._report_aborted_read(log, send, seen)
 
     def _defer_indeterminate_sends(self, invoke: Op, op: Op) -> None:
-        """Remember the sends of an operation with an unknown outcome, if their offsets are known.
-
-        They are treated as successful once any message of that operation is polled.
-        """
+        """Remember an indeterminate operation's sends with known offsets. Polling one makes all successful."""
         sent = indeterminate_sends(invoke, op)
         if not sent:
             return
@@ -306,10 +303,7 @@ class Kafka(Running):
         self._report("G1a", [seen, Witness(send.invoke, done)], text)
 
     def _check_order(self, invoke: Op, op: Op, found: Sequence[Message]) -> None:
-        """Compare each message with the process's previous one of the same key: sends with sends, polls with polls.
-
-        The previous one may belong to an earlier operation.
-        """
+        """Compare each send or poll with the process's previous one of its kind and key, in any operation."""
         last = self._last.setdefault(op.process, {})
         own: set[tuple[str, str]] = set()
         by = Witness(invoke, op)

@@ -113,8 +113,7 @@ class Send(msgspec.Struct, eq=False):
     done: Op | None = None
     type: str = "info"
     confirmed: bool = False
-    """True if the send was never acknowledged but must have succeeded, since a message of its operation was polled.
-    """
+    """True if the unacknowledged send must have succeeded, since a message of its operation was polled."""
 
 
 class Log(msgspec.Struct, eq=False):

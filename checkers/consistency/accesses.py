@@ -103,10 +103,7 @@ def _equal(one: Column, other: Column) -> Bools:
 
 
 def _transactions(history: History, sizes: Int64) -> Bools:
-    """Return a mask of the ops whose value is a transaction, that is, a list of [function, key, value] triples.
-
-    ``sizes`` holds the length of each op's value, if that value is a list.
-    """
+    """Return a mask of the ops whose value lists [function, key, value] triples. ``sizes``: the lists' lengths."""
     pool, word = history.pool, history.value.word
     found = sizes > 0
     # cheap filter: the first item of a transaction is itself a list

@@ -98,9 +98,7 @@ class ExpectedBalances:
         return self._opening + self._acknowledged.get(account, 0)
 
     def _out_of_range(self, balances: dict[str, Any]) -> str | None:
-        """Return an account whose balance is too low or too high, no matter which of the transfers with an unknown
-        outcome took effect. Return None if there is no such account.
-        """
+        """Return an account whose balance is out of range whichever indeterminate transfers applied, or None."""
         low = {account: self._expected(account) for account in balances}
         high = dict(low)
         for giver, taker, amount in self._unsure:
@@ -114,10 +112,7 @@ class ExpectedBalances:
         return None
 
     def _agrees(self, balances: dict[str, Any], subsets: Subsets) -> bool | None:
-        """Return whether the recorded transfers can produce ``balances``.
-
-        Returns None if every balance is within its possible range but the exact check was not feasible.
-        """
+        """Return whether the transfers can produce ``balances``; None if in range but too costly to check."""
         if self._out_of_range(balances) is not None:
             return False
         if not self._unsure:

@@ -32,10 +32,7 @@ FORBIDDEN = isolation.FORBIDDEN[MODEL] - {"incompatible-order", "dirty-update"}
 
 
 def judge(checker: str, micro: Micro, *, converging: bool) -> Result:
-    """Check list reads and appends for causal consistency, and report the result under the name ``checker``.
-
-    With ``converging``, all reads must also agree on one order of the appends.
-    """
+    """Check lists for causal consistency, as ``checker``. With ``converging``, reads must agree on one order."""
     found = versions(micro)
     reads_from = _reads_from(found)
     reader = np.repeat(micro.txn[reads_from.reads], reads_from.high - reads_from.low)
@@ -167,9 +164,7 @@ def _successive(reads_from: ReadsFrom) -> Int64:
 
 
 class _Reasons:
-    """A generator of explanations for dependency edges. A precedes B either because B read an element that A
-    appended, or because some read returned A's element before B's.
-    """
+    """Explains why A precedes B: B read an element that A appended, or some read has A's element before B's."""
 
     def __init__(self, micro: Micro, reads_from: ReadsFrom) -> None:
         self._micro = micro

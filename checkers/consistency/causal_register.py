@@ -30,11 +30,7 @@ class _Register(msgspec.Struct):
 
 
 class CausalRegister(Running):
-    """A checker of Jepsen's causal register test: one client issues five operations (read, write 1, read, write 2,
-    read), which must take effect in that order.
-
-    Memory: one value per key.
-    """
+    """Jepsen's test: one client's read, write 1, read, write 2, read must apply in order. Keeps one value per key."""
 
     name = "causal-register"
     functions = READS | {"write"}

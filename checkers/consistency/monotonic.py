@@ -33,9 +33,7 @@ class Observation(NamedTuple):
 
 
 class Monotonic(Running):
-    """Memory: one number per key, and one per live process and key. Operations that saw several keys are all kept,
-    and are checked for cycles only when a result is requested.
-    """
+    """Keeps a number per key and per live process and key, and all multi-key operations for a final cycle check."""
 
     name = "monotonic"
     functions = frozenset({"read", *CHANGES})

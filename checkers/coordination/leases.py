@@ -35,11 +35,7 @@ PPM = 1_000_000
 
 
 class _Lease(msgspec.Struct, gc=False):
-    """A granted lease.
-
-    It is certainly valid from ``begin`` to ``end`` and has certainly expired from ``over`` on (all in ns).
-    ``pending`` counts its renewals in progress.
-    """
+    """A lease with ``pending`` renewals: surely valid from ``begin`` to ``end``, and expired from ``over`` (ns)."""
 
     key: Any
     name: Hashable

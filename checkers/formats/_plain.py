@@ -34,9 +34,7 @@ DECOMPRESSORS: dict[bytes, Callable[[BinaryIO], Any]] = {
 ZIP = b"PK\x03\x04"
 UNSUPPORTED_ARCHIVES = {b"\x28\xb5\x2f\xfd": "Zstandard", b"7z\xbc\xaf": "7-Zip", b"Rar!": "RAR"}
 COLUMNS = "meta.npy"
-"""A file that every columnar history contains. Columnar histories are zip archives themselves, and stay as they are.
-Any zip archive without this file is unpacked.
-"""
+"""A member of every columnar history. Those are zip archives that stay as they are; others are unpacked."""
 LAYERS_MAX = 3
 """how many archives may be nested"""
 HEAD_BYTES = 512

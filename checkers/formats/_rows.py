@@ -48,9 +48,7 @@ _FIXED = {
 
 
 class Rows:
-    """The columns of a history that is being read. ``parser`` fills arrays that have room for one piece of the file,
-    and ``flush`` appends their contents to the columns.
-    """
+    """The columns being read. ``parser`` fills arrays for one piece of the file, and ``flush`` appends them."""
 
     def __init__(self, parser: text.Parser | None = None, fields: Fields | None = None) -> None:
         self.parser = text.Parser() if parser is None else parser

@@ -59,10 +59,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
 
 
 def _parse_chunk(source: Input, rows: Rows, parser: JsonParser, timeless: list[int]) -> int:
-    """Parse the complete lines in the buffer into ``rows``, and return the number of bytes consumed.
-
-    The positions of ops with a null time are appended to ``timeless``.
-    """
+    """Parse complete lines into ``rows``; return the bytes consumed. ``timeless`` collects ops with a null time."""
     size = source.data.rfind(b"\n", 0, source.size) + 1
     if not size:
         return 0

@@ -15,9 +15,7 @@ UNBOUNDED = 1 << 60
 STRIDE = 1000
 """how many configurations may pass before the clock is read again"""
 IDLE_MAX = 100_000
-"""A finished search is kept for reuse only if its longest key had fewer operations than this, because a kept search
-holds on to its memory.
-"""
+"""A finished search holds on to its memory, so it is reused only if its longest key had fewer operations."""
 
 
 class BudgetExceededError(Exception):

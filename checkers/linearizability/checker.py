@@ -123,11 +123,7 @@ class Linearizability:
             engine_named(engine)
 
     def check(self, record: Record) -> Result:
-        """Check a record.
-
-        Raises MalformedHistoryError if its ops do not pair up, and ModelError for an unknown model or engine, or an
-        operation that the model does not know.
-        """
+        """Raises MalformedHistoryError for unpaired ops, ModelError for an unknown model, engine or operation."""
         started = perf_counter()
         result = self._check(record)
         result.cost = Cost(elapsed_s=round(perf_counter() - started, 6), peak_mb=peak_mb())

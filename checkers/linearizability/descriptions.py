@@ -84,10 +84,7 @@ def decode_operations(
 
 
 def failures(objects: Objects, reader: int) -> list[Operation]:
-    """Find the first failed write of the value that operation ``reader`` observed.
-
-    Only writes invoked before ``reader`` completed are considered. Returns a list of at most one operation.
-    """
+    """Return at most one operation: the first failed write of ``reader``'s value invoked before it ended."""
     history, roles = objects.history, objects.model.roles or {}
     begin, end, outcome = pair(history)
     role = np.array([roles.get(f, Role.OTHER) for f in history.fs] or [Role.OTHER])[history.f]

@@ -29,9 +29,7 @@ class Effects(NamedTuple):
     initial: int
     value: Callable[[int], Any]
     unlike: Int64 | None = None
-    """the value that each failed compare-and-set expected, and the register did not have (Role.MISMATCH); None if
-    there are no such operations
-    """
+    """the value that each failed compare-and-set expected in vain (Role.MISMATCH); None if there are none"""
 
 
 def effects_of(

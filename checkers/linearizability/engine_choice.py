@@ -22,10 +22,7 @@ EXPLAINED_KEYS_MAX = 20
 
 
 class Decided(NamedTuple):
-    """The verdict for each key, merged from several checking algorithms.
-
-    ``engines[by[k]]`` is the algorithm that handled key k. The other fields are as in ``Decisions``.
-    """
+    """Each key's verdict, merged from several engines: ``Decisions``, and ``engines[by[k]]``, which decided key k."""
 
     status: Int8
     position: Int64

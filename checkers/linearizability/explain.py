@@ -29,10 +29,7 @@ STATES_MAX = 10
 
 
 def explain(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> Anomaly:
-    """Build an anomaly that explains one key's linearizability violation, which occurs at or before ``position``.
-
-    If the budget runs out, the explanation may not be minimal, and says so.
-    """
+    """Explain one key's violation at or before ``position``. If the budget leaves it non-minimal, it says so."""
     budget = budget.counted(UNBOUNDED)
     found = smallest(objects, model, engine, position, budget)
     numbers = found.numbers
@@ -148,10 +145,7 @@ def _contents_reason(
 
 
 def _missed(it: Operation, around: Sequence[Operation]) -> tuple[list[str], list[str]]:
-    """Describe what the read ``it`` missed: elements that operations in ``around`` had added or seen before it began.
-
-    Returns (sentences, []), to match the return type of ``_difference``.
-    """
+    """Return (sentences, []) on elements that the read ``it`` missed, though ``around`` had added or seen them."""
     before = [o for o in around if o.completed and o.ended().index < it.invoke.index]
     put = max((o.ended().index for o in before if o.invoke.f == "put"), default=-1)
     missed = [_lacks(it.ended().value, other) for other in before if other.invoke.index > put]

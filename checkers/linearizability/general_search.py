@@ -20,10 +20,7 @@ STEPS_MAX = 100_000
 
 
 class Steps:
-    """A model's transition function over integer ids, for the compiled search.
-
-    Operations with the same function, argument and result are interchangeable and share one id, their *class*.
-    """
+    """A model's transitions over integer ids. Operations equal in function, argument and result share a *class*."""
 
     def __init__(self, model: Model) -> None:
         self.states = States(model)
@@ -56,12 +53,7 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 
 
 def states_before(objects: Objects, model: Model, position: int, budget: Budget) -> list[Any]:
-    """Return the states that a single key may have had just before its first linearizability violation.
-
-    Returns [] if that violation is not at ``position``.
-
-    Raises BudgetExceededError.
-    """
+    """Return a key's possible states before its first violation, if at ``position``. Raises BudgetExceededError."""
     found, steps, kinds = _loaded(objects, model, budget)
     count = int(np.searchsorted(objects.begin, position))
     found.reads = view(steps.reads(model))

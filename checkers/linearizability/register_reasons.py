@@ -17,9 +17,7 @@ from checkers.models.model import REGISTERS
 
 
 class Reason(NamedTuple):
-    """The sentences of an explanation. ``why`` proves the violation, ``hints`` help to find its cause, and
-    ``operations`` are the other operations that these sentences mention.
-    """
+    """An explanation: ``why`` proves the violation, ``hints`` suggest its cause, and both mention ``operations``."""
 
     kind: str
     why: list[str]

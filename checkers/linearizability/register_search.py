@@ -71,9 +71,7 @@ def _loaded(objects: Objects, budget: Budget) -> Iterator[kernel.Search]:
 
 
 def _no_budget(explored: int, held: int) -> int:
-    """Ignore a progress report. This placeholder callback is installed on a search object that is cached for reuse,
-    so that its previous ``Budget`` can be garbage-collected.
-    """
+    """Ignore progress. A search cached for reuse gets this callback, so that its ``Budget`` can be collected."""
     del explored, held
     return 1
 

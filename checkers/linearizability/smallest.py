@@ -60,10 +60,7 @@ class Smallest(NamedTuple):
 
 
 def smallest(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> Smallest:
-    """Find a minimal counterexample for one key with a linearizability violation at or before ``position``.
-
-    If the budget runs out, the result has more operations than necessary.
-    """
+    """Find a counterexample for one key's violation at or before ``position``; minimal if the budget suffices."""
     witness = engine.witness and engine.witness(objects, model, position, budget)
     if witness and witness.numbers:
         return Smallest(witness.position, witness.numbers, list(map(thaw, witness.states)), Extent.SOME)
@@ -86,10 +83,7 @@ def smallest(objects: Objects, model: Model, engine: Engine, position: int, budg
 
 
 def _least(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> Part | None:
-    """Shrink one key's history to a minimal non-linearizable subset, as far as the budget allows.
-
-    Returns None if ``engine`` does not support shrinking or no such subset was found.
-    """
+    """Shrink one key's history as far as the budget allows. None if ``engine`` cannot, or no subset fails."""
     if engine.groups is None:
         return None
     groups = engine.groups(objects, position)

@@ -10,9 +10,7 @@ from checkers.models import INCONSISTENT, Model
 NONE = -1
 
 Call = tuple[str, Any, Any, bool]
-"""What a model's step gets besides the state: the function, the values of invocation and completion, and whether the
-outcome is known.
-"""
+"""A step's arguments after the state: function, invoked value, completed value, whether the outcome is known."""
 
 
 class States:

@@ -49,10 +49,7 @@ class Case(NamedTuple):
 
 
 class Scan(NamedTuple):
-    """The output of the linear-time register check: a verdict per key, and data for locating each violation.
-
-    ``decide`` in checkers/kernels/zones.py documents the arrays.
-    """
+    """The linear-time check's verdict per key, and where each violation is; see ``decide`` in kernels/zones.py."""
 
     status: Int8
     witness: Int64

@@ -12,10 +12,7 @@ def is_in_file(name: str) -> bool:
 
 
 def from_file(name: str) -> Model:
-    """Return the model that ``name`` means: ``FILE.py:NAME``, or ``FILE.py`` for the one called MODEL.
-
-    Runs the file. Raises ModelError if that fails or the file has no such model.
-    """
+    """Run the file and return the model ``FILE.py:NAME``, or MODEL for ``FILE.py``. Raises ModelError."""
     path, _, attribute = name.partition(":")
     attribute = attribute or "MODEL"
     try:

@@ -66,9 +66,7 @@ def _clock_moved(state: State, detail: State) -> bool:
 
 
 def _disk_failed(state: State, detail: State) -> bool:
-    """Return whether a disk fault had an effect: the node restarted on damaged data, a disk access was rejected, or
-    syncs slowed down by at least half of the requested delay.
-    """
+    """Return whether a node restarted on damaged data, an access failed, or syncs took half the requested delay."""
     if "damaged" in state:
         before, after = state.get("incarnation_before"), state.get("incarnation_after")
         return (

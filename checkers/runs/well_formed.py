@@ -69,9 +69,7 @@ def _violations(history: Sequence[Op], *, whole: bool) -> Iterator[Anomaly]:
 
 
 class _Clients:
-    """A validator of client ops. ``open`` maps each process to its pending invocation; ``retired`` holds the
-    processes that had an unknown outcome and must not invoke again.
-    """
+    """Validates client ops. ``open``: pending invocations by process; ``retired``: barred by an unknown outcome."""
 
     def __init__(self) -> None:
         self.open: dict[int | str, Op] = {}

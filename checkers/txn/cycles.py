@@ -294,9 +294,7 @@ class _Search:
         nodes: Int32,
         classes: Int32,
     ) -> None:
-        """Search a small strongly connected component exhaustively for a simple cycle. This is the fallback when
-        breadth-first search finds only cycles that visit a transaction twice.
-        """
+        """Search a small component for a simple cycle, if breadth-first search found only non-simple ones."""
         low, high = int(part.spans[component]), int(part.spans[component + 1])
         found = simple_cycle(
             self.graph,

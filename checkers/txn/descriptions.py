@@ -24,9 +24,7 @@ MICRO_MAX = 8
 
 
 def shown(elements: Sequence[Any], *about: Any) -> str:
-    """Format a list, eliding all but its last few elements. Elements in ``about`` also stay visible, with their
-    neighbours: for the element 1, the result may look like ``[7 1 8 … 4 5]``.
-    """
+    """Format a list's last few elements, and those in ``about`` with their neighbours: ``[7 1 8 … 4 5]``."""
     first = max(0, len(elements) - SHOWN_MAX)
     places = [at for at, e in enumerate(elements[:first]) if e in about][:PLACES_MAX]
     kept = sorted({i for at in places for i in (at - 1, at, at + 1) if 0 <= i < first})
@@ -101,11 +99,7 @@ class AnomalyBuilder:
         self._reasons = reasons
 
     def cycle(self, cycle: Cycle) -> Anomaly:
-        """Build an anomaly that explains a dependency cycle edge by edge.
-
-        Its ``data`` holds the op indexes (``txns``), the edge types (``edges``) and the input for a diagram
-        (``cycle``).
-        """
+        """Explain a cycle edge by edge. ``data`` gets ``txns`` (op indexes), ``edges`` (types) and a ``cycle``."""
         numbers = [edge[0] for edge in cycle.edges]
         names = {number: f"T{i + 1}" for i, number in enumerate(numbers)}
         operations = [self._micro.operation(n) for n in numbers]

@@ -1,7 +1,4 @@
-"""Exhaustive search for simple cycles in small components of the dependency graph.
-
-It is the fallback when breadth-first search finds only cycles that visit a transaction twice.
-"""
+"""Exhaustive search for simple cycles in small components, where breadth-first search found only non-simple ones."""
 
 from __future__ import annotations
 

@@ -78,10 +78,7 @@ class Touches(NamedTuple):
 
 
 def sources(options: Mapping[str, Any], forbidden: frozenset[str]) -> list[Source]:
-    """Return the rules for inferring version order that the options enable or the consistency model implies.
-
-    Raises ValueError if one of those options is not a boolean.
-    """
+    """Return the version-order rules that the options or the model enable. Raises ValueError for a non-boolean."""
     implied = {
         WFR: "G1c" in forbidden,
         SEQUENTIAL: "G-single-process" in forbidden and "G-single-realtime" not in forbidden,

@@ -23,9 +23,7 @@ from checkers.txn.graph import (
 from checkers.txn.isolation import VARIANTS
 
 Edge = tuple[int, int, int]
-"""(source, target, class) between two transactions. A fan is a node that stands for many edges (graph.py); a path
-through it counts as one edge.
-"""
+"""(source, target, class) between two transactions. A path through a fan (graph.py) counts as one edge."""
 
 
 class Level(NamedTuple):

@@ -183,11 +183,7 @@ class NonCycleAnomalies:
             self.out.report("future-read", [self._txn(m)], sentence, key)
 
     def _contradicted(self) -> dict[int, int]:
-        """Find reads that contradict their transaction's earlier steps and also contain an element that it appends
-        later.
-
-        Returns {append: read}, both as micro-operation indexes.
-        """
+        """Return {append: read} for reads that contradict earlier steps and show their own later append."""
         micro, found = self.micro, self.found
         early: dict[int, int] = {}
         reads = np.flatnonzero((found.base == CONTRADICTS) & (found.ambiguous[micro.key] < 0))
@@ -238,9 +234,7 @@ class NonCycleAnomalies:
         return first
 
     def _at(self, position: int) -> tuple[int, Any]:
-        """Look up a list element by its ``position`` in the concatenated lists of all keys. Return the index of the
-        first read that saw the element, and the element's value.
-        """
+        """Return (first read that saw it, value) for the element at ``position`` in all keys' joined lists."""
         m = int(self.first[position])
         return m, self._list(m)[int(position) - int(self.found.offsets[self.micro.key[m]])]
 

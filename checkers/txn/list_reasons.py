@@ -26,9 +26,7 @@ class ListReasons:
         return self._rw(a, b, first, second) if RWS >> cls & 1 else self._ww(a, b, first, second)
 
     def _place(self, m: int) -> int:
-        """Return the index i at which to look up read ``m``: ``Lists.before[i]`` is the last committed append that
-        the read saw, and ``Lists.after[i]`` is the first that it missed.
-        """
+        """Return read ``m``'s index in ``Lists.before`` (last committed append seen) and ``after`` (first missed)."""
         key = int(self._micro.key[m])
         return int(self._lists.offsets[key]) + key + int(self._lists.span[m])
 

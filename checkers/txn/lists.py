@@ -158,10 +158,7 @@ def versions(micro: Micro, *, contradictions: bool = False, dirty: bool = False)
 def _observed(
     micro: Micro, places: Int64, words: Int64, elements: Int64
 ) -> tuple[Int32, Int8, Int32, Int8, Int32, Int32]:
-    """Check each read against the earlier steps of its own transaction, and find the longest read of each key.
-
-    Returns the ``Lists`` fields (base, later, updates, updated, previous, top).
-    """
+    """Check reads against their transactions' earlier steps, and find each key's longest, for ``Lists``."""
     m = len(micro.f)
     base, updates, previous = np.empty(m, np.int32), np.empty(m, np.int32), np.empty(m, np.int32)
     later, updated, top = np.zeros(m, np.uint8), np.zeros(m, np.uint8), scratch(micro.keys)

@@ -35,9 +35,7 @@ WORK_MAX = 1_000_000
 MISSED_MAX = 100_000
 """the search gives up once it has added more edges than this"""
 NAMES = ("G2-item", "G-single")
-"""The anomaly gets the first of these names that the model forbids. Every order of the versions has a cycle of that
-kind, or of one that implies it.
-"""
+"""The anomaly gets the first name that the model forbids. Every version order has such a cycle, or implies one."""
 
 
 class Read(NamedTuple):
@@ -168,11 +166,7 @@ class _Order:
     # --- transitive closure of the original graph
 
     def _next(self, node: int) -> list[int]:
-        """Return the successors of ``node`` in the dependency graph.
-
-        Real-time order passes through auxiliary nodes that stand for points in time. Their ids start at
-        ``graph.nodes``.
-        """
+        """Return the successors of ``node``. Real-time order uses time nodes, with ids from ``graph.nodes`` on."""
         graph = self.graph
         barrier = node - graph.nodes
         if barrier >= 0:

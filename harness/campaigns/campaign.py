@@ -1,7 +1,4 @@
-"""Parses a campaign file and expands it (systems x workloads x nemeses x seeds) into an ordered list of runs.
-
-Nothing is executed here. The file format is described in docs/campaigns.md.
-"""
+"""Parses a campaign file (docs/campaigns.md) and expands systems x workloads x nemeses x seeds into ordered runs."""
 
 from __future__ import annotations
 
@@ -72,9 +69,7 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     expect: Expect = "valid"
     signs: list[str] | None = None
     vary: bool = False
-    """Whether to randomise unspecified network, disk, timeout, cluster and client settings per seed
-    (harness/planning/random_settings.py).
-    """
+    """Whether each seed randomises unspecified network, disk, timeout, cluster and client settings."""
     keep: Keep = "failing"
     baseline: bool = True
     gate: Gate = Gate()
@@ -338,8 +333,7 @@ def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
 
 
 LATER = ("checkers", "histories", "invariants", "liars", "operations", "recovery_s", "spares")
-"""Keys of a run that later versions added. The digest leaves them out when they are empty, so that a campaign which
-an older version began can still be continued."""
+"""Run keys added by later versions. The digest omits empty ones, so that older campaigns can be continued."""
 
 
 def digest(planned: Sequence[Planned]) -> str:

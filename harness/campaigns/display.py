@@ -16,8 +16,7 @@ from nemeses.phrases import count
 from splitbrain_io.printable import printable
 
 LINES_MAX = 200
-"""A campaign with more runs than this prints a line only for about this many of them, and for each unexpected
-outcome."""
+"""A larger campaign prints a line only for about this many runs, and for each unexpected outcome."""
 
 UNDER_WAY_MAX = 8
 

@@ -14,10 +14,7 @@ USEFUL_BOUND = 0.25
 
 
 def odds(runs: Iterable[Entry]) -> str:
-    """Describe the failure count and failure-rate bound of the runs that were expected to be valid.
-
-    Runs with an unknown verdict are excluded. Return "" if no runs remain.
-    """
+    """Describe the failures and rate bound of the decided runs that were expected to be valid; "" without any."""
     judged = [run.verdict == "invalid" for run in runs if run.expect == "valid" and run.verdict != "unknown"]
     return said(sum(judged), len(judged))
 

@@ -1,7 +1,4 @@
-"""The HTML report of a campaign: whether it passed, and a table of its runs.
-
-The input is ``campaign.json``. Missing fields are tolerated, to support unfinished campaigns and older files.
-"""
+"""A campaign's HTML report, from ``campaign.json``. Unfinished campaigns and older files may lack fields."""
 
 from __future__ import annotations
 
@@ -230,10 +227,7 @@ def _cells(
 def _failures(
     runs: Sequence[dict[str, Any]], folder: Path, caught: AbstractSet[Any], short: dict[str, int]
 ) -> list[dict[str, str]]:
-    """Group unexpected failures by anomaly type, and return a table row for each group.
-
-    ``short`` counts the failed short runs, of which ``runs`` has only the first few.
-    """
+    """Return a row per anomaly type of unexpected failures. ``runs`` has only a few of the ``short`` failed runs."""
     kinds: dict[str, list[dict[str, Any]]] = {}
     for run in runs:
         if run.get("verdict") == "invalid" and not _expected(run, caught):
@@ -285,10 +279,7 @@ def _failure_rate(runs: Sequence[dict[str, Any]], short: ShortRuns) -> str:
 
 
 def _hunts(hunted: Sequence[dict[str, Any]]) -> list[tuple[str, list[tuple[str, str]], int, bool]]:
-    """Return a table row for each configuration that is expected to fail.
-
-    A row is (name, [(expected anomaly, first seed that showed it or "")], number of runs, whether it was caught).
-    """
+    """Return (name, [(anomaly, first seed or "")], runs, caught?) for each configuration that is expected to fail."""
     out = []
     for hunt in hunted:
         seeds = hunt.get("seeds")
@@ -366,10 +357,7 @@ def _trend(trend: Any) -> list[dict[str, str]]:
 
 
 def bars(trend: Any) -> list[tuple[float, float, float, float, float]]:
-    """Return the stacked bars of the trend chart, one per execution of the campaign.
-
-    A bar is (left, width, valid height, invalid height, unknown height), in percent of the chart.
-    """
+    """Return a trend bar per execution: (left, width, valid, invalid and unknown heights), in percent."""
     rows = [row for row in _list(trend) if isinstance(row, dict)][-60:]
     if len(rows) < 2:
         return []

@@ -48,8 +48,7 @@ class Entry(msgspec.Struct, kw_only=True):
     bug: str | None
     workload: str
     setting: str = ""
-    """the settings that distinguish the run's cell from the other cells of the matrix, without those that have a
-    field here"""
+    """the settings that distinguish the run's cell in the matrix, except those that have a field here"""
     nemesis: list[str]
     env: str
     verdict: Verdict
@@ -58,8 +57,7 @@ class Entry(msgspec.Struct, kw_only=True):
     """the code of the warning that a valid run has in ``why``"""
     anomalies: list[str] = []
     sign: str = ""
-    """the worst anomaly and the checker that found it, as ``checker:type``; failures with the same sign count as one
-    kind"""
+    """the worst anomaly, as ``checker:type``; failures with the same sign count as one kind"""
     undecided: str = ""
     """the checker that made an unknown run unknown"""
     wanted: list[str] = []

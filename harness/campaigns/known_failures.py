@@ -106,10 +106,7 @@ def same_system(one: RunSpec, other: RunSpec) -> bool:
 
 
 def asks(spec: RunSpec, failure: RunSpec) -> bool:
-    """Return whether ``spec`` tests everything that the run ``failure`` tested.
-
-    It must have the same system and workload, and a superset of the fault families, checkers and options.
-    """
+    """Return whether ``spec`` has ``failure``'s system and workload, and all its families, checkers and options."""
     return (
         same_system(spec, failure)
         and spec.workload == failure.workload
@@ -133,10 +130,7 @@ def settings(spec: RunSpec) -> Iterator[str]:
 
 
 def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[Failure]:
-    """Return the known failures of the systems that ``specs`` test.
-
-    A failure is included only if some run has its settings and, unless it was simulated, its environment.
-    """
+    """Return the known failures whose settings and, unless simulated, environment some run in ``specs`` has."""
     known = list(failures(store))
     if not known:
         return []

@@ -33,8 +33,7 @@ RATE = 30.0
 CALM_MS = 3_000
 MOMENT_MS = 200
 LEAST_S = 0.5
-"""The shortest recovery time to plan with. Real members need this long to start again, and a shorter fault would end
-before they serve."""
+"""The shortest recovery time to plan with: real members would not serve again before a shorter fault ends."""
 
 Key = tuple[str, str | None, str, int, bytes]
 

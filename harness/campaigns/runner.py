@@ -103,11 +103,7 @@ class State(msgspec.Struct, kw_only=True):
 
 
 class _Lane:
-    """A queue of planned runs.
-
-    An ``exclusive`` queue holds the runs that try to catch one expected bug. It hands them out one at a time and
-    drops the rest once the bug is caught.
-    """
+    """A queue of runs. An ``exclusive`` one hunts one expected bug, a run at a time, and ends when it is caught."""
 
     def __init__(self, *, live: bool, exclusive: bool) -> None:
         self.waiting: deque[Planned] = deque()
@@ -136,9 +132,7 @@ class _Lane:
 
 
 def _lanes(planned: Iterable[Planned]) -> dict[tuple[bool, int], _Lane]:
-    """Split the planned runs into ordered queues: one per configuration that is expected to fail, one for the other
-    simulated runs, and one for the other real-time runs.
-    """
+    """Split the runs into ordered queues: one per expected failure, one for simulated runs, one for the rest."""
     lanes: dict[tuple[bool, int], _Lane] = {}
     for run in planned:
         lane = lanes.setdefault(
@@ -476,10 +470,7 @@ class CampaignRunner:
         return recurrences(self._known, tried, self._runs(), self.asks, utc_now())
 
     def asks(self, failure: RunSpec) -> bool:
-        """Return whether the campaign expects the configuration of a previously failing run to pass.
-
-        If it does not, reproducing ``failure`` does not fail the campaign.
-        """
+        """Return whether ``failure``'s configuration is expected to pass, so that a recurrence fails the campaign."""
         cells = {run.cell: run.spec for run in self.planned if run.expect == "valid"}
         return any(asks(spec, failure) for spec in cells.values())
 

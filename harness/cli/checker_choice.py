@@ -30,8 +30,7 @@ from harness.cli.histories import opened
 from harness.errors import UsageError, refused_file
 
 RUN_CHECKERS = frozenset({"stats", "availability", "progress", "fault-effect", "bite"})
-"""Checkers that assess the quality of a run, not the correctness of responses. They are left out if there is only a
-history."""
+"""Checkers of a run's quality, not of its responses. They are left out if there is only a history."""
 
 TRACE_FILE = "trace.jsonl"
 

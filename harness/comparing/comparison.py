@@ -26,8 +26,7 @@ TOLERANCE = 0.05
 END = 1.96
 """a 95 % interval reaches this many standard deviations to either side of the estimate"""
 POWER = 0.84
-"""A difference is found with a probability (power) of 80 % if it exceeds the limit of significance by this many
-standard deviations."""
+"""A difference this many standard deviations beyond the limit of significance is found with a power of 80 %."""
 RUNS_MAX = 100_000
 DOZEN = 12
 """the number of pairs that is enough to show a clear difference; with fewer there may not even be a 95 % interval"""

@@ -11,9 +11,7 @@ from harness.comparing.comparison import Answer, Comparison
 from harness.report import assets
 
 AXIS_LIMITS = (1.5, 2, 4, 10)
-"""Axis limits available for the charts of ratios; 2 means an axis from 0.5x to 2x. The smallest limit that fits all
-confidence intervals is used.
-"""
+"""Axis limits for charts of ratios; 2 means 0.5x to 2x. The smallest that fits all confidence intervals is used."""
 
 TAGS = {"worse": "invalid", "better": "valid", "unsure": "unknown", "same": ""}
 

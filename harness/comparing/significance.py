@@ -23,11 +23,9 @@ PERMUTATIONS = 20_000
 """how many random assignments of the runs to the two compared groups are tried at most"""
 BATCH = 500
 ENOUGH = 100
-"""When this many random assignments have given the second group a sum at least as great as its real one, the p-value
-is exact enough, and no more are tried."""
+"""The p-value is exact enough once this many random assignments have reached the second group's real sum."""
 MANY = 1000
-"""With more runs than this, a sum of ranks has nearly a normal distribution. The p-value is then computed from that
-distribution, which is faster than sampling."""
+"""With more runs, a rank sum is nearly normal, and its p-value is computed, which is faster than sampling."""
 STEPS = 40
 
 Floats = NDArray[np.float64]

@@ -69,9 +69,7 @@ class Incident(msgspec.Struct):
     answered: list[str]
     lacking: list[str]
     was_read: bool
-    """True if the lost value is known to have existed only because a client read it; its write was never
-    acknowledged.
-    """
+    """True if the lost value's write was never acknowledged, and only a read shows that it existed."""
     written: list[str]
     keys: frozenset[str]
     suspects: list[Fault]

@@ -23,9 +23,7 @@ SILENCES = {
     "node-unavailable": "node",
     "standstill": "",
 }
-"""Maps each anomaly type that reports an outage to the data field naming the affected node or key ("" if all are
-affected).
-"""
+"""Maps each anomaly type of an outage to the data field that names the affected node or key ("" for all)."""
 
 
 def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) -> int | None:

@@ -12,8 +12,7 @@ from harness.diagnosis.faults import Fault
 from harness.diagnosis.roles import Roles
 
 NEAR_MAX = 2
-"""if no fault is proved to be the cause, at most this many of the faults in force at the time of the damage are
-named"""
+"""without a proven cause, at most this many of the faults in force at the time of the damage are named"""
 NEAR_NS = 2_000_000_000
 """a fault that ended longer than this before the damage is not named"""
 

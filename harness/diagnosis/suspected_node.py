@@ -95,9 +95,7 @@ _MISREAD_DIAGNOSES = {
         "The intermediate state of an unfinished transaction can be read.",
     ),
 }
-"""Maps an anomaly type to (explanation template, likely defect). {0} is the node that took the write, {1} the node
-that served the read.
-"""
+"""anomaly type -> (explanation, likely defect). {0} is the node that took the write, {1} the one that was read."""
 
 
 def _diagnose_loss(incident: Incident, run: Evidence, who: str, rival: str, *, is_first: bool) -> Suspicion:

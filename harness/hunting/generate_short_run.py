@@ -55,9 +55,7 @@ SPARES = 2
 CHANGING_PPM = 330_000
 """the share of the runs in which members change, if they can"""
 LAGGING_PPM, OPERATIONS_LAGGING = 200_000, 40
-"""the share of the runs in which a node falls far behind (twice that if members change), and their least value
-of ``OPERATIONS``
-"""
+"""the share of runs in which a node falls far behind (doubled if members change), and their least ``OPERATIONS``"""
 LOST_DISK, LOST_DISK_PPM = "disk:lost", 120_000
 """the share of the runs in which a node loses its disk late in the run, if the system tolerates that"""
 LOST_SNAPSHOTS_PPM, SNAPSHOT_ENTRIES_MAX, OPERATIONS_SNAPSHOTS = 400_000, 4, 90

@@ -6,8 +6,7 @@ import secrets
 import socket
 
 CANDIDATES = range(10_000, 32_768)
-"""Servers get ports of this range. Kernels use higher ports for outgoing connections, so a higher port could be taken
-before its server listens."""
+"""The ports for servers. A higher one could be taken for an outgoing connection before its server listens."""
 
 
 def free_ports(count: int) -> list[int]:

@@ -65,10 +65,7 @@ class Ring(msgspec.Struct):
 
 
 def ring(cycle: Any) -> Ring | None:
-    """Lay out a diagram of a transaction dependency cycle. Return None if ``cycle`` is malformed or too long.
-
-    checkers/txn/descriptions.py defines the format of ``cycle``.
-    """
+    """Lay out a dependency ``cycle`` (format: checkers/txn/descriptions.py); None if malformed or too long."""
     if not isinstance(cycle, list) or not 2 <= len(cycle) <= BOXES_MAX:
         return None
     if not all(isinstance(part, Mapping) for part in cycle):

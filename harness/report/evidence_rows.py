@@ -21,10 +21,7 @@ VALUE_CHARS = 600
 
 
 class Row(msgspec.Struct):
-    """A table row for an operation or event that proves an anomaly.
-
-    ``left`` and ``width`` position its timeline bar, in percent. ``open`` is True if its outcome is unknown.
-    """
+    """An operation or event that proves an anomaly. Its bar is placed in percent; ``open``: outcome unknown."""
 
     index: str
     start: int

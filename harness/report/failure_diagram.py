@@ -318,10 +318,7 @@ def _arrows(
     tops: Mapping[str, int],
     suspects: frozenset[str],
 ) -> list[Arrow]:
-    """Return arrows for the latest messages and for faults on single links.
-
-    ``x_of`` converts a time to an x coordinate; ``tops`` maps each node to the y coordinate of its row.
-    """
+    """Return arrows for the latest messages and for link faults. ``x_of`` maps time to x, ``tops`` nodes to y."""
     arrows = [
         Arrow(
             x_of(m.time),

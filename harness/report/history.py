@@ -72,11 +72,7 @@ def _foreign_nemesis_functions(history: History) -> list[str]:
 
 
 def timeline_rows(operations: Operations) -> dict[str, int]:
-    """Map each client process to a timeline row.
-
-    A Jepsen client gets a new process id after an indeterminate (``info``) result, so new processes reuse the rows of
-    retired ones.
-    """
+    """Map processes to rows. A client gets a new process id after ``info``, so new ones reuse retired ones' rows."""
     history = operations.history
     lines = np.flatnonzero(history.process != NEMESIS)
     processes, first = np.unique(history.process[lines], return_index=True)

@@ -21,9 +21,7 @@ _EXPLANATIONS = {
     "the new value in the meantime.",
 }
 _AMNESIA_LABELS = {"precommit": "locks on a value", "prevote": "ignores its lock"}
-"""Labels for the two votes that prove amnesia: the precommit that locks a value, and the prevote that ignores the
-lock.
-"""
+"""Labels for the votes that prove amnesia: the precommit that locks a value, and the prevote that ignores it."""
 
 
 class _Statement(msgspec.Struct):

@@ -35,10 +35,7 @@ _DEFAULTS = {
 
 
 def run_report(folder_: Path) -> Path:
-    """Write ``report.html`` in a run's folder and return its path.
-
-    Files missing from an aborted run are noted in the report. Raises UsageError if ``folder_`` is not a run folder.
-    """
+    """Write a run's ``report.html``, noting missing files, and return its path. Raises UsageError if it is no run."""
     run = run_reader.read(folder_)
     case = of_run(run)
     name = str(run.spec.get("name", run.folder.name))

@@ -1,7 +1,4 @@
-"""An index of the campaigns and runs in the store, updated incrementally, newest first.
-
-The first scan of a large store takes seconds; partial results are available meanwhile.
-"""
+"""An incremental index of the store's campaigns and runs, newest first. It is partial during the first scan."""
 
 from __future__ import annotations
 

@@ -96,9 +96,7 @@ def _choices(view: View, query: Query) -> list[tuple[str, str, list[tuple[str, s
 
 
 def _campaigns(view: View, chosen: str) -> list[Campaign]:
-    """Return the newest execution of each campaign. If ``chosen`` is a campaign's name, return all its executions; if
-    it is the folder of an execution, return only that one.
-    """
+    """Return each campaign's newest execution, or all of the campaign named ``chosen``, or the one in that folder."""
     if chosen:
         return [campaign for campaign in view.campaigns if chosen in (campaign.name, campaign.folder)]
     newest: dict[str, Campaign] = {}

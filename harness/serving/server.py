@@ -28,8 +28,7 @@ from harness.storage.store import Store
 
 ADDRESS = "127.0.0.1"
 NAMES = frozenset({"127.0.0.1", "localhost", "[::1]"})
-"""The names in ``Host`` that the server accepts. It accepts any port with them, because the browser's end of a tunnel
-may have another port than the server."""
+"""The names accepted in ``Host``, with any port: the browser's end of a tunnel may have another one."""
 
 _PORT = re.compile(r":\d*$")
 
@@ -44,8 +43,7 @@ REPORTS = (
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; base-uri 'none'; "
     "form-action 'none'"
 )
-"""The Content-Security-Policy that the server sends with a report: the most that the report may do. The policy in the
-report's own HTML permits less."""
+"""The Content-Security-Policy sent with a report, as an upper limit. The report's own policy permits less."""
 PLAIN = "default-src 'none'; sandbox"
 
 HTML = "text/html; charset=utf-8"

@@ -32,9 +32,7 @@ MS, US = 1_000_000, 1_000
 SEEDS = 4
 """The number of seeds tried for a candidate that does not replay the original run, such as one with fewer nodes."""
 FEW_FAULTS, MANY_SEEDS = 2, 24
-"""Candidates with at most ``FEW_FAULTS`` faults are tried with ``MANY_SEEDS`` seeds, because few seeds fail with so
-few faults.
-"""
+"""Candidates with at most ``FEW_FAULTS`` faults fail with few seeds, so they are tried with ``MANY_SEEDS``."""
 LAST_FAULTS_MAX = 4
 """The maximum number of faults that ``reseeded`` keeps from the end of the original schedule."""
 BEGIN_MS = 500
@@ -149,10 +147,7 @@ def focused(spec: RunSpec, history: Sequence[Op], proof: Anomaly, until_ms: int)
 def reseeded(
     spec: RunSpec, planned: Schedule, until_ms: int, faults_max: int = LAST_FAULTS_MAX
 ) -> Iterator[RunSpec]:
-    """Yield short candidate runs that keep only the last few faults before ``until_ms``.
-
-    Each is yielded with several seeds, in the hope that one reproduces the failure.
-    """
+    """Yield short runs with only the last few faults before ``until_ms``, each with several seeds to try."""
     before = [fault for fault in planned.faults if fault.start_ms < until_ms]
     for count in range(1, faults_max + 1):
         few = before[-count:]

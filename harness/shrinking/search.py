@@ -89,10 +89,7 @@ def never() -> bool:
 
 
 class Search:
-    """A callable that executes candidate runs, ``jobs`` at a time, and returns the first that fails.
-
-    It always returns None after ``tries`` runs in total, or once ``ends()`` returns true.
-    """
+    """Runs candidates, ``jobs`` at a time, and returns the first that fails; None after ``tries`` or ``ends()``."""
 
     def __init__(
         self,
@@ -138,10 +135,7 @@ class Search:
         return self.tried >= self._tries or self._ends()
 
     def __call__(self, specs: Iterable[RunSpec]) -> RunSpec | None:
-        """Execute ``specs`` in parallel and return the first that fails, or None.
-
-        "First" means input order, not completion order, so the result does not depend on timing.
-        """
+        """Run ``specs`` in parallel. Return the first to fail in input order, which timing cannot change, or None."""
         source, waiting = iter(specs), deque[tuple[RunSpec, bytes, Future[bool] | None]]()
         while not self.over:
             while len(waiting) < self._jobs and (spec := next(source, None)) is not None:
@@ -182,11 +176,7 @@ def shrink(
     ends: Callable[[], bool] = never,
     report: bool = True,
 ) -> tuple[Path | None, Shrunk]:
-    """Shrink the failed run in ``folder``. Return the shrunk run's folder (None if nothing smaller fails) and
-    statistics.
-
-    Raises UsageError if the run itself did not fail.
-    """
+    """Return a smaller failing run's folder (or None) and statistics. Raises UsageError if the run did not fail."""
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     spec, _ = load_spec(folder)
@@ -333,10 +323,7 @@ def _truncated(played: RunSpec, folder: Path, sign: str) -> Iterator[RunSpec]:
 
 
 def as_played(spec: RunSpec, folder: Path) -> RunSpec:
-    """Return a copy of ``spec`` that uses the fault schedule saved in ``folder`` instead of generating one.
-
-    Symbolic targets such as ``leader`` are still resolved at run time.
-    """
+    """Return ``spec`` with the schedule saved in ``folder``. Targets like ``leader`` still resolve at run time."""
     faults = Schedule.load(folder / SCHEDULE_FILE).faults
     return msgspec.structs.replace(spec, nemesis=[], swarm=0, faults=faults)
 

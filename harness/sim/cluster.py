@@ -70,10 +70,7 @@ def _as_set(links: Iterable[Link]) -> Container[Link]:
 
 
 class OutgoingLinks(dict[str, SimLink]):
-    """One node's outgoing links, by destination. An unknown destination raises KeyError.
-
-    Links are created lazily, because a thousand nodes would need a million of them.
-    """
+    """One node's links by destination (KeyError if unknown). Made lazily: a thousand nodes would need a million."""
 
     def __init__(self, make: Callable[[str], SimLink]) -> None:
         super().__init__()

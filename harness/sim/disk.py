@@ -130,11 +130,7 @@ REFUSALS: dict[str, tuple[int, frozenset[str]]] = {
 
 
 class SimFiles:
-    """The directory of one node.
-
-    If ``deferred`` is set, ``fdatasync`` only starts a sync; the caller completes it with ``finish_syncs`` after
-    the simulated disk latency.
-    """
+    """One node's directory. If ``deferred``, ``fdatasync`` only starts a sync, which ``finish_syncs`` completes."""
 
     def __init__(self) -> None:
         self.refuses = ""

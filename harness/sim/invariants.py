@@ -1,7 +1,4 @@
-"""Evaluates a description's invariants (``System.invariants``) after every step, and writes violations to the trace.
-
-The checker ``invariants`` turns these events into anomalies.
-"""
+"""Evaluates ``System.invariants`` after every step, and traces violations for the checker ``invariants``."""
 
 from __future__ import annotations
 

@@ -51,9 +51,7 @@ class Program(msgspec.Struct, frozen=True):
     lies: Mapping[str, Way] = {}
     """Protocol-specific Byzantine behaviours, by name."""
     addresses: Mapping[str, str] = {}
-    """The address book that the node starts with. If it has one, it reaches only the nodes in it and those whose
-    address its core has learned.
-    """
+    """The initial address book. A node with one reaches only the nodes in it and those that its core learns of."""
     stepped: Callable[[str], None] | None = None
     """called with the name of the node after each step of its core"""
     on_message: Callable[[int, str, Any], None] | None = None
@@ -133,9 +131,7 @@ class SimNode:
         self._unsynced: set[int] = set()
         """tokens of the writes without a sync that wait for an earlier write"""
         self._written: deque[tuple[int, int]] = deque()
-        """Writes that are not yet durable, as (token, trace length at the time of the write). The length goes
-        into the ``synced`` trace event.
-        """
+        """Writes not yet durable, as (token, trace length at the write), for the ``synced`` trace event."""
         self._backlog: list[kernel.Event] = []
         """events that wait for the end of a pause, for the processor, or for their batch"""
         self._perform: dict[type, Callable[[Any], None]] = {

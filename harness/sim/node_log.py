@@ -64,9 +64,7 @@ class Storage:
         self._failed = failed
         self._wal: Wal
         self._openings = 0
-        """Generation counter, incremented when the log is closed. Sync completions from older generations are
-        ignored.
-        """
+        """Incremented when the log is closed. Sync completions from older generations are ignored."""
         self._token = 0
         """the number (token) under which the node last asked for a sync; ``stored`` gets it when the sync is done"""
         self._syncing = False

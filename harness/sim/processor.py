@@ -24,9 +24,7 @@ class Processor:
         self._go_on = go_on
         self._percent = FULL_PERCENT
         self._limits = 0
-        """Generation counter, incremented when the limit is set. Scheduled events from older generations are
-        ignored.
-        """
+        """Incremented when the limit is set. Scheduled events from older generations are ignored."""
         self.stopped_at: int | None = None
         """when the node used up its share of this period, or None if it has not"""
         self._stopped_ns = 0

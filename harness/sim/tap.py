@@ -1,7 +1,4 @@
-"""Nodes and links that record all that they do. Only replays use them, so ordinary runs pay nothing.
-
-They schedule and draw nothing of their own, so the run stays the same.
-"""
+"""Nodes and links that record all they do, for replays only. They schedule and draw nothing, so runs stay equal."""
 
 from __future__ import annotations
 

@@ -90,10 +90,7 @@ class Elections:
         return max(0, len(self._times) - 1)
 
     def deposed_by(self, ops: Sequence[Op]) -> dict[str, int]:
-        """Return the number of leader changes attributed to each fault family.
-
-        A change is attributed to a fault if it happened during the fault or within one second after it.
-        """
+        """Count the leader changes during, or within one second after, the faults of each family."""
         spans = _spans(ops)
         deposed: dict[str, int] = {}
         for time in self._times[1:]:

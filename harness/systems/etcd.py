@@ -188,10 +188,7 @@ def url(host: str, port: int) -> str:
 def execute(
     micros: list[list[Any]], lists: dict[Any, list[Any]]
 ) -> tuple[list[list[Any]], dict[Any, list[Any]]]:
-    """Evaluate a list-append transaction against ``lists`` without modifying them.
-
-    Return the micro-operations with their read results filled in, and the new value of each changed list.
-    """
+    """Evaluate a transaction without modifying ``lists``. Return its completed steps, and the changed lists."""
     done: list[list[Any]] = []
     changed: dict[Any, list[Any]] = {}
     for f, key, value in micros:

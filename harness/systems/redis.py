@@ -54,8 +54,7 @@ class RedisClient:
         self.names = {at: name for name, at in place.addresses.items()}
         self._discovery_sped_up = False
         self.master_epoch: int | None = None
-        """the epoch (number of the failover) in which the sentinels made this member's server master; None while it
-        is not the master"""
+        """the epoch (failover number) in which the sentinels made this server master; None while it is not"""
 
     async def request(self, body: dict[str, Any]) -> dict[str, Any]:
         make = COMMANDS.get((body["type"], "key" in body))

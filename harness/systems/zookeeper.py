@@ -149,10 +149,7 @@ class ZooClient:
         return {}
 
     async def cas(self, session: Session, body: dict[str, Any]) -> dict[str, Any]:
-        """Compare and set: read the znode, compare its value, and write only if its version is unchanged.
-
-        The version check also rejects the write if the read was stale.
-        """
+        """Read the znode, compare, and write only if its version is unchanged, which also catches a stale read."""
         key = path(body["key"])
         data, version = await session.get(key)
         if msgspec.json.decode(data) != body["from"]:
@@ -161,11 +158,7 @@ class ZooClient:
         return {}
 
     async def _put(self, session: Session, key: str, data: bytes) -> None:
-        """Write a znode, or create it if it does not exist.
-
-        This takes up to three requests. Each of them is sent only if the one before had no effect, so nothing is
-        written twice.
-        """
+        """Write or create a znode in up to three requests, each sent only if the one before had no effect."""
         try:
             await session.set(key, data, -1)
         except ZooError as e:

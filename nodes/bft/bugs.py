@@ -1,7 +1,4 @@
-"""Deliberately buggy variants of Tendermint, each with one check removed or weakened.
-
-Most need a Byzantine member to trigger them. ``splitbrain bugs`` lists them by number.
-"""
+"""Tendermint with one check removed or weakened, for ``splitbrain bugs``. Most bugs need a Byzantine member."""
 
 from __future__ import annotations
 

@@ -18,9 +18,7 @@ class BftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Tendermint settings. Timeouts are in ms and grow by ``growth_ms`` with each round."""
 
     chain: Name = "splitbrain"
-    """the chain's name: part of every signature, so that none is valid in another chain. Without a folder of keys the
-    keys are derived from it (nodes/bft/keys.py)
-    """
+    """the chain's name: signed, so that no signature is valid elsewhere. Default keys derive from it (keys.py)"""
     propose_ms: Millis = 150
     vote_ms: Millis = 50
     growth_ms: Millis = 50

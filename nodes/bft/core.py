@@ -319,10 +319,7 @@ class Tendermint(Rules):
         self._out.append(SetTimer("status", delay_ns, delay_ns))
 
     def _ask(self, src: str) -> None:
-        """Ask ``src``, which claims to be ahead, for the decisions that this member lacks.
-
-        Up to f+1 peers are asked at a time, so that Byzantine ones cannot use up the requests.
-        """
+        """Ask ``src`` for missing decisions. Up to f+1 peers are asked at once, so that liars cannot block this."""
         if len(self.asked) <= self.liars_max and src not in self.asked and src != self.id:
             self.asked.add(src)
             self._out.append(Send(src, self._status()))

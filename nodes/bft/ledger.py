@@ -143,10 +143,7 @@ class Ledger:
         self.pending, self.certified = None, [checkpoint]
 
     def since(self, height: int) -> list[Certificate]:
-        """Return a page of decisions starting at ``height``, for a lagging peer; empty if that height was pruned.
-
-        The page ends at the next multiple of ``page_heights``.
-        """
+        """Return the decisions from ``height`` to the next multiple of ``page_heights``; none if it was pruned."""
         first = max(height, 1) - 1 - self._forgotten()
         page = self.config.page_heights
         return self.decisions[first : (height // page + 1) * page - self._forgotten()] if first >= 0 else []

@@ -47,10 +47,7 @@ def _stalls(height: int, round_: int) -> bool:
 
 
 def _claimed(said: Statement) -> int:
-    """Return the ``valid_round`` that a Byzantine proposal claims.
-
-    At odd heights it falsely claims a prevote quorum in the previous round. At even heights it claims no quorum.
-    """
+    """Return a Byzantine ``valid_round``: falsely the previous round at odd heights, and none at even ones."""
     return said.round - 1 if said.height % 2 else NO_ROUND
 
 

@@ -69,10 +69,7 @@ Batch: TypeAlias = tuple[Command, ...]
 
 
 def value_of(batch: Batch, state: str = "") -> str:
-    """Hash a proposed value: id(v) in the Tendermint paper.
-
-    The result is the hex SHA-256 of the canonical JSON of ``batch``, together with ``state`` if that is not empty.
-    """
+    """Return the paper's id(v): the hex SHA-256 of the canonical JSON of ``batch`` and any non-empty ``state``."""
     return sha256(_canonical((batch, state) if state else batch)).hexdigest()
 
 

@@ -43,10 +43,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 def is_admissible(command: Command) -> bool:
-    """Return whether a host would have passed this request to its core.
-
-    Hosts answer any other with a definite error, so a Byzantine node must not get it executed by passing it on.
-    """
+    """Return whether a host would pass this request to its core. Others failed definitely, so must never execute."""
     body = command.body
     sent = {**body, "signature": command.signature.removeprefix(REFUSAL)}
     return "msg_id" not in body and "signature" not in body and rejection(command.client, sent) is None
@@ -96,10 +93,7 @@ class Pool:
             self._waiting.setdefault((command.client, command.msg_id), command)
 
     def settle(self, executed: Iterable[tuple[Command, dict[str, Any]]] = ()) -> list[Reply]:
-        """Remove the ``executed`` requests from the pool, along with older requests from the same clients.
-
-        Return the replies that this member owes for the removed requests.
-        """
+        """Drop the ``executed`` requests and their clients' older ones. Return the replies owed for them."""
         replies = []
         for command, answer in executed:
             identity = (command.client, command.msg_id)

@@ -65,9 +65,7 @@ class Rules:
         self.backlog = Backlog()
         self.token = 0
         self.carried = 0
-        """the rounds that timed out here at earlier heights, while the oldest waiting request was not decided;
-        the propose and prevote timeouts grow by them
-        """
+        """rounds lost at earlier heights while the oldest request waited; they lengthen propose and prevote"""
         self.role = ""
         self._out: list[Effect] = []
         self._reset()

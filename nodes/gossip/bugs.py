@@ -48,9 +48,7 @@ class CollectsEarly(Log):
 
 
 class CollectsEarlyReplica(Replica):
-    """A buggy replica that drops tombstones too early, so that removed elements can reappear. It also ignores its
-    peers' lists of deleted updates, which would remove those elements again.
-    """
+    """Drops tombstones too early, and ignores peers' lists of deleted updates, so removed elements can reappear."""
 
     def _new_log(self) -> Log:
         return CollectsEarly(self._config)

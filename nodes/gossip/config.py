@@ -48,12 +48,9 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     reap_after_s: Annotated[int, msgspec.Meta(ge=1)] = 86_400
     """a member that has been dead for this long counts as removed; Serf's default"""
     clock_off_max_ms: Millis = 500
-    """a member whose clock differs from most others' by more than this orders its writes by their time instead;
-    CockroachDB's default
-    """
+    """a member whose clock is further than this from most others' stamps with their time; CockroachDB's default"""
     message_bytes_max: Bytes = 1 << 14
-    """the most bytes of gossip in one message; above memberlist's 1400, because messages need not fit a UDP
-    datagram"""
+    """the most bytes of gossip in one message; above memberlist's 1400, as it need not fit a UDP datagram"""
     early_updates_max: Limit = 1000
     """how many updates of one writer may wait for earlier ones; the newest others are dropped and requested again"""
     joined_updates_max: Count = 50
@@ -61,9 +58,7 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     repair_messages_max: Count = 500
     """the most messages in one response to a member that lacks updates; its next comparison brings more"""
     idle_records_max: Annotated[int, msgspec.Meta(ge=0)] = 1000
-    """the log is compacted once its useless records are more than this, plus twice the number of useful ones; 0:
-    whenever it may have any
-    """
+    """compact once useless records exceed this plus twice the useful ones; 0: whenever there may be any"""
     overlay: Overlay = "mesh"
     """which members are neighbours (overlay.py)"""
     aligned: bool = False
@@ -73,9 +68,7 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     tags: dict[str, str] = {}
     """name -> text: facts about this member that it tells all others"""
     discover: bool = False
-    """whether to accept nodes that are not in the address book, and to spread addresses, so that a new node needs
-    that of only one other
-    """
+    """whether to accept nodes outside the address book and spread addresses, so that a new node needs only one"""
 
     def __post_init__(self) -> None:
         if self.probe_timeout_ms >= self.probe_interval_ms:

@@ -105,9 +105,7 @@ class Gossip:
         """
         self.gossiping = False
         self.patience = 0
-        """for how many more probe intervals this member detects no failures, because it is slow itself (Lifeguard,
-        section 3.1)
-        """
+        """how many more probe intervals this member detects no failures, being slow itself (Lifeguard 3.1)"""
         self.status: dict[str, Any] = {}
         """the last ``status`` event written to the trace"""
         self._now = Now(0, 0)

@@ -28,10 +28,7 @@ NACK_PERCENT = 80
 
 
 class Probe(msgspec.Struct):
-    """A probe of ``target`` by this member. ``helpers``: how many others were asked to probe the target as well.
-
-    ``nacks``: how many of them reported that they got no answer either.
-    """
+    """A probe of ``target``. ``helpers`` others were asked to probe it too, and ``nacks`` of them got no answer."""
 
     target: str
     seq: int

@@ -270,10 +270,7 @@ class Log:
             yield from self._gaps((origin, 1, last), anyway=anyway)
 
     def replaced_next(self, *, anyway: bool = False) -> list[Span]:
-        """Return the id ranges of overwritten or removed updates in one small section of the log.
-
-        Each call examines the next section, and wraps around at the end of the log.
-        """
+        """Return the id ranges of replaced updates in the next small section of the log, wrapping at its end."""
         origin, first = self._turn
         if first > self.have.get(origin, 0):
             origins = list(self.have)

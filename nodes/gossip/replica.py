@@ -99,8 +99,7 @@ class Replica:
         """origin -> number of its newest update at which a truncated response has ended"""
         self._before: Have = {}
         self._waiting: deque[tuple[Have, tuple[Span, ...]]] = deque(maxlen=WAITING_MAX)
-        """(version vector, replaced updates) from other members: used once this member has all updates in the vector
-        """
+        """(version vector, replaced updates) from others: used once this member has all of the vector"""
         self._gone: list[Update] = []
         """updates that arrived flagged as ``gone``, and may still have values to delete"""
         self._heard_of: Have = {}

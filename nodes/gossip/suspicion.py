@@ -46,10 +46,7 @@ class Suspicion(msgspec.Struct):
 
 
 def accusers_wanted(size: int, config: GossipConfig) -> int:
-    """Return how many independent confirmations reduce the suspicion timeout to its minimum.
-
-    Return 0 if the timeout is fixed, because Lifeguard is off or the cluster is too small.
-    """
+    """Return how many confirmations minimize the suspicion timeout; 0 without Lifeguard or in a small cluster."""
     wanted = config.suspicion_mult - 2
     return wanted if config.lifeguard and 0 < wanted <= size - 2 else 0
 

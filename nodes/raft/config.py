@@ -44,17 +44,13 @@ class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     snapshot_piece_bytes: Count = 1_000_000
     """the size of a snapshot's pieces, one in each message"""
     reads: Literal["round", "lease"] = "round"
-    """how the leader confirms reads: ``round`` waits for a heartbeat round (ReadIndex), ``lease`` uses a leader
-    lease"""
+    """how the leader confirms reads: ``round`` waits for heartbeats (ReadIndex), ``lease`` uses a leader lease"""
     drift_ppm: Annotated[int, msgspec.Meta(ge=0, lt=1_000_000)] = 10_000
     """by how much a member's clock may run too fast or too slow. If it is off by more, reads by lease may be stale"""
 
     @property
     def lease_ms(self) -> float:
-        """The lease duration: how long after a heartbeat round no other leader can be elected (thesis 6.4.1).
-
-        It allows for the worst clock drift between the leader and its followers.
-        """
+        """How long after a heartbeat round no other leader can be elected, at worst clock drift (thesis 6.4.1)."""
         return self.election_ms_min * (1_000_000 - self.drift_ppm) / (1_000_000 + self.drift_ppm)
 
     @property

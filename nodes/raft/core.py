@@ -109,9 +109,7 @@ class Raft:
         self.heard_ns = LONG_AGO
         """when this node last heard from a leader"""
         self.leader_ms: int | None = None
-        """the cluster's time in the present leader's last heartbeat; None before the first, 0 from earlier
-        releases
-        """
+        """the cluster's time in the leader's last heartbeat; None before the first, 0 from earlier releases"""
         self.forwarded = Forwards()
         self.pre_votes: set[str] | None = None
         """nodes that granted this one a pre-vote; None if no pre-vote is in progress"""
@@ -939,8 +937,8 @@ class Raft:
 
         Only the last configuration can be uncommitted, whatever the commit index says after a restart.
 
-        A learner campaigns too, without a vote of its own. Another node's log may have promoted it already, and that
-        node cannot win without the learner's vote, which a better log denies it.
+        A learner campaigns too, without a vote of its own. Another node's log may have promoted it already. That
+        node needs the learner's vote, but does not get it if the learner's log is more up to date.
 
         A node that has committed its own removal campaigns until another node reports that commit. The
         remaining voters may be unable to lead until it has sent them a snapshot.
@@ -1014,10 +1012,7 @@ class Raft:
         return self.commit
 
     def _members_at(self, index: int) -> Configuration | None:
-        """Return the configuration to store in a snapshot that ends at ``index``.
-
-        None stands for the initial one on a node that joined later, and so does not know the founders.
-        """
+        """Return a snapshot's configuration at ``index``; None for the initial one, if this node joined later."""
         members = self.configurations.at(index)[1]
         return members if members.voters else None
 

@@ -82,11 +82,7 @@ class Append(Message, frozen=True, tag="append_entries", gc=False):
 
 
 class Appended(Message, frozen=True, tag="append_entries_ok", gc=False, omit_defaults=True):
-    """The reply to AppendEntries.
-
-    If ``ok``, the follower's log is durable and matches the leader's through ``index``. Otherwise the leader should
-    retry from ``index + 1``.
-    """
+    """If ``ok``, the follower durably matches the leader through ``index``. If not, retry from ``index + 1``."""
 
     term: int
     ok: bool
@@ -132,10 +128,7 @@ class SnapshotArrived(Message, frozen=True, tag="install_snapshot_ok", gc=False)
 
 
 class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=True):
-    """A leader's heartbeat, which suppresses elections and carries the commit index.
-
-    Pending reads are served once a majority has acknowledged their heartbeat ``round``.
-    """
+    """Suppresses elections and carries the commit index. Reads wait until a majority acknowledges their ``round``."""
 
     term: int
     round: int

@@ -54,10 +54,7 @@ class Any(msgspec.Struct, frozen=True):
 
 
 class Mix(msgspec.Struct, frozen=True):
-    """A generator that takes each operation from a randomly chosen one of ``gens``, until all are exhausted.
-
-    ``turn`` is the index of the chosen generator, or -1 if none is chosen yet.
-    """
+    """Takes each operation from a random one of ``gens``, until all end. ``turn``: the chosen index, or -1."""
 
     gens: Gens
     turn: int = -1

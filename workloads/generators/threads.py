@@ -33,10 +33,7 @@ class OnThreads(msgspec.Struct, frozen=True):
 
 
 class Reserve(msgspec.Struct, frozen=True):
-    """Runs ``gens[0]`` on the first ``counts[0]`` threads, ``gens[1]`` on the next ones, ...
-
-    The last generator gets the remaining threads, so there is one more generator than counts.
-    """
+    """Runs ``gens[i]`` on the next ``counts[i]`` threads, and one last generator on the remaining threads."""
 
     counts: tuple[int, ...]
     gens: tuple[Gen, ...]

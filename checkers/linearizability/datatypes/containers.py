@@ -475,9 +475,7 @@ def _deadlines(kind: str, elements: Elements, untaken: Int64) -> Int64:
 
 
 def _next_least(begin: Int64, end: Int64, after: Int64, never: Int64) -> Int64:
-    """Consider, for each i, the intervals (``begin``, ``end``) that start at or after ``after[i]``. Return their
-    earliest end, or ``never[i]`` if that is earlier or there are none.
-    """
+    """Return, for each i, the earliest ``end`` with ``begin >= after[i]``, or ``never[i]`` if that is earlier."""
     if not len(begin):
         return never.copy()
     order = np.argsort(begin)

@@ -14,10 +14,7 @@ from checkers.linearizability.objects import Objects
 
 
 class Timeline:
-    """Operation intervals, shifted by ``key * span`` so that the histories of different keys never overlap in time.
-
-    ``key``, ``begin`` and ``end`` have one entry per operation.
-    """
+    """Each operation's interval, shifted by ``key * span`` so that different keys never overlap in time."""
 
     def __init__(self, objects: Objects) -> None:
         sizes = np.diff(objects.start)
@@ -39,9 +36,7 @@ class Timeline:
 
 
 def reject(decisions: Decisions, timeline: Timeline, at: Int64) -> None:
-    """Mark a key invalid in ``decisions`` if one of the violations in ``at`` (timeline positions) belongs to it. Also
-    record the history index of the key's earliest violation.
-    """
+    """Mark the keys of the violations ``at`` (timeline positions) invalid, at the history index of the earliest."""
     if not len(at):
         return
     at = np.sort(at)

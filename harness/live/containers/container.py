@@ -25,8 +25,7 @@ NO_LIMIT = 1 << 50
 LEAST = 6 << 20
 """the lowest memory limit that the engine accepts, in bytes"""
 STEP, ATTEMPTS = 256 << 10, 8
-"""If the engine refuses a memory limit, the limit is raised by ``STEP`` bytes and tried again, ``ATTEMPTS`` times at
-most."""
+"""A memory limit that the engine refuses is raised by ``STEP`` bytes, at most ``ATTEMPTS`` times."""
 FREEZE_ATTEMPTS, FREEZE_AGAIN_S = 5, 0.02
 SIGNALLED = 128
 """the exit status of a process that a signal ended is 128 and the signal's number"""

@@ -36,8 +36,7 @@ HEALTHCHECK --interval=5s --timeout=3s --start-period=20s \\
     CMD ["python3", "-c", "{HEALTH}"]
 ENTRYPOINT ["python3", "-m", "nodes"]
 """
-"""The same text as compose/Dockerfile. It is repeated here because an installed Splitbrain does not have that
-file."""
+"""The same text as compose/Dockerfile, which an installed Splitbrain does not have."""
 
 
 def ensure(client: docker.DockerClient, base: str = BASE) -> str:

@@ -37,11 +37,9 @@ _READ = f"import sys, time\n{inspect.getsource(moment)}\nfor _ in sys.stdin: pri
 Reading = tuple[int, int]
 """monotonic and wall clock at one moment, in ns"""
 Ask = Callable[[], Awaitable[tuple[int, int, int] | None]]
-"""Asks a node for its wall clock. Returns the monotonic clock before the request and after the answer, and the node's
-wall clock, in ns; None if there is no answer."""
+"""Asks a node's wall clock. Returns (monotonic before, monotonic after, wall) in ns; None without an answer."""
 SLACK_NS = 50_000_000
-"""how much the clock that the node reports may differ from that of a child process with the same fake clock: the two
-are read one after the other"""
+"""how much a node's clock may differ from a child process's with the same fake clock, which is read separately"""
 
 
 def library() -> str | None:

@@ -161,8 +161,7 @@ CLEAR = (
     f"while iptables -w 5 -D INPUT -j {CHAIN} 2>/dev/null; do :; done; "
     f"iptables -w 5 -F {CHAIN} 2>/dev/null; iptables -w 5 -X {CHAIN} 2>/dev/null; true"
 )
-"""removes the chain and all jumps to it from a machine, even if only a part of them exists; ``splitbrain cluster
-sweep`` runs it too"""
+"""removes the chain and all jumps to it, even if only some exist; ``splitbrain cluster sweep`` runs it too"""
 
 
 def _chain(sources: Iterable[str]) -> str:

@@ -59,10 +59,7 @@ def _unloadable() -> str:
 
 
 class Lossy:
-    """A node's data folder, mounted through FUSE so that unsynced writes can be discarded.
-
-    Writes older than ``write_back_s`` seconds become durable even without a sync.
-    """
+    """A data folder mounted through FUSE, to discard unsynced writes. After ``write_back_s`` they become durable."""
 
     def __init__(self, name: str, folder: Path, write_back_s: float = math.inf) -> None:
         self._name = name

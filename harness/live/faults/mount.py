@@ -35,8 +35,7 @@ from harness.live.faults.unsynced import Disk
 from harness.planning.random_streams import Streams
 
 CACHE_S = 3600
-"""How long the kernel may cache names and attributes. This may be long, as nobody changes them except through the
-kernel."""
+"""How long the kernel may cache names and attributes: long, as they change only through the kernel."""
 BUSY_S = 20.0
 PINNED_S = 2.0
 """how long after an unmount the server waits for the kernel to end its session"""

@@ -33,8 +33,7 @@ BOOT = Path("/proc/sys/kernel/random/boot_id")
 LOST_S = 5.0
 """a host that is out of reach for this long is lost, and its node counts as down"""
 BEGIN_S = 15.0
-"""The first answer may take this many seconds longer than ``LOST_S``, as a machine on which many nodes start at once
-is busy."""
+"""Seconds beyond ``LOST_S`` for the first answer, as a machine on which many nodes start at once is busy."""
 
 
 class NodeExit(msgspec.Struct):
@@ -56,10 +55,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 class Offset:
-    """The difference between the monotonic clocks of this machine and a host, in ns: this machine's minus the host's.
-
-    ``ahead_ns``: the difference, if it is known already.
-    """
+    """The local monotonic clock minus a host's, in ns. ``ahead_ns``: the difference, if already known."""
 
     def __init__(self, ahead_ns: int | None = None) -> None:
         self.ns = ahead_ns or 0

@@ -42,11 +42,7 @@ def parse_error(data: bytes) -> str:
 
 
 class Router:
-    """A router for the messages that nodes emit.
-
-    It calls ``send(src, dest, line)`` for messages to other nodes, and ``replied(node, client, body)`` for replies to
-    clients.
-    """
+    """Routes messages: ``send(src, dest, line)`` to other nodes, ``replied(node, client, body)`` to clients."""
 
     def __init__(
         self,

@@ -20,9 +20,7 @@ class Throttle:
         self._task: asyncio.Task[None] | None = None
         self._lifted = asyncio.Event()
         self._setting = asyncio.Lock()
-        """held while the limit changes: faults may overlap, but only one task at a time may stop and resume the
-        process
-        """
+        """held while the limit changes: faults may overlap, but only one task may stop and resume the process"""
         self._since_ns = 0
         self._stopped_ns = 0
 
