@@ -185,8 +185,11 @@ def corrupted(value: Any) -> Any:
     return not value if isinstance(value, bool) else -value if isinstance(value, int) else value + "?"
 
 
-@pytest.mark.parametrize("write", [as_lines, as_array, as_edn, as_csv])
-@pytest.mark.parametrize("layout", [events, operations])
+EACH_FORMAT_ONCE = [(events, as_lines), (operations, as_array), (events, as_edn), (operations, as_csv)]
+OTHER_LAYOUTS = [(operations, as_lines), (events, as_array), (operations, as_edn), (events, as_csv)]
+
+
+@pytest.mark.parametrize(("layout", "write"), EACH_FORMAT_ONCE + sized([], OTHER_LAYOUTS))
 def test_a_wrong_result_is_never_bare_valid_and_a_renamed_field_never_invalid(
     layout: Any, write: Any, tmp_path: Path
 ) -> None:

@@ -18,6 +18,7 @@ from harness.running.run import Outcome, execute
 from harness.sim.cluster import SimCluster
 from nemeses.registry import SIMULATED
 from nodes.systems import RAFT
+from tests.sample_size import sized
 
 
 async def _cut_nothing(self: Any, links: Any) -> int:
@@ -64,7 +65,8 @@ BORNE = {"byzantine": "byzantine:delay"}
 
 def run(folder: Path, env: EnvName, nemesis: list[str], seed: int = 1) -> Outcome:
     live: dict[str, Any] = {"nodes": 3, "time_limit": 4.0, "quiet": 1.0}
-    spec = RunSpec(env=env, nemesis=nemesis, seed=seed, **(live if env == "process" else {"rate": 50.0}))
+    simulated: dict[str, Any] = sized({"rate": 30.0, "time_limit": 5.0}, {"rate": 50.0})
+    spec = RunSpec(env=env, nemesis=nemesis, seed=seed, **(live if env == "process" else simulated))
     return execute(spec, folder, report=False)
 
 

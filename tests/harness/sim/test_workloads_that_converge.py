@@ -10,6 +10,7 @@ import pytest
 
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
+from tests.sample_size import sized
 
 WORKLOADS = (
     "broadcast",
@@ -56,7 +57,9 @@ def test_the_sound_build_is_valid(tmp_path: Path, workload: str) -> None:
 def test_members_that_lose_their_disks_get_from_the_others_what_these_have(
     tmp_path: Path, workload: str
 ) -> None:
-    run = msgspec.structs.replace(spec(workload), nemesis=["disk:lost"], interval=4.0, rate=100.0)
+    run = msgspec.structs.replace(
+        spec(workload), nemesis=["disk:lost"], interval=4.0, rate=sized(40.0, 100.0)
+    )
     found = execute(run, tmp_path, report=False)
     assert found.verdict == "valid", [(r.checker, r.why) for r in found.results if r.why]
     assert found.summary["bite"]["disk"]["bit"] > 3
