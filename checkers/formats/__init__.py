@@ -35,37 +35,27 @@ AUTO = "auto"
 
 # name -> module
 TABLE = {
-    "columns": "columns",
-    "elle-json": "elle_json",
     "jsonl": "jsonl",
-    "porcupine-kv": "porcupine_kv",
-    "jepsen-log": "jepsen_log",
+    "columns": "columns",
     "edn": "edn",
+    "jepsen-log": "jepsen_log",
+    "porcupine-kv": "porcupine_kv",
+    "elle-json": "elle_json",
     "csv": "csv_rows",
     "call-log": "call_log",
     "etcd": "etcd",
     "maelstrom": "maelstrom",
 }
-NAMES = (
-    "jsonl",
-    "columns",
-    "edn",
-    "jepsen-log",
-    "porcupine-kv",
-    "elle-json",
-    "csv",
-    "call-log",
-    "etcd",
-    "maelstrom",
-)
+NAMES = tuple(TABLE)
 WRITTEN = ("jsonl", "columns", "edn", "elle-json", "porcupine-kv", "maelstrom")
+"""CSV cannot tell 1 from "1", call logs have no keys or times, and all readers of Jepsen's logs also read EDN."""
 
 HEAD_BYTES = 4096
 COMMENTS_BYTES = 1 << 16
 
 
 def module(name: str) -> Any:
-    """Import the module of a format, which has ``read`` and ``write``."""
+    """Import the module of a format, which has ``read`` and, if it is in ``WRITTEN``, ``write``."""
     return import_module(f"checkers.formats.{TABLE[name]}")
 
 
@@ -199,6 +189,9 @@ def read_in_order(path: Path, form: str = AUTO, meant: Meant = OURS) -> History:
 
 def write(history: History, out: BinaryIO, form: str) -> None:
     """Write a history in the format ``form``. Raises OSError, or CannotWriteError if the format cannot express it."""
+    if form in NAMES and form not in WRITTEN:
+        instead = "edn" if form == "jepsen-log" else "jsonl"
+        raise CannotWriteError(f"the format {form} is read-only; use {instead} instead")
     module(form).write(history, out)
 
 

@@ -12,11 +12,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any
 
 from checkers.columns import History
 from checkers.formats import _records
-from checkers.formats._errors import CannotWriteError
 from checkers.formats._fields import Fields, NotAnOpError
 from checkers.formats._input import COMMENT
 from checkers.formats.csv_rows import cell_value, limited_lines
@@ -58,9 +57,3 @@ def _form(line: str) -> dict[str, Any]:
             "if the log has other columns, use CSV with a header"
         )
     return form
-
-
-def write(history: History, out: BinaryIO) -> None:
-    """Raise CannotWriteError: the format has no keys and no times."""
-    del history, out
-    raise CannotWriteError("the call-log format is read-only; use jsonl instead")

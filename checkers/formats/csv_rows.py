@@ -16,12 +16,12 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 from pathlib import Path
-from typing import Any, BinaryIO, TextIO
+from typing import Any, TextIO
 
 import msgspec
 
 from checkers.columns import History
-from checkers.formats._errors import CannotWriteError, fail_at
+from checkers.formats._errors import fail_at
 from checkers.formats._fields import Fields, NotAnOpError
 from checkers.formats._forms import take
 from checkers.formats._input import COMMENT, OP_BYTES_MAX
@@ -162,9 +162,3 @@ def _structure(text: str) -> Any:
         return msgspec.json.decode(msgspec.json.encode(ast.literal_eval(text)))
     except (ValueError, TypeError, SyntaxError, RecursionError, MemoryError):
         return text
-
-
-def write(history: History, out: BinaryIO) -> None:
-    """Raise CannotWriteError: CSV is read-only, since it cannot distinguish the number 1 from the string "1"."""
-    del history, out
-    raise CannotWriteError("the format csv is read-only; use jsonl instead")

@@ -28,9 +28,8 @@ def read(path: Path, fields: Fields | None = None) -> History:
     return read_forms(path, EdnParser(), _parse_op, fields)
 
 
-def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
+def records(path: Path, _fields: Fields) -> Iterator[tuple[int, Any]]:
     """Yield each top-level form, or each item of a top-level list, with its number. Raises MalformedHistoryError."""
-    del fields
     text = path.read_text("utf-8-sig", "replace")
     try:
         forms = [item for form in parse(text) for item in (form if isinstance(form, list) else [form])]

@@ -24,10 +24,9 @@ import re
 from collections.abc import Iterator, Mapping
 from json import JSONDecodeError, JSONDecoder
 from pathlib import Path
-from typing import Any, BinaryIO, NamedTuple
+from typing import Any, NamedTuple
 
 from checkers.columns import History
-from checkers.formats._errors import CannotWriteError
 from checkers.formats._fields import Fields
 from checkers.formats._rows import Rows
 from checkers.history import MalformedHistoryError, Op, OpType
@@ -318,9 +317,3 @@ def _text(holder: Form) -> str:
 def _list_field(form: Form, name: str) -> list[Any]:
     """Return the list in field ``name``; an empty one if the field is null, as Go writes empty lists, or missing."""
     return form.get(name) or []
-
-
-def write(history: History, out: BinaryIO) -> None:
-    """Refuse to write: reports are only read."""
-    del history, out
-    raise CannotWriteError("etcd reports are read-only; use jsonl instead")

@@ -18,7 +18,6 @@ from typing import Any, BinaryIO, NoReturn
 
 from checkers.columns import TYPE_CODES, History
 from checkers.formats._edn_text import EdnError, parse
-from checkers.formats._errors import CannotWriteError
 from checkers.formats._fields import Fields
 from checkers.formats._input import OP_BYTES_MAX, unmarked
 from checkers.formats._rows import Rows
@@ -161,9 +160,3 @@ def _values(text: str) -> list[Any]:
 
 def _fail(path: Path, line: int, column: int, what: str) -> NoReturn:
     raise MalformedHistoryError(f"{path}:{line}:{column}: {what}")
-
-
-def write(history: History, out: BinaryIO) -> None:
-    """Refuse to write: every program that reads these logs also reads EDN."""
-    del history, out
-    raise CannotWriteError("the format jepsen-log is read-only; use edn instead")

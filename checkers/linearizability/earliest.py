@@ -5,7 +5,8 @@ from __future__ import annotations
 import numpy as np
 
 from checkers.linearizability.budget import Budget, BudgetExceededError
-from checkers.linearizability.engines import CRASHED, INVALID, UNKNOWN, Engine, Objects
+from checkers.linearizability.engines import INVALID, UNKNOWN, Engine
+from checkers.linearizability.objects import CRASHED, Objects
 from checkers.models import Model
 
 EFFORT = 3_000_000

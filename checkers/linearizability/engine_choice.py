@@ -14,7 +14,7 @@ from checkers.linearizability.engines import DECLINED, INVALID, UNKNOWN, Engine,
 from checkers.linearizability.objects import CRASHED, Objects, grouped
 from checkers.models import Model
 from checkers.operations import pair
-from checkers.result import Anomaly, Result
+from checkers.result import Result
 
 NAME = "linearizability"
 EXPLAINED_KEYS_MAX = 20
@@ -126,7 +126,7 @@ def _result(
                 anomalies.append(anomaly or explain(only, model, engine, position, budget))
             else:
                 anomalies.append(unexplained(objects.only(key), model, position))
-        anomalies.sort(key=_last_op)
+        anomalies.sort(key=lambda anomaly: anomaly.op_indexes[-1])
         return Result("invalid", NAME, anomalies, coverage=coverage)
     if open_keys:
         from checkers.linearizability.descriptions import value  # noqa: PLC0415
@@ -145,7 +145,3 @@ def _result(
             proved_prefix=max(int(decided.position[key]), 0),
         )
     return Result("valid", NAME, coverage=coverage)
-
-
-def _last_op(anomaly: Anomaly) -> int:
-    return anomaly.op_indexes[-1]

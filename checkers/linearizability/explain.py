@@ -17,8 +17,8 @@ from checkers.linearizability.descriptions import (
     decode_operations,
     value,
 )
-from checkers.linearizability.engines import CRASHED, Engine
-from checkers.linearizability.objects import Objects
+from checkers.linearizability.engines import Engine
+from checkers.linearizability.objects import CRASHED, Objects
 from checkers.linearizability.register_reasons import Reason, register_reason
 from checkers.linearizability.smallest import Extent, Smallest, smallest
 from checkers.models import Model, Role

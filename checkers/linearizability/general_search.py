@@ -11,7 +11,8 @@ from checkers.columns import Int64
 from checkers.kernels import general_search_loop as kernel
 from checkers.kernels import view
 from checkers.linearizability.budget import Allowance, Budget, each_within
-from checkers.linearizability.engines import CRASHED, NONE, UNKNOWN, Decisions, Engine, Objects, undecided
+from checkers.linearizability.engines import UNKNOWN, Decisions, Engine, undecided
+from checkers.linearizability.objects import CRASHED, NONE, Objects, flat
 from checkers.linearizability.states import Call, States
 from checkers.models import Model
 
@@ -46,7 +47,7 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     status[:] = UNKNOWN
     found, steps, kinds = _loaded(objects, model, budget)
     reads = view(steps.reads(model))
-    arguments = _flat(objects.start), _flat(objects.begin), _flat(objects.end), kinds, reads
+    arguments = flat(objects.start), flat(objects.begin), flat(objects.end), kinds, reads
     results = view(status), view(position)
     each_within(found, objects.keys, lambda key: found.decide(key, *arguments, *results), position, why)
     return decisions
@@ -57,7 +58,7 @@ def states_before(objects: Objects, model: Model, position: int, budget: Budget)
     found, steps, kinds = _loaded(objects, model, budget)
     count = int(np.searchsorted(objects.begin, position))
     found.reads = view(steps.reads(model))
-    at = found.key(_flat(objects.begin), _flat(objects.end), kinds, 0, count)
+    at = found.key(flat(objects.begin), flat(objects.end), kinds, 0, count)
     return [steps.states[number] for number in found.states()] if at == position else []
 
 
@@ -67,7 +68,7 @@ def _loaded(objects: Objects, model: Model, budget: Budget) -> tuple[kernel.Tabl
     allowance = Allowance(budget, objects.keys)
     found = kernel.Table(allowance.look, steps.after, steps.keep, STEPS_MAX)
     allowance.search = found
-    return found, steps, _flat(kinds)
+    return found, steps, flat(kinds)
 
 
 def _classes(objects: Objects, model: Model) -> tuple[Int64, Steps]:
@@ -88,10 +89,6 @@ def _classes(objects: Objects, model: Model) -> tuple[Int64, Steps]:
             )
         )
     return kinds.astype(np.int64, copy=False).reshape(-1), steps
-
-
-def _flat(array: Int64) -> Any:
-    return view(np.ascontiguousarray(array))
 
 
 ENGINE = Engine("table", decide, exact=True)

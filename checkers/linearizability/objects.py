@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import cache, cached_property
 from typing import Any, Final, NamedTuple
 
@@ -41,6 +42,7 @@ class Arguments(NamedTuple):
     """code -> frozen value"""
 
 
+@dataclass(eq=False, repr=False)
 class Objects:
     """All operations that may have happened, grouped by key. The operations of a key are in the order of invocation.
 
@@ -54,25 +56,14 @@ class Objects:
     failed precondition that the model checks (``model.refusals``), which is kept as a completed operation.
     """
 
-    def __init__(
-        self,
-        history: History,
-        model: Model,
-        start: Int64,
-        begin: Int64,
-        end: Int64,
-        done: Int64,
-        f: Int32,
-        fs: list[str],
-    ) -> None:
-        self.history = history
-        self.model = model
-        self.start = start
-        self.begin = begin
-        self.end = end
-        self.done = done
-        self.f = f
-        self.fs = fs
+    history: History
+    model: Model
+    start: Int64
+    begin: Int64
+    end: Int64
+    done: Int64
+    f: Int32
+    fs: list[str]
 
     @property
     def keys(self) -> int:
@@ -305,3 +296,7 @@ def _check_functions(objects: Objects, present: Int8) -> None:
     for name, there in zip(objects.fs, present.tolist(), strict=False):
         if there and name not in model.roles:
             raise unknown_operation(model.name, name, model.known())
+
+
+def flat(array: Int64) -> Any:
+    return view(np.ascontiguousarray(array))

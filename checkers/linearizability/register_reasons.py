@@ -10,7 +10,7 @@ import numpy as np
 from checkers.columns import INT, STR
 from checkers.formatting import how_often, perhaps_initial
 from checkers.linearizability.descriptions import Describer, Operation, decode_operation, failures, value
-from checkers.linearizability.engines import CRASHED, NONE, Objects
+from checkers.linearizability.objects import CRASHED, NONE, Objects
 from checkers.linearizability.smallest import Smallest
 from checkers.models import thaw
 from checkers.models.model import REGISTERS

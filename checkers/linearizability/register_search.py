@@ -8,12 +8,12 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from checkers.columns import Int64
 from checkers.kernels import register_search_loop as kernel
 from checkers.kernels import view
 from checkers.linearizability import registers
 from checkers.linearizability.budget import IDLE_MAX, Allowance, Budget, BudgetExceededError, each_within
-from checkers.linearizability.engines import DECLINED, NONE, UNKNOWN, Decisions, Engine, Objects
+from checkers.linearizability.engines import DECLINED, UNKNOWN, Decisions, Engine
+from checkers.linearizability.objects import NONE, Objects, flat
 from checkers.models import Model, Role
 
 EFFORT = 3_000_000
@@ -34,16 +34,15 @@ class Violations(NamedTuple):
     states: list[Any]
 
 
-def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
+def decide(objects: Objects, _model: Model, budget: Budget) -> Decisions:
     """Check each key as a register. Keys with unsupported operations are marked DECLINED."""
-    del model
     status, position = np.full(objects.keys, UNKNOWN, np.uint8), np.full(objects.keys, NONE, np.int64)
     why = dict.fromkeys(_unsupported_keys(objects), UNSUPPORTED)
     for key in why:
         status[key] = DECLINED
     with _loaded(objects, budget) as found:
         registers = objects.effects
-        arguments = _flat(objects.start), _flat(registers.need), _flat(registers.put), registers.initial
+        arguments = flat(objects.start), flat(registers.need), flat(registers.put), registers.initial
         results = view(status), view(position)
         each_within(found, objects.keys, lambda key: found.decide(key, *arguments, *results), position, why)
     return Decisions(status, position, why)
@@ -63,21 +62,16 @@ def _loaded(objects: Objects, budget: Budget) -> Iterator[kernel.Search]:
         found = kernel.Search(allowance.look)
     allowance.search = found
     longest = max(objects.longest, 1)
-    found.load(_flat(objects.begin), _flat(objects.end), objects.effects.size, longest)
+    found.load(flat(objects.begin), flat(objects.end), objects.effects.size, longest)
     yield found
     if longest < IDLE_MAX and not _idle:
         found.again(_no_budget)
         _idle.append(found)
 
 
-def _no_budget(explored: int, held: int) -> int:
+def _no_budget(_explored: int, _held: int) -> int:
     """Ignore progress. A search cached for reuse gets this callback, so that its ``Budget`` can be collected."""
-    del explored, held
     return 1
-
-
-def _flat(array: Int64) -> Any:
-    return view(np.ascontiguousarray(array))
 
 
 def _unsupported_keys(objects: Objects) -> list[int]:
@@ -91,7 +85,7 @@ def dissect(objects: Objects, budget: Budget, most: int = IMPOSSIBLE_MAX) -> Vio
     need, put, _, initial, value = objects.effects[:5]
     with _loaded(objects, budget.counted(EFFORT)) as found:
         m = len(objects.begin)
-        values = found.number(0, 0, m, _flat(need), _flat(put), initial)
+        values = found.number(0, 0, m, flat(need), flat(put), initial)
         try:
             failures = found.dissect(m, values, EFFORT // 2, view(positions), view(states))
         except BudgetExceededError as e:

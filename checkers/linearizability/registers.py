@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
 
 from checkers.columns import Int64
 from checkers.kernels import parts as kernel
 from checkers.kernels import view
 from checkers.linearizability.engines import Groups, Part
-from checkers.linearizability.objects import Objects
+from checkers.linearizability.objects import Objects, flat
 
 
 def groups(objects: Objects, position: int) -> Groups:
@@ -20,10 +18,10 @@ def groups(objects: Objects, position: int) -> Groups:
     effects = objects.effects
     found = kernel.Parts()
     found.load(
-        _flat(objects.begin),
-        _flat(objects.end),
-        _flat(effects.need),
-        _flat(effects.put),
+        flat(objects.begin),
+        flat(objects.end),
+        flat(effects.need),
+        flat(effects.put),
         effects.size,
         effects.initial,
         position,
@@ -40,7 +38,3 @@ def groups(objects: Objects, position: int) -> Groups:
         return Part(left, which[:count])
 
     return Groups(np.arange(found.count)[::-1], part)
-
-
-def _flat(array: Int64) -> Any:
-    return view(np.ascontiguousarray(array))

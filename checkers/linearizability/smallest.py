@@ -17,7 +17,8 @@ from checkers.columns import Int64
 from checkers.linearizability import general_search, register_search, registers
 from checkers.linearizability.budget import Budget, BudgetExceededError
 from checkers.linearizability.earliest import first_impossible
-from checkers.linearizability.engines import CRASHED, INVALID, Engine, Objects, Part
+from checkers.linearizability.engines import INVALID, Engine, Part
+from checkers.linearizability.objects import CRASHED, Objects
 from checkers.models import Model, thaw
 
 CORE_MAX = 100

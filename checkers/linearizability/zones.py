@@ -10,17 +10,8 @@ from checkers.columns import Int8, Int64
 from checkers.kernels import view, zones
 from checkers.linearizability import registers
 from checkers.linearizability.budget import Budget
-from checkers.linearizability.engines import (
-    CRASHED,
-    DECLINED,
-    INVALID,
-    NONE,
-    VALID,
-    Decisions,
-    Engine,
-    undecided,
-)
-from checkers.linearizability.objects import Objects
+from checkers.linearizability.engines import DECLINED, INVALID, VALID, Decisions, Engine, undecided
+from checkers.linearizability.objects import CRASHED, NONE, Objects
 from checkers.models import Model, Role
 
 REUSED = "a value that was observed may have been written more than once"
@@ -59,9 +50,8 @@ class Scan(NamedTuple):
     block: Int64
 
 
-def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
+def decide(objects: Objects, _model: Model, _budget: Budget) -> Decisions:
     """Check each key; DECLINED if it has non-register operations or an observed value with several writers."""
-    del model, budget
     unsupported = objects.with_role(Role.OTHER)
     if len(unsupported) == objects.keys:
         declined = undecided(objects.keys)

@@ -21,20 +21,17 @@ def _container(
 ) -> Model:
     """Build a model of a tuple of elements. The one at index ``at`` is taken next; ``peek`` returns it."""
 
-    def add(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-        del completed, known
+    def add(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
         if invoked is None:
             raise ModelError(f"cannot {put} nil")
         return insert(state, invoked)
 
-    def remove(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-        del invoked
+    def remove(state: Any, _invoked: Any, completed: Any, known: bool) -> Any:
         if known and completed != (state[at] if state else None):
             return INCONSISTENT
         return state[1:] if at == 0 else state[:-1]
 
-    def peek(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-        del invoked
+    def peek(state: Any, _invoked: Any, completed: Any, known: bool) -> Any:
         return state if not known or completed == (state[at] if state else None) else INCONSISTENT
 
     functions: dict[str, Function] = {put: add, take: remove, "peek": peek}
@@ -76,8 +73,7 @@ PRIORITY_QUEUE = _container("priority-queue", "priority-queue", "enqueue", "dequ
 # crashed dequeues.
 
 
-def _put_anywhere(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del completed, known
+def _put_anywhere(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
     if invoked is None:
         raise ModelError("cannot enqueue nil")
     last = list(state[-1])
@@ -85,8 +81,7 @@ def _put_anywhere(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
     return (*state[:-1], tuple(last))
 
 
-def _take_any(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del invoked
+def _take_any(state: Any, _invoked: Any, completed: Any, known: bool) -> Any:
     if not known:
         return _settled((*state, ()))
     if completed is None:

@@ -31,12 +31,10 @@ MUTEX = tabled("mutex", FREE, {"acquire": _acquire, "release": _release}, engine
 def semaphore(permits: int, name: str = "semaphore") -> Model:
     """Build a model of a semaphore. The value of an acquire or release is a number of permits (default 1)."""
 
-    def acquire(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-        del completed, known
+    def acquire(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
         return state - _wanted(invoked) if _wanted(invoked) <= state else INCONSISTENT
 
-    def release(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-        del completed, known
+    def release(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
         return state + _wanted(invoked) if state + _wanted(invoked) <= permits else INCONSISTENT
 
     return tabled(name, permits, {"acquire": acquire, "release": release})
@@ -71,8 +69,7 @@ def _lock(name: str, *, times_max: int | None, fenced: bool) -> Model:
             return INCONSISTENT  # a holder's fencing token must not change, and a new one must be the highest yet
         return Held(owner, state.times + 1, fence or state.fence, max(fence, state.highest))
 
-    def release(state: Held, invoked: Any, completed: Any, known: bool) -> Any:
-        del completed, known
+    def release(state: Held, invoked: Any, _completed: Any, _known: bool) -> Any:
         if not state.times or state.owner != _owner(invoked):
             return INCONSISTENT
         if state.times == 1:

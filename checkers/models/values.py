@@ -12,25 +12,21 @@ from checkers.models.tabled import shown, tabled
 # --- one key of a key-value store
 
 
-def _get(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del invoked
+def _get(state: Any, _invoked: Any, completed: Any, known: bool) -> Any:
     return state if not known or completed == state else INCONSISTENT
 
 
-def _put(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del state, completed, known
+def _put(_state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
     return invoked
 
 
-def _cas(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del completed, known
+def _cas(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
     if not isinstance(invoked, tuple) or len(invoked) != 2:
         raise ModelError(f"the value of a cas must be [from, to], got {shown(invoked)}")
     return invoked[1] if invoked[0] == state else INCONSISTENT
 
 
-def _append(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del completed, known
+def _append(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
     if isinstance(state, str) or (state is None and isinstance(invoked, str)):
         if not isinstance(invoked, str):
             raise ModelError(f"only a string can be appended to a string, got {shown(invoked)}")
@@ -51,8 +47,7 @@ def kv(name: str, initial: Any) -> Model:
     """
     absent = freeze(initial)
 
-    def contains(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-        del invoked
+    def contains(state: Any, _invoked: Any, completed: Any, known: bool) -> Any:
         return state if not known or completed == freeze(state != absent) else INCONSISTENT
 
     roles = {
@@ -113,8 +108,7 @@ def _cas_version(state: Versioned, invoked: Any, completed: Any, known: bool) ->
     return value if value is INCONSISTENT else _put_version(state, value, completed, known)
 
 
-def _read_version(state: Versioned, invoked: Any, completed: Any, known: bool) -> Any:
-    del invoked
+def _read_version(state: Versioned, _invoked: Any, completed: Any, known: bool) -> Any:
     if not known:
         return state
     version, value = _versioned(completed)
@@ -223,13 +217,11 @@ def beginning(model: Model, initial: Any) -> Model:
 # --- append-only list
 
 
-def _append_to_list(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del completed, known
+def _append_to_list(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
     return (*state, invoked)
 
 
-def _read_list(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del invoked
+def _read_list(state: Any, _invoked: Any, completed: Any, known: bool) -> Any:
     if not known:
         return state
     if completed is not None and not isinstance(completed, tuple):
@@ -259,13 +251,11 @@ def _amount(invoked: Any, sign: int) -> int | float:
     return sign * invoked
 
 
-def _add(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del completed, known
+def _add(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
     return state + _amount(invoked, 1)
 
 
-def _subtract(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del completed, known
+def _subtract(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
     return state + _amount(invoked, -1)
 
 
@@ -289,13 +279,11 @@ def _changes(completed: Any, invoked: Any, change: bool) -> bool:
     return not says or completed[1] == change
 
 
-def _add_element(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del known
+def _add_element(state: Any, invoked: Any, completed: Any, _known: bool) -> Any:
     return state | {invoked} if _changes(completed, invoked, invoked not in state) else INCONSISTENT
 
 
-def _remove_element(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del known
+def _remove_element(state: Any, invoked: Any, completed: Any, _known: bool) -> Any:
     return state - {invoked} if _changes(completed, invoked, invoked in state) else INCONSISTENT
 
 
@@ -311,8 +299,7 @@ def _contains(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
     return state if completed[1] == (invoked in state) else INCONSISTENT
 
 
-def _read_set(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
-    del invoked
+def _read_set(state: Any, _invoked: Any, completed: Any, known: bool) -> Any:
     if not known:
         return state
     if completed is not None and not isinstance(completed, tuple):

@@ -21,6 +21,7 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, 
 from harness.cli.histories import load as load_history
 from harness.cli.run import check_plan
 from harness.errors import UsageError, nearest
+from nemeses.phrases import count
 from nodes.description import System
 from nodes.systems import SYSTEMS
 
@@ -71,7 +72,7 @@ def bugs(
     runner = CampaignRunner(content, planned, str(path), open_store(store), progress(console()))
     runner.open(resume=False)
     names = dict.fromkeys((run.spec.system, run.spec.bug or "") for run in planned)
-    several = _count_bugs(len(names))
+    several = count(len(names), "planted bug")
     say(f"{several}; again: {shlex.join(['splitbrain', 'bugs', *(bug or ())])}")
     judgement = runner.run(jobs or os.cpu_count() or 1)
     runs = runner.state.runs
@@ -129,7 +130,3 @@ def _verdict_without_trace(history: Path, workload: str) -> str:
     _, ops = load_history(history)
     record = Record(ops, options=workloads.get(workload).checker_options)
     return merge([create(name).check(record) for name in checkers_of(workload, ops)])
-
-
-def _count_bugs(n: int) -> str:
-    return f"{n} planted bug{'' if n == 1 else 's'}"

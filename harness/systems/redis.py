@@ -149,8 +149,7 @@ def _add(body: dict[str, Any]) -> tuple[Commands, Read]:
     return [("SADD", SET, text(body["element"]))], _nothing
 
 
-def _members(body: dict[str, Any]) -> tuple[Commands, Read]:
-    del body
+def _members(_body: dict[str, Any]) -> tuple[Commands, Read]:
     return [("SMEMBERS", SET)], lambda replies: {"value": sorted(msgspec.json.decode(v) for v in replies[0])}
 
 

@@ -19,6 +19,7 @@ unchanged, needs no thread, is never sent to a node, and is passed to ``update``
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Final, Protocol, TypeAlias, TypeVar
 
@@ -49,6 +50,7 @@ class Draws(Protocol):
     def shuffle(self, items: Sequence[T], /) -> list[T]: ...
 
 
+@dataclass(eq=False, slots=True)
 class Context:
     """What a generator may know about the present moment.
 
@@ -57,23 +59,12 @@ class Context:
     ``asked``: how many operations were invoked before this phase of the run.
     """
 
-    __slots__ = ("asked", "free", "processes", "stream", "threads", "time")
-
-    def __init__(
-        self,
-        time: int,
-        threads: tuple[int, ...],
-        free: tuple[int, ...],
-        processes: dict[int, int],
-        stream: Draws,
-        asked: int = ANY_NUMBER,
-    ) -> None:
-        self.time = time
-        self.threads = threads
-        self.free = free
-        self.processes = processes
-        self.stream = stream
-        self.asked = asked
+    time: int
+    threads: tuple[int, ...]
+    free: tuple[int, ...]
+    processes: dict[int, int]
+    stream: Draws
+    asked: int = ANY_NUMBER
 
     def restrict(self, threads: Collection[int]) -> Context:
         """Return a copy of this context that contains only the given threads."""

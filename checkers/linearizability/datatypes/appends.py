@@ -14,17 +14,8 @@ import numpy as np
 from checkers.columns import INFO, LEN, LIST, NIL, OK, STR, Column, Int8, Int64
 from checkers.kernels import growth, pieces, view, witness
 from checkers.linearizability.budget import Budget, BudgetExceededError
-from checkers.linearizability.engines import (
-    DECLINED,
-    INVALID,
-    NONE,
-    VALID,
-    Decisions,
-    Engine,
-    Witness,
-    undecided,
-)
-from checkers.linearizability.objects import CRASHED, Objects
+from checkers.linearizability.engines import DECLINED, INVALID, VALID, Decisions, Engine, Witness, undecided
+from checkers.linearizability.objects import CRASHED, NONE, Objects
 from checkers.models import Model
 from checkers.result import Anomaly
 from checkers.txn import micro as txn
@@ -48,8 +39,7 @@ WHY = {
 }
 
 
-def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
-    del budget
+def decide(objects: Objects, model: Model, _budget: Budget) -> Decisions:
     decisions = undecided(objects.keys)
     status, position, reasons = decisions
     why = np.empty(objects.keys, np.int64)

@@ -26,17 +26,8 @@ from checkers.kernels import lifo, smallest, view
 from checkers.linearizability.budget import Budget
 from checkers.linearizability.datatypes.elements import groups
 from checkers.linearizability.datatypes.timeline import Timeline, reject
-from checkers.linearizability.engines import (
-    CRASHED,
-    DECLINED,
-    INVALID,
-    NONE,
-    VALID,
-    Decisions,
-    Engine,
-    undecided,
-)
-from checkers.linearizability.objects import Objects
+from checkers.linearizability.engines import DECLINED, INVALID, VALID, Decisions, Engine, undecided
+from checkers.linearizability.objects import CRASHED, NONE, Objects
 from checkers.models import Model, ModelError, thaw
 
 Flags = NDArray[np.bool_]
@@ -340,8 +331,7 @@ def _ranks(objects: Objects) -> Int64:
     return rank
 
 
-def _decide(kind: str, objects: Objects, model: Model, budget: Budget) -> Decisions:
-    del model, budget
+def _decide(kind: str, objects: Objects, _model: Model, _budget: Budget) -> Decisions:
     decisions, elements, left, crashed = _match_elements(objects, kind)
     violations = _VIOLATIONS.get(kind) or partial(_smallest, _ranks(objects))
     some = elements if left.all() else elements.of(left)
@@ -425,13 +415,12 @@ def _with_crashed_takes(
             )
 
 
-def _assign_to_crashed(kind: str, elements: Elements, crashed: Int64, violations: Violations) -> Elements:
+def _assign_to_crashed(kind: str, elements: Elements, crashed: Int64, _violations: Violations) -> Elements:
     """Guess which element each removal with an unknown outcome removed, and return ``elements`` with these guesses.
 
     ``crashed`` holds the invocation times of these removals. The candidates are the elements that no operation
     returned; the one that must be gone soonest goes to the earliest removal.
     """
-    del violations
     timeline = elements.timeline
     untaken = np.flatnonzero(~elements.taken())
     deadline = _deadlines(kind, elements, untaken)

@@ -25,8 +25,7 @@ from checkers.linearizability.objects import Objects
 from checkers.models import Model
 
 
-def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
-    del model, budget
+def decide(objects: Objects, _model: Model, _budget: Budget) -> Decisions:
     decisions = undecided(objects.keys)
     timeline = Timeline(objects)
     sizes, plain = _sizes(objects)

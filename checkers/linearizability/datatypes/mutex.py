@@ -15,21 +15,12 @@ import numpy as np
 from checkers.kernels import deadlines, view
 from checkers.linearizability.budget import Budget
 from checkers.linearizability.datatypes.timeline import Timeline
-from checkers.linearizability.engines import (
-    CRASHED,
-    DECLINED,
-    INVALID,
-    VALID,
-    Decisions,
-    Engine,
-    undecided,
-)
-from checkers.linearizability.objects import Objects
+from checkers.linearizability.engines import DECLINED, INVALID, VALID, Decisions, Engine, undecided
+from checkers.linearizability.objects import CRASHED, Objects
 from checkers.models import Model
 
 
-def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
-    del model, budget
+def decide(objects: Objects, _model: Model, _budget: Budget) -> Decisions:
     decisions = undecided(objects.keys)
     decisions.status[:] = VALID
     timeline = Timeline(objects)

@@ -25,7 +25,6 @@ from checkers.linearizability.datatypes import elements
 from checkers.linearizability.datatypes.blocks import Staged, backwards
 from checkers.linearizability.datatypes.timeline import Timeline, reject
 from checkers.linearizability.engines import (
-    CRASHED,
     DECLINED,
     INVALID,
     UNKNOWN,
@@ -37,7 +36,7 @@ from checkers.linearizability.engines import (
     engine_named,
     undecided,
 )
-from checkers.linearizability.objects import Objects
+from checkers.linearizability.objects import CRASHED, Objects
 from checkers.models import INCONSISTENT, Model, freeze
 from checkers.models.values import SET
 
@@ -47,8 +46,7 @@ SHOWN_MAX = 10_000
 """how many elements of a set are shown"""
 
 
-def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
-    del model
+def decide(objects: Objects, _model: Model, budget: Budget) -> Decisions:
     decisions = undecided(objects.keys)
     timeline = Timeline(objects)
     reads = objects.named("read")

@@ -9,8 +9,8 @@ from __future__ import annotations
 import numpy as np
 
 from checkers.columns import Int64
-from checkers.linearizability.engines import CRASHED, INVALID, Decisions
-from checkers.linearizability.objects import Objects
+from checkers.linearizability.engines import INVALID, Decisions
+from checkers.linearizability.objects import CRASHED, Objects
 
 
 class Timeline:

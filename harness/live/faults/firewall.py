@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 
 from harness.live.remote.port import Remote, RemoteError, checked
 from nemeses.port import Link
@@ -142,19 +142,22 @@ class Firewall:
 
     async def _everywhere(self, scripts: Mapping[str, str]) -> dict[str, str]:
         nodes = [node for node in scripts if node not in self._gone]
-        done = await asyncio.gather(*(self._run(node, scripts[node]) for node in nodes))
+        done = await asyncio.gather(
+            *(run_on(self._remotes, self._gone, node, scripts[node]) for node in nodes)
+        )
         return dict(zip(nodes, done, strict=True))
 
-    async def _run(self, node: str, script: str) -> str:
-        """Run a script on a node's machine and return its output; empty if the node ends meanwhile."""
-        try:
-            return (await asyncio.to_thread(checked, self._remotes[node], script, repeatable=True)).text
-        except (RemoteError, KeyError):
-            for _ in range(ENDING_POLLS):
-                if node in self._gone:
-                    return ""
-                await asyncio.sleep(ENDING_S / ENDING_POLLS)
-            raise
+
+async def run_on(remotes: Mapping[str, Remote], gone: Container[str], node: str, script: str) -> str:
+    """Run a script on a node's machine and return its output; empty if the node ends meanwhile."""
+    try:
+        return (await asyncio.to_thread(checked, remotes[node], script, repeatable=True)).text
+    except (RemoteError, KeyError):
+        for _ in range(ENDING_POLLS):
+            if node in gone:
+                return ""
+            await asyncio.sleep(ENDING_S / ENDING_POLLS)
+        raise
 
 
 CLEAR = (

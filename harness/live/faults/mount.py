@@ -76,8 +76,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
 
-    def init(self, path: str) -> None:
-        del path
+    def init(self, _path: str) -> None:
         say("mounted")
 
     def getattr(self, path: str, fh: int | None = None) -> dict[str, Any]:
@@ -105,12 +104,10 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
     def open(self, path: str, flags: int) -> int:
         return self._disk.open(path, flags)
 
-    def read(self, path: str, size: int, offset: int, fh: int) -> bytes:
-        del path
+    def read(self, _path: str, size: int, offset: int, fh: int) -> bytes:
         return os.pread(fh, size, offset)
 
-    def write(self, path: str, data: bytes, offset: int, fh: int) -> int:
-        del path
+    def write(self, _path: str, data: bytes, offset: int, fh: int) -> int:
         return self._disk.write(fh, data, offset)
 
     def truncate(self, path: str, length: int, fh: int | None = None) -> int:
@@ -124,24 +121,20 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
             self._disk.close(own)
         return 0
 
-    def fsync(self, path: str, datasync: int, fh: int) -> int:
-        del path
+    def fsync(self, _path: str, datasync: int, fh: int) -> int:
         self._disk.sync(fh, data_only=bool(datasync))
         return 0
 
-    def release(self, path: str, fh: int) -> int:
-        del path
+    def release(self, _path: str, fh: int) -> int:
         self._disk.close(fh)
         return 0
 
     # --- directory entries
 
-    def readdir(self, path: str, fh: int) -> list[str]:
-        del fh
+    def readdir(self, path: str, _fh: int) -> list[str]:
         return [".", "..", *os.listdir(self._disk.at(path))]
 
-    def fsyncdir(self, path: str, datasync: int, fh: int) -> int:
-        del datasync, fh
+    def fsyncdir(self, path: str, _datasync: int, _fh: int) -> int:
         self._disk.sync_folder(path)
         return 0
 

@@ -27,7 +27,8 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from math import prod
 
-from harness.live.remote.port import Remote, RemoteError, checked
+from harness.live.faults.firewall import run_on
+from harness.live.remote.port import Remote, RemoteError
 from nemeses.port import Link, LinkRule
 
 HANDLE = "5b17:"
@@ -174,7 +175,7 @@ class Netem:
 
     async def close(self) -> None:
         """Remove Splitbrain's qdiscs from all machines. Raises RemoteError."""
-        await asyncio.gather(*(self._run(node, CLEAR) for node in self._remotes))
+        await asyncio.gather(*(run_on(self._remotes, self._gone, node, CLEAR) for node in self._remotes))
 
     async def shape(self, links: Iterable[Link], rule: LinkRule) -> int:
         """Apply a rule. Returns once it is in force, with a handle to undo it. Raises RemoteError."""
@@ -244,13 +245,13 @@ class Netem:
         for device, leaves in by_device.items():
             script += f"tc qdisc del dev {device} root handle {HANDLE} 2>/dev/null || true; "
             script += f"{batch(tree(device, leaves))}; " if leaves else ""
-        await self._run(node, script)
+        await run_on(self._remotes, self._gone, node, script)
 
     async def _routes(self, node: str) -> dict[str, str]:
         if node not in self._devices:
             peers = [address for name, address in self._addresses.items() if name != node]
             script = "; ".join(f"ip -o route get {address}" for address in peers)
-            self._devices[node] = dict(_ROUTE.findall(await self._run(node, script)))
+            self._devices[node] = dict(_ROUTE.findall(await run_on(self._remotes, self._gone, node, script)))
         return self._devices[node]
 
     def _save_counts(self, nodes: Iterable[str]) -> None:
@@ -259,7 +260,9 @@ class Netem:
 
     async def _count(self, nodes: Iterable[str]) -> None:
         asked = [node for node in nodes if node not in self._gone]
-        texts = await asyncio.gather(*(self._run(node, "tc -s qdisc show") for node in asked))
+        texts = await asyncio.gather(
+            *(run_on(self._remotes, self._gone, node, "tc -s qdisc show") for node in asked)
+        )
         names = {number: name for name, number in self._numbers.items()}
         for node, text in zip(asked, texts, strict=True):
             if node in self._gone:
@@ -268,17 +271,6 @@ class Netem:
                 link = (node, names[int(number, 16)])
                 if link in self._in_force:
                     self._seen[link] = altered(self._in_force[link], int(sent), int(dropped))
-
-    async def _run(self, node: str, script: str) -> str:
-        """Run a script on a node's machine and return its output; empty if the node ends meanwhile."""
-        try:
-            return (await asyncio.to_thread(checked, self._remotes[node], script, repeatable=True)).text
-        except (RemoteError, KeyError):
-            for _ in range(ENDING_POLLS):
-                if node in self._gone:
-                    return ""
-                await asyncio.sleep(ENDING_S / ENDING_POLLS)
-            raise
 
 
 def _of(rules: Mapping[Link, LinkRule], node: str) -> dict[str, LinkRule]:

@@ -22,6 +22,7 @@ from typing import Any, Protocol
 import msgspec
 
 from harness.planning.random_streams import Stream, Streams
+from nodes.kernel import error
 
 MISSING = object()
 
@@ -144,13 +145,9 @@ class LastWriteWins:
                     self._news[at][other][key] = None
 
 
-def _error(code: int, text: str) -> dict[str, Any]:
-    return {"type": "error", "code": code, "text": text}
-
-
 def _no_key() -> dict[str, Any]:
     """Return error 20 with Maelstrom's exact text, which some node implementations match on."""
-    return _error(20, "key does not exist")
+    return error(20, "key does not exist")
 
 
 class KeyValue:
@@ -164,11 +161,11 @@ class KeyValue:
         kind = body.get("type")
         handler = _REQUESTS.get(kind) if isinstance(kind, str) else None
         if handler is None:
-            return _error(10, f"unknown request {kind!r}; expected one of {', '.join(_REQUESTS)}")
+            return error(10, f"unknown request {kind!r}; expected one of {', '.join(_REQUESTS)}")
         fields, serve = handler
         missing = [field for field in fields if field not in body]
         if missing:
-            return _error(12, f"{kind}: missing {', '.join(missing)}")
+            return error(12, f"{kind}: missing {', '.join(missing)}")
         key = _encode(body["key"])
         if kind == "cas":
             self._store.view(client, update=False)
@@ -180,8 +177,7 @@ class KeyValue:
         return serve(self._store, key, body)
 
 
-def _read(store: Store, key: bytes, body: dict[str, Any]) -> dict[str, Any]:
-    del body
+def _read(store: Store, key: bytes, _body: dict[str, Any]) -> dict[str, Any]:
     value = store.get(key)
     return _no_key() if value is MISSING else {"type": "read_ok", "value": value}
 
@@ -204,7 +200,7 @@ def _refusal(store: Store, key: bytes, body: dict[str, Any]) -> dict[str, Any] |
     if value is MISSING:
         return None if store.creates and body.get("create_if_not_exists") is True else _no_key()
     found, wanted = _encode(value), _encode(body["from"])
-    return None if found == wanted else _error(22, f"current value {found.decode()} is not {wanted.decode()}")
+    return None if found == wanted else error(22, f"current value {found.decode()} is not {wanted.decode()}")
 
 
 _REQUESTS: dict[str, tuple[tuple[str, ...], Callable[[Store, bytes, dict[str, Any]], dict[str, Any]]]] = {
@@ -223,7 +219,7 @@ class TimestampOracle:
     def __call__(self, client: str, body: dict[str, Any]) -> dict[str, Any]:
         del client
         if body.get("type") != "ts":
-            return _error(10, f"unknown request {body.get('type')!r}; expected ts")
+            return error(10, f"unknown request {body.get('type')!r}; expected ts")
         self._last += 1
         return {"type": "ts_ok", "ts": self._last}
 

@@ -14,8 +14,7 @@ from checkers.linearizability import register_search as search
 from checkers.linearizability import registers
 from checkers.linearizability.budget import UNBOUNDED, effort
 from checkers.linearizability.checker import check
-from checkers.linearizability.engines import CRASHED, NONE
-from checkers.linearizability.objects import grouped
+from checkers.linearizability.objects import CRASHED, NONE, grouped
 from checkers.linearizability.register_search import IMPOSSIBLE_MAX
 from checkers.linearizability.smallest import fewest
 from checkers.models import CAS_REGISTER

@@ -15,8 +15,8 @@ from checkers.linearizability import zones
 from checkers.linearizability.budget import UNBOUNDED, effort
 from checkers.linearizability.checker import check
 from checkers.linearizability.earliest import first_impossible
-from checkers.linearizability.engines import CRASHED, DECLINED, INVALID, NONE, VALID
-from checkers.linearizability.objects import grouped
+from checkers.linearizability.engines import DECLINED, INVALID, VALID
+from checkers.linearizability.objects import CRASHED, NONE, grouped
 from checkers.models import CAS_REGISTER, MODELS
 from tests.checkers.linearizability.acts import first_refuted, impossible
 from tests.checkers.linearizability.steps import Act, history, intervals, register_acts, simulated
