@@ -46,10 +46,7 @@ def attempt(
     *,
     guessed: bool = False,
 ) -> Checked:
-    """Fit a history to ``judges``, check it with ``run``, and list what they did not use.
-
-    ``guessed`` says whether the checkers and the model were guessed, so that others may take their place.
-    """
+    """Fit a history to ``judges`` (replaceable if ``guessed``), check it with ``run``, and list what is unused."""
     names = [judge.name for judge in judges]
     passed = {name: value for name, value in options.items() if name not in (*Meant._fields, "workload")}
     model = options.get("model")

@@ -66,10 +66,7 @@ PLAIN = frozenset(MODELS) - {"multi-register", "versioned-register"}
 
 
 def renamed(history: History, names: Any) -> History:
-    """Rename client operations by the map ``names`` (old name -> new name, or None to drop those ops).
-
-    Raises ValueError if the map is malformed or names an operation that is not in the history.
-    """
+    """Rename client operations by ``names`` (None drops them). Raises ValueError for a bad map or absent name."""
     if not isinstance(names, Mapping) or not all(
         isinstance(one, str) and isinstance(other, str | None) for one, other in names.items()
     ):

@@ -35,10 +35,7 @@ def micro_ops(op: Op) -> list[MicroOp]:
 
 
 def outcome(invoke: Op, op: Op) -> list[MicroOp]:
-    """Return the micro-operations of a successful operation, given its invocation and its completion ``op``.
-
-    Reads take their value from the completion; non-transactional writes take it from the invocation.
-    """
+    """Return a success's micro-operations. Reads take values from ``op``, plain writes from the invocation."""
     plain = PLAIN.get(invoke.f)
     if invoke.f == "cas" or (plain not in (None, R) and not is_transaction(op.value)):
         return micro_ops(invoke)

@@ -10,10 +10,7 @@ from checkers.result import Result, Verdict
 
 
 class Online(Protocol):
-    """An online checker: it consumes the ops of a run in order, including those of the nemesis.
-
-    At any point, ``verdict`` equals what the batch checker called ``name`` would return for the ops so far.
-    """
+    """Consumes all ops in order, the nemesis's too. ``verdict`` always equals that of the batch checker ``name``."""
 
     name: str
 

@@ -66,10 +66,7 @@ def pair(history: History) -> Pairs:
 
 
 def _processes(history: History) -> tuple[Int64, int, int]:
-    """Prepare process ids for use as table indexes, renumbering them if they are sparse.
-
-    Returns (the id for each op, the largest id or 0 if they were renumbered, the required table size).
-    """
+    """Return (each op's process id, renumbered if sparse; the largest id, or 0 if renumbered; the table size)."""
     process = history.process
     high = int(process.max()) if len(process) else 0
     if high <= 4 * len(process) + 1024:

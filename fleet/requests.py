@@ -85,10 +85,7 @@ class Release(Request, frozen=True):
 
 
 class Add(Request, frozen=True):
-    """A request to add a task, which becomes ready once all tasks in ``after`` are done.
-
-    Adding a failed task again retries it; a non-empty ``what`` then replaces its description.
-    """
+    """Adds a task that is ready once ``after`` are done. A failed one is retried, with a new ``what`` if given."""
 
     name: Name
     what: str = ""

@@ -158,10 +158,7 @@ class Worker:
     def _wait_and_renew(
         self, process: subprocess.Popen[bytes], task: Claim, errors: IO[bytes], deadline: float
     ) -> int | str:
-        """Wait for ``process`` while renewing the task's lease and passing on ``errors``. Return the exit status.
-
-        If the lease is lost or the ``deadline`` passes, terminate the process and return why.
-        """
+        """Renew the lease and relay ``errors``. Return the exit status, or why lease or ``deadline`` killed it."""
         shown, renewed, why = 0, time.monotonic(), ""
         while not why:
             with suppress(subprocess.TimeoutExpired):

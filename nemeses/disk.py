@@ -1,7 +1,4 @@
-"""Disk faults: slow syncs, I/O errors, data corruption and disk loss.
-
-Raft and Tendermint are unsafe if a node forgets its votes, so ``lost`` is opt-in.
-"""
+"""Disk faults: slow syncs, I/O errors, corruption and loss. Loss is opt-in: forgotten votes break Raft and BFT."""
 
 from __future__ import annotations
 
@@ -97,10 +94,7 @@ def _trouble(fault: Fault) -> DiskTrouble:
 
 
 def evidence(before: NodeState, after: NodeState, damaged: int | None = None) -> dict[str, Any]:
-    """Return how a node's process and disk behaved during the fault, as evidence of its effect.
-
-    ``damaged``: how many bytes the fault changed or lost; None for faults that do not touch data.
-    """
+    """Return how a node's process and disk behaved. ``damaged``: bytes changed or lost; None if data is untouched."""
     entry = {
         "was_up": before.up,
         "incarnation_before": before.incarnation,
@@ -123,11 +117,7 @@ def evidence(before: NodeState, after: NodeState, damaged: int | None = None) ->
 
 
 def _failed(node: dict[str, Any], delay_us: int) -> bool:
-    """Return whether a disk fault had an observable effect on the node.
-
-    It did if the node started with corrupt or missing data, got an I/O error, or had its syncs slowed by at least
-    half of ``delay_us``.
-    """
+    """Return whether the node started on bad data, got an I/O error, or had syncs slowed by half of ``delay_us``."""
     if "damaged" in node:
         started = node["was_up"] and node["incarnation_after"] > node["incarnation_before"]
         return bool(started and node["damaged"] > 0)

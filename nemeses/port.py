@@ -47,10 +47,7 @@ class DiskTrouble(msgspec.Struct, frozen=True):
 
 
 class Damage(msgspec.Struct, frozen=True):
-    """A corruption of a node's disk: lost files, or damage to its largest file.
-
-    ``position_ppm`` is the offset of the damage, in millionths of the file's length.
-    """
+    """Lost files, or damage to a node's largest file at ``position_ppm`` millionths of its length."""
 
     how: str
     """``bit-flip``: one bit is changed; ``lost-sector``: 512 bytes are zero; ``truncated``: the file ends at

@@ -1,8 +1,4 @@
-"""Resolves a fault's symbolic target to concrete nodes at injection time.
-
-Random choices include only current cluster members and prefer running ones, since a fault on a dead node tests
-nothing.
-"""
+"""Resolves symbolic targets at injection. Random ones are members, preferably up: a dead one tests nothing."""
 
 from __future__ import annotations
 
@@ -17,10 +13,7 @@ from nemeses.port import FaultPort, NodeState
 
 
 class Resolved(msgspec.Struct, frozen=True):
-    """The concrete ``nodes`` selected for a fault's target, such as ``leader``, in cluster order.
-
-    ``states`` holds every node's state just before the selection, and ``detail`` records how it was made.
-    """
+    """A target's ``nodes`` in cluster order, all ``states`` just before their selection, and its ``detail``."""
 
     nodes: tuple[str, ...]
     states: dict[str, NodeState]

@@ -23,10 +23,7 @@ class Clock:
         self.offset_ns = self.rate_ppm = 0
 
     def set(self, offset_ns: int, rate_ppm: int) -> None:
-        """Set the wall clock ``offset_ns`` ahead of the machine's, and make both clocks drift by ``rate_ppm``.
-
-        Raises ValueError for a rate at which the clock would stop or run backwards.
-        """
+        """Set the wall clock's offset and both clocks' drift. Raises ValueError if they would stop or reverse."""
         if rate_ppm <= -MILLION:
             raise ValueError(f"rate_ppm must be larger than -{MILLION}")
         real = time.monotonic_ns()

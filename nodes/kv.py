@@ -82,10 +82,7 @@ def _malformed(body: Body) -> str | None:
 
 
 def unwritable(body: Body) -> str | None:
-    """Return why a request cannot be serialised, or None if it can.
-
-    Call this before any other check: even the ``repr`` of a field that is nested too deeply raises.
-    """
+    """Return why a request cannot be serialised, or None. Call it first: even ``repr`` fails on deep nesting."""
     try:
         text = _encode(body)
         _pack(body)
@@ -151,11 +148,7 @@ class KeyValue(Machine):
         return kind in READS
 
     def read(self, body: Body) -> Body:
-        """Serve a read-only request.
-
-        A ``read`` without a key returns the counter (or the set, if the counter is unused) and all broadcast
-        messages.
-        """
+        """Serve a read. Without a key, return the counter (the set, if that is unused) and all broadcasts."""
         if body["type"] != "read":
             return self._apply[body["type"]](body)
         if "key" not in body:

@@ -98,10 +98,7 @@ def lose_power(directory: Path, draws: Draws) -> int:
 
 
 def _lose(path: Path, synced: int, draws: Draws) -> int:
-    """Simulate a power loss for the bytes after offset ``synced``. Return the number of bytes lost.
-
-    Four outcomes are equally likely: losing all of them, a suffix, random sectors, or nothing.
-    """
+    """Lose all, a suffix, random sectors or none of the bytes after ``synced``, at even odds. Return how many."""
     length = path.stat().st_size
     fate = draws.between(0, 3) if length > synced else 3
     if fate == 2:

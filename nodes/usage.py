@@ -1,7 +1,4 @@
-"""Measures a node's memory, log and network use for the ``usage`` trace event (docs/formats.md).
-
-The event is emitted about once a second, and less often as the node's state and uptime grow.
-"""
+"""Measures memory, log and network use for ``usage`` events: once a second, less often as state and uptime grow."""
 
 from __future__ import annotations
 

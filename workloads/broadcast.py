@@ -16,8 +16,6 @@ OPTIONS = (READ_PERCENT,)
 
 
 class BroadcastClient:
-    """A client for the broadcast workload."""
-
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         if op.f == "read":
             return ok(op, node, field(await call(node, {"type": "read"}), "messages", Elements) or [])

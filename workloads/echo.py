@@ -12,8 +12,6 @@ from workloads.replies import field, ok
 
 
 class EchoClient:
-    """A client for the echo workload."""
-
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         return ok(op, node, field(await call(node, {"type": "echo", "echo": op.value}), "echo"))
 

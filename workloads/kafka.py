@@ -1,7 +1,4 @@
-"""Logs of messages (Maelstrom's kafka): clients send messages to keys, poll them in order, and commit offsets.
-
-Each thread resumes polling every key from its last offset, so it eventually sees every message.
-"""
+"""Message logs (Maelstrom's kafka): send, poll in order, commit. Threads resume at their offsets, so see all."""
 
 from __future__ import annotations
 

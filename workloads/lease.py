@@ -28,8 +28,6 @@ OPTIONS = (
 
 
 class LeaseClient:
-    """A client that requests leases."""
-
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         reply = await call(node, {"type": op.f, "key": op.key, "owner": owner(op), **fields(op.value)})
         if op.f != "grant":

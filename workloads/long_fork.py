@@ -59,10 +59,7 @@ class Forks(msgspec.Struct, frozen=True):
 
 
 class Sweep(msgspec.Struct, frozen=True):
-    """A generator that reads consecutive groups of keys until it finds a group with no values.
-
-    Each operation writes at most one key, so the number of operations in the run also bounds the scan.
-    """
+    """Reads groups of keys until one is empty. Operations write one key at most, so their number bounds the scan."""
 
     group: int
     first: int = 0

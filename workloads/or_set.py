@@ -70,9 +70,7 @@ class RemovedElement(msgspec.Struct, frozen=True):
 
 
 class Mix(msgspec.Struct, frozen=True):
-    """The generator of adds, removes and reads. ``last_seen`` pairs each node with the elements last observed
-    there. ``sets`` is the number of named sets, or 0 for one set without a name.
-    """
+    """Generates adds, removes and reads on ``sets`` named sets (0: one unnamed). ``last_seen``: elements by node."""
 
     read_percent: int
     remove_percent: int

@@ -73,10 +73,7 @@ def generator(options: dict[str, Any]) -> Gen:
 
 
 def final(options: dict[str, Any]) -> Gen:
-    """Return the final phase, in which each client thread reads keys 0, 1, 2, ...
-
-    Deleted keys leave gaps, so the scan stops only after many consecutive missing keys.
-    """
+    """Return the final phase: each thread reads keys 0, 1, ... until many are missing, as deletions leave gaps."""
     o = resolve("store", OPTIONS, options)
     return sweep(lambda key: ("get", key, None), lambda op: op.value is not None, 4 * o["keys"])
 

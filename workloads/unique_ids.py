@@ -12,8 +12,6 @@ from workloads.replies import field, ok
 
 
 class UniqueIdsClient:
-    """A client for the unique-ids workload."""
-
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         return ok(op, node, field(await call(node, {"type": "generate"}), "id"))
 

@@ -182,11 +182,7 @@ class Accountability(HonestChecker):
         )
 
     def _check_valid_rounds(self, height: int, heard: Heard, least: int) -> None:
-        """Report prevotes that rely on a quorum that never existed.
-
-        Such a prevote claims that a quorum prevoted the same value in an earlier round, but fewer than ``least``
-        members really did.
-        """
+        """Report prevotes that claim an earlier quorum for their value, which fewer than ``least`` prevoted."""
         for stmt, by in heard.items():
             if stmt.kind != "prevote" or stmt.valid_round < 0 or stmt.by not in by:
                 continue

@@ -43,7 +43,6 @@ class Chain(msgspec.Struct):
         return is_signed(key, text, said.signature)
 
     def is_signed_request(self, client: str, msg_id: int, body: dict[str, Any], signature: str) -> bool:
-        """Return whether a client signed this request."""
         request = canonical([client, msg_id, body]).decode()
         return is_signed(self.clients, f"splitbrain-bft/1 {self.chain} request {request}", signature)
 

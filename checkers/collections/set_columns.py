@@ -219,7 +219,6 @@ class Sets:
     # --- explanations ---------------------------------------------------------------------------------------
 
     def has(self, read: int, element: int) -> bool:
-        """Return whether a read has an element."""
         return bool((self.items[self.start[read] : self.start[read + 1]] == element).any())
 
     def element(self, number: int) -> Element:

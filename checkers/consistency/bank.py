@@ -153,10 +153,7 @@ def _same(total: Any, other: Any) -> bool:
 
 
 def _balances(op: Op, order: list[str]) -> dict[str, Any] | None:
-    """Return the balances that a read returned, by account, or None if ``op`` is a transaction that writes.
-
-    ``order`` supplies the account names if the read returned a bare list of balances.
-    """
+    """Return a read's balances by account (named by ``order`` for a bare list); None for a writing transaction."""
     value = op.value
     if isinstance(value, dict):
         return {str(account): balance for account, balance in value.items()}

@@ -53,11 +53,7 @@ class _Lease(msgspec.Struct, gc=False):
 
 
 class _Binding(msgspec.Struct, eq=False):
-    """A written value that expires together with ``lease``.
-
-    ``done`` is the write's completion, or its invocation until the write succeeds. ``end`` is the completion's
-    position in the history.
-    """
+    """A value that expires with ``lease``. ``done``: its write's success (at position ``end``), else invocation."""
 
     value: Hashable
     lease: _Lease

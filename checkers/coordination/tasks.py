@@ -64,11 +64,7 @@ BACKOFF_GROWTH = 64
 
 
 class _Claim(msgspec.Struct, eq=False):
-    """A successful claim of a task.
-
-    ``end`` is the history position of its completion. ``begin`` is the time of the claim or its latest renewal, and
-    ``lease`` the duration requested then, both in ns.
-    """
+    """A claim that succeeded at position ``end``. ``begin`` and ``lease`` (ns) are those of its latest renewal."""
 
     token: int
     invoke: Op
@@ -156,9 +152,7 @@ class _FaultFreeClock:
 
 
 class _ServiceClock:
-    """A lower bound on the time for which a cluster has served: fault-free time, plus the gaps of at most ``gap`` ns
-    between acknowledged writes under faults.
-    """
+    """A lower bound on service time: fault-free time, plus gaps up to ``gap`` ns between acknowledged writes."""
 
     def __init__(self, fault_free: _FaultFreeClock, gap: int) -> None:
         self._fault_free, self._gap = fault_free, gap
@@ -318,7 +312,6 @@ class Tasks(Running):
             self._record_claim(task, claim, begin)
 
     def _record_claim(self, task: _Task, claim: _Claim, begin: int) -> None:
-        """Check a successful claim for anomalies and record it."""
         last = task.last
         given = f"{who(claim.done)} claimed the task at {seconds(claim.done.time)} with token {claim.token}"
         self._check_claim_order(task, claim, begin, given)

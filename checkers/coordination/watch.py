@@ -205,9 +205,7 @@ class Watch(Running):
         self._report_unexplained_events(change)
 
     def _report_unexplained_events(self, change: _Change) -> None:
-        """Report the watch events for ``change`` that match no acknowledged write as ``phantom-event``, unless a
-        write that is in progress or has an unknown outcome could have caused them.
-        """
+        """Report ``phantom-event`` for events of ``change`` that no acknowledged or undecided write explains."""
         if self._possible.get(change):
             return
         for revision, index, name in self._unexplained.pop(change, ()):

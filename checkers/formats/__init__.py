@@ -162,10 +162,7 @@ def _normalize(history: History, fields: Fields, meant: Meant, *, register: bool
 
 
 def translated(history: History, meant: Meant) -> History:
-    """Rename functions, split keys from values and convert numbers according to the user's options in ``meant``.
-
-    Raises ValueError with a one-line message if the options do not match the history.
-    """
+    """Rename functions, split off keys and convert numbers as ``meant``. Raises ValueError if that does not fit."""
     if meant.names is not None:
         from checkers.functions import renamed  # noqa: PLC0415 (it needs numpy)
 

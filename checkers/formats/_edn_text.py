@@ -153,7 +153,6 @@ class _Reader:
         return items
 
     def values(self) -> Iterator[Any]:
-        """Yield all values."""
         while (lexeme := self.lexeme()) is not None:
             if lexeme == "#_":
                 self._discard(0)

@@ -85,11 +85,7 @@ def take(form: Any, rows: Rows) -> None:
 
 
 def eased(form: dict[str, Any]) -> dict[str, Any]:
-    """Normalise a third-party op in place, and return it.
-
-    Lowercases ``type``, converts ``node`` to a string, and converts whole floats in ``index``, ``time`` and
-    ``process`` to integers.
-    """
+    """Normalise an op in place: lowercase ``type``, string ``node``, integer ``index``, ``time`` and ``process``."""
     kind = form.get("type")
     if isinstance(kind, str):
         form["type"] = kind.strip().lower()

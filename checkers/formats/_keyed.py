@@ -22,11 +22,7 @@ TOGETHER = "values are read as lists; the option `keys=true` reads each value as
 
 
 class _Parts(NamedTuple):
-    """Per-op arrays that describe list values.
-
-    ``size`` is the length of the list (0 for other values), ``place`` its offset in ``History.pool``, and ``first``
-    and ``second`` are its first two items.
-    """
+    """Per op: its list's ``size`` (0 for other values), ``place`` in ``History.pool``, and first two items."""
 
     size: Array
     place: Array

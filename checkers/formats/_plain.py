@@ -82,10 +82,7 @@ def _copy(source: IO[bytes], scratch: Path, path: Path) -> Path:
 
 
 def _pieces(source: IO[bytes], path: Path) -> Iterator[bytes]:
-    """Yield the content of a file. Raises MalformedHistoryError as soon as a line is longer than ``OP_BYTES_MAX``.
-
-    A JSON or EDN list may have all its ops on one line, so there the limit is that of each op.
-    """
+    """Yield a file's content. Raises MalformedHistoryError once a line, or a list's op, exceeds ``OP_BYTES_MAX``."""
     piece = source.read(PIECE_BYTES)
     is_binary = piece.startswith((ZIP, *DECOMPRESSORS))
     is_list = unmarked(piece).replace(b"\0", b"").lstrip(b" \t\r\n\xff\xfe")[:1] in (

@@ -223,10 +223,7 @@ class Rows:
         raise MalformedHistoryError(f"{value!r:.40} cannot be stored in a history; expected a JSON value")
 
     def _put(self, value: Any, kinds: list[int], words: list[int], base: int, depth: int) -> tuple[int, int]:
-        """Encode a value like ``put``, but buffer its nested items in ``kinds`` (type tags) and ``words`` (payloads).
-
-        The caller copies both lists into the pool of nested values at offset ``base``.
-        """
+        """Like ``put``, but buffer nested items in ``kinds`` and ``words``, for the caller to pool at ``base``."""
         if not isinstance(value, (list, dict)):
             return self._scalar(value)
         if depth >= DEPTH_MAX:

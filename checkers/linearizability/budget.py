@@ -27,10 +27,7 @@ class BudgetExceededError(Exception):
 
 
 class Budget:
-    """Limits on a search's time, memory and number of explored states ("configurations").
-
-    The search reports its work by calling ``charge``. Once a limit is exceeded, ``spent`` says which.
-    """
+    """Limits on a search's time, memory and explored states, fed by ``charge``. ``spent`` names the exceeded one."""
 
     def __init__(self, seconds: float, megabytes: float, configurations_max: int | None = None) -> None:
         self.configurations_max = configurations_max
@@ -103,10 +100,7 @@ class Allowance:
         self._explored = 0
 
     def look(self, explored: int, held: int) -> int:
-        """Charge the budget for a search that has visited ``explored`` states in total and uses ``held`` bytes.
-
-        Returns how many more states it may visit before calling again. Raises BudgetExceededError.
-        """
+        """Charge total states and bytes. Return the states allowed until next time, or raise BudgetExceededError."""
         budget = self._budget
         if self.search is not None:
             key = self.search.current

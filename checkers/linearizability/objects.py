@@ -242,11 +242,7 @@ _NO_NAMES = np.zeros(0, np.int32)
 
 
 def _by_key(mixed: Objects, codes: Int64, keys: int, kept: Int8) -> Objects:
-    """Regroup the operations in ``mixed`` by key.
-
-    ``codes`` holds the key id of every operation in the history, including failed ones. The mask ``kept`` marks which
-    of those operations are in ``mixed``.
-    """
+    """Regroup ``mixed`` by key. ``codes`` has all operations' key ids, and ``kept`` marks those in ``mixed``."""
     m = len(mixed.begin)
     start = np.empty(keys + 1, np.int64)
     begin, end, done = np.empty(m, np.int64), np.empty(m, np.int64), np.empty(m, np.int64)
@@ -269,10 +265,7 @@ def _by_key(mixed: Objects, codes: Int64, keys: int, kept: Int8) -> Objects:
 
 
 def _refusals(history: History, model: Model, pairs: Pairs) -> tuple[Int32, list[str]]:
-    """Rename operations whose precondition failed, such as ``cas`` to ``refused cas``, so the model can check them.
-
-    Returns each operation's new name index (-1 if unchanged), and the extended list of names.
-    """
+    """Rename failed preconditions, as in ``refused cas``. Return new name indexes (-1: unchanged) and all names."""
     fs = list(history.fs)
     f = history.f[pairs.begin]
     renamed = np.full(len(f), NONE, np.int32)

@@ -12,9 +12,7 @@ from checkers.linearizability.objects import Objects, flat
 
 
 def groups(objects: Objects, position: int) -> Groups:
-    """Prepare one register's history, up to ``position``, for minimization: return its operations, latest first, and
-    a function that builds a checkable sub-history from any subset of them.
-    """
+    """Return a register's operations up to ``position``, latest first, and a builder of sub-histories from them."""
     effects = objects.effects
     found = kernel.Parts()
     found.load(

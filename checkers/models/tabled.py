@@ -1,8 +1,4 @@
-"""Builds a model from a table that has one function for each operation.
-
-Such a function takes (state, invoked, completed, known), as a model's step does, and returns the next state or
-INCONSISTENT.
-"""
+"""Builds a model from a step per operation: (state, invoked, completed, known) -> next state or INCONSISTENT."""
 
 from __future__ import annotations
 

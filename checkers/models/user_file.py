@@ -7,7 +7,6 @@ from splitbrain_loader import UserFileError, load
 
 
 def is_in_file(name: str) -> bool:
-    """Return whether a name refers to a model in a file."""
     return name.partition(":")[0].endswith(".py")
 
 

@@ -190,10 +190,7 @@ MULTI_REGISTER = multi_register()
 
 
 def beginning(model: Model, initial: Any) -> Model:
-    """Return a copy of a built-in model of registers in which every register begins with the value ``initial``.
-
-    Raises ModelError for any other model, or if the value is not an integer or a string.
-    """
+    """Return a built-in register model that starts at ``initial``, an integer or string. Else raises ModelError."""
     if type(initial) not in (int, str):
         raise ModelError(f"option `initial`: expected an integer or a string, got {initial!r:.40}")
     if model is MULTI_REGISTER:

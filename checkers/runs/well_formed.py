@@ -1,8 +1,4 @@
-"""Is this a well-formed history? ("well-formed")
-
-All other checkers rely on these rules. A history that breaks one says nothing about the system that made it, so the
-verdict is unknown, never invalid.
-"""
+"""The checker ``well-formed``: rules that all others rely on. A breach blames no system, so it gives unknown."""
 
 from __future__ import annotations
 

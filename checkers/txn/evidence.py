@@ -38,10 +38,7 @@ SETTLED_MAX = 1_000_000
 
 
 class Source(NamedTuple):
-    """A rule for inferring version order, identified by its option ``name``, such as ``wfr_keys``.
-
-    ``assumed`` is true if the user enabled it, and false if the consistency model implies it.
-    """
+    """A rule for version order, by option ``name``. ``assumed``: enabled by the user, not implied by the model."""
 
     name: str
     assumed: bool

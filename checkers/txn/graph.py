@@ -167,10 +167,7 @@ def _slots(txns: Spans) -> Int32:
 
 
 def successive(slot: Int32) -> tuple[Int32, Int32]:
-    """Return the process-order edges as (sources, targets): each links a transaction to the next one of its process.
-
-    ``slot`` holds each transaction's process id. Transactions with the id -1 are skipped.
-    """
+    """Return process-order edges as (sources, targets). ``slot`` has each transaction's process; -1 skips it."""
     # Use int16 if possible, because numpy then uses a linear-time radix sort.
     narrow = slot.astype(np.int16) if len(slot) and int(slot.max()) < 1 << 15 else slot
     order = np.argsort(narrow, kind="stable").astype(np.int32)

@@ -64,10 +64,7 @@ class Past(NamedTuple):
 
     @classmethod
     def of(cls, reads_from: ReadsFrom, slot: Int32) -> Past | None:
-        """Compute the vector clocks, or return None if they would need too much memory.
-
-        ``reads_from`` is the reads-from relation and ``slot`` each transaction's process. Causality must be acyclic.
-        """
+        """Compute vector clocks of acyclic causality; None if too large. ``slot``: each transaction's process."""
         happened = slot >= 0
         names, numbers = np.unique(slot[happened], return_inverse=True)
         width, txns = len(names), len(slot)
@@ -147,10 +144,7 @@ class Past(NamedTuple):
 
 
 def pairs(find: Callable[[Int32, Int64], int]) -> tuple[Int32, Int64]:
-    """Allocate two arrays, have ``find(writers, reads)`` fill them, and return them.
-
-    ``find`` must return the number of entries that it needs. It is first called with empty arrays to get that number.
-    """
+    """Return two arrays filled by ``find(writers, reads)``, first called with empty ones to return their size."""
     count = find(np.empty(0, np.int32), np.empty(0, np.int64))
     writer, read = np.empty(count, np.int32), np.empty(count, np.int64)
     find(writer, read)

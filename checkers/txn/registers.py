@@ -63,10 +63,7 @@ class Registers(NamedTuple):
 
 
 def registers(micro: Micro, initial: Any = None, *, contradictions: bool = False) -> Registers:
-    """Find all versions of all keys. ``initial`` is the value of a key that was never written.
-
-    With ``contradictions``, reads that contradict their own transaction also produce dependency edges.
-    """
+    """Find all versions; unwritten keys hold ``initial``. With ``contradictions``, inconsistent reads give edges."""
     m, keys = len(micro.f), micro.keys
     did, words, unwritten = (micro.txn, micro.f, micro.key), _words(micro), _initial(micro, initial)
     known, aborted = micro.known.astype(np.uint8), (micro.outcome == FAIL).astype(np.uint8)

@@ -78,10 +78,7 @@ class RwRegister:
 
 
 def judge(checker: str, micro: Micro, options: Mapping[str, Any], *, converging: bool = True) -> Result:
-    """Check register transactions against ``options["model"]``, and report the result under the name ``checker``.
-
-    If ``converging`` is false, replicas may order concurrent writes differently.
-    """
+    """Check register transactions, as ``checker``. Unless ``converging``, replicas may order writes differently."""
     model = known(str(options.get("model") or DEFAULT))
     model = model if micro.history.is_timed else without_real_time(model)
     forbidden = FORBIDDEN[model]
@@ -116,11 +113,7 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any], *, converging:
 
 
 def _weighable(found: Registers) -> tuple[list[Read], dict[int, list[int]]]:
-    """Collect the input for ``weigh``, which infers additional dependency edges.
-
-    Returns the reads that saw another transaction's committed write, and a map from each key to the transactions that
-    wrote it.
-    """
+    """Return, for ``weigh``, the reads of other transactions' committed writes, and the writers of each key."""
     micro = found.micro
     final = found.ordered.copy()
     final[: micro.keys] = False

@@ -43,9 +43,7 @@ FRACTURED, CAUSALITY = "fractured-read", "causality-violation"
 
 
 class Visibility:
-    """A detector of fractured reads and causality violations. ``reasons`` supplies the explanations for ordinary
-    dependency edges in the reported cycles.
-    """
+    """Detects fractured reads and causality violations. ``reasons`` explains the ordinary edges of their cycles."""
 
     _reads_from: ReadsFrom
 
@@ -162,9 +160,7 @@ class Visibility:
         return Cycle(name, [missed, *path])
 
     def _fractured(self) -> tuple[Int32, Int64]:
-        """Return (writer, read) pairs in which the read missed a write, although its transaction saw another write by
-        the same writer.
-        """
+        """Return (writer, read) pairs where the read missed a write, though its transaction saw another of them."""
         micro, reads_from = self._micro, self._reads_from
         writes = np.searchsorted(micro.txn[reads_from.writes], np.arange(len(micro) + 1)).astype(np.int64)
         return pairs(

@@ -223,10 +223,7 @@ class DaskCluster:
         self._client.close()
 
     def capacity(self) -> int:
-        """Return the maximum number of tasks in flight: one per worker thread, plus a small backlog.
-
-        The result is at least 1, so that a task is already queued when the first worker joins.
-        """
+        """Return how many tasks may be in flight: one per thread plus a backlog, and one even before any worker."""
         with self._connected():
             threads: int = sum(self._client.nthreads().values())
         return min(threads + threads // AHEAD + 1, self._runs or threads + AHEAD)

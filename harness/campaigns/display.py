@@ -24,7 +24,6 @@ COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
 
 
 def run_line(entry: Entry) -> str:
-    """Describe one run on one line."""
     what = [
         entry.group and f"{entry.group}:",
         entry.system,

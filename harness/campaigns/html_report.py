@@ -119,11 +119,7 @@ def _list(v: Any) -> list[Any]:
 
 
 def _expected(run: dict[str, Any], caught: AbstractSet[Any]) -> bool:
-    """Return whether a run had the expected verdict.
-
-    ``caught`` holds the cells (configurations run with several seeds) in which some seed detected the planted bug.
-    All runs of such a cell count as expected.
-    """
+    """Return whether the verdict was expected, as any is in a ``caught`` cell, where some seed found the bug."""
     if run.get("failed"):
         return False
     return run.get("cell") in caught if run.get("expect") == "invalid" else run.get("verdict") == "valid"

@@ -144,10 +144,7 @@ def in_words(found: Recovery) -> list[str]:
 
 
 def _simulated_s(subject: Subject) -> float | None:
-    """Return the longest outage in a simulated run, in seconds; None on failure.
-
-    The run kills the leader (or a random node), then isolates the leader, then restarts all nodes at once.
-    """
+    """Return the longest simulated outage (s) after a leader's kill, its isolation and a full restart, or None."""
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     able = environment_of(subject).faults(subject)

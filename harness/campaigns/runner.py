@@ -43,8 +43,6 @@ STARVED = "-starved"
 
 
 class Progress(Protocol):
-    """A display of a campaign's progress."""
-
     def begin(self, name: str, total: int, done: Sequence[Entry]) -> None: ...
     def started(self, folder: str) -> None:
         """Report that a run has started. ``folder`` is its path relative to the campaign folder."""

@@ -93,10 +93,7 @@ def check_report_path(path: Path) -> None:
 
 
 def ruled_out(results: Sequence[Result]) -> dict[str, list[str]]:
-    """Return the consistency models that the history violates.
-
-    As in Elle, ``not`` lists the weakest violated models, and ``also_not`` the stronger ones that imply them.
-    """
+    """Return the violated models as in Elle: the weakest in ``not``, and the stronger ones in ``also_not``."""
     found = [r.coverage for r in results if "not" in r.coverage]
     return {
         name: list(dict.fromkeys(m for c in found for m in c[name])) for name in ("not", "also_not") if found

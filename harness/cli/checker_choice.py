@@ -302,7 +302,6 @@ def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[s
 
 
 def is_traced(name: str) -> bool:
-    """Return whether the checker needs a trace."""
     try:
         found = registry.create(name)
     except registry.UnknownCheckerError:

@@ -34,10 +34,7 @@ def load(
 
 @contextmanager
 def opened(history: Path, form: str) -> Iterator[tuple[Path, Callable[[formats.Meant], History]]]:
-    """Yield the path of a history's file, and a function that reads it with given options.
-
-    Turns the errors of reading, also those raised within the block, into UsageError.
-    """
+    """Yield a history's path and a reader of it. Read errors, also within the block, become UsageError."""
     if history == Path("-"):
         history = Path("/dev/stdin")
     path = history / HISTORY if history.is_dir() else history

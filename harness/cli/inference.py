@@ -99,7 +99,6 @@ def with_transactions(ops: History) -> History:
 
 
 def without_watches(ops: History) -> History:
-    """Return the history without its ``watch`` operations."""
     return ops.rows(ops.f != ops.code_of(WATCH))
 
 
@@ -148,10 +147,7 @@ def workload_of(path: Path, ops: History) -> str:
 
 
 def final_from(path: Path) -> int | None:
-    """Return the index of the first operation marked ``:final? true`` in an EDN history file, or None.
-
-    Maelstrom uses this mark for the final reads of its counter workloads.
-    """
+    """Return the index of an EDN file's first ``:final? true`` op (Maelstrom's final counter reads), or None."""
     if not path.is_file() or not path.stat().st_size:
         return None
     with path.open("rb") as file, mmap(file.fileno(), 0, access=ACCESS_READ) as text:
@@ -197,10 +193,7 @@ def writes(ops: History) -> str:
 
 
 def _first_micro_op(ops: History, fs: tuple[str, ...], besides: str = "") -> str:
-    """Return the name of the first micro-operation, such as ``r`` or ``append``, or "" if there is none.
-
-    Only operations named in ``fs`` are searched, and micro-operations named ``besides`` are skipped.
-    """
+    """Return the name of the first micro-operation not in ``besides``, among the operations ``fs``; or ""."""
     wanted = np.isin(ops.f, [ops.code_of(f) for f in fs]) & (ops.type == INVOKE) & (ops.value.kind == LIST)
     for at in np.flatnonzero(wanted).tolist():
         for micro in ops[at].value:

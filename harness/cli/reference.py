@@ -1,7 +1,4 @@
-"""Explains faults, checkers and workloads from their own declarations, in a terminal or as Markdown.
-
-The reference pages in docs/ are made from this (``make reference``).
-"""
+"""Explains faults, checkers and workloads from their declarations, in a terminal or for ``make reference``."""
 
 from __future__ import annotations
 
@@ -110,7 +107,6 @@ def _conditions(shape: Shape) -> str:
 
 
 def checker(name: str) -> Explanation:
-    """Explain a checker."""
     about = checkers.describe(name)
     options = [
         (f"`{o.name}`", o.meaning, o.type.what, "" if o.default is None else f"`{json.dumps(o.default)}`")
@@ -140,7 +136,6 @@ def _plain(about: Description) -> list[AnomalyType]:
 
 
 def workload(name: str) -> Explanation:
-    """Explain a workload."""
     found = workloads.get(name)
     options = [(f"`{o.name}`", o.doc, f"{o.low:,} to {o.high:,}", o.described_default) for o in found.options]
     aliases = [alias for alias, meant in workloads.ALIASES.items() if meant == found.name]

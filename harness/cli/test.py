@@ -287,10 +287,7 @@ def load_schedule(path: Path, spec: RunSpec) -> Schedule:
 
 @contextmanager
 def progress_reporter(spec: RunSpec, quiet_s: float = 0.0) -> Iterator[Callable[[int, int], None] | None]:
-    """Yield a callback that shows a run's progress: a status line on a terminal, else periodic lines.
-
-    Yields None for simulated runs, which finish too quickly to need it.
-    """
+    """Yield a callback that shows progress, live or in periodic lines; None for simulated runs, which are quick."""
     screen = console()
     if spec.simulated:
         yield None

@@ -49,10 +49,7 @@ def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]
 
 
 def checker_lines(results: Sequence[Result], printed: Sequence[str] = ()) -> Iterator[tuple[str, str]]:
-    """Yield a line for each checker, followed by its first anomalies. Each line comes with its style.
-
-    An explanation that is already in the ``printed`` lines is not repeated.
-    """
+    """Yield (line, style) for each checker and its first anomalies, without explanations already ``printed``."""
     above = "\n".join(printed).lower()
     explained: set[str] = set()
     for result in results:

@@ -110,10 +110,7 @@ class Comparison(msgspec.Struct, kw_only=True):
 
 
 class _Matched(msgspec.Struct):
-    """The runs of two campaigns, grouped for statistical comparison.
-
-    Parallel lists give each run's campaign (``side``, 0 or 1), group number (``block``) and configuration (``kind``).
-    """
+    """Two campaigns' runs, as lists of each one's ``side`` (0 or 1), ``block`` and configuration (``kind``)."""
 
     runs: list[Measured] = []
     side: list[int] = []

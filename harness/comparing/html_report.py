@@ -54,10 +54,7 @@ def _row(answer: Answer, tolerance: float, edge: float) -> dict[str, Any]:
 
 
 def _bar(answer: Answer, edge: float) -> tuple[float, float, float] | None:
-    """Lay out a confidence interval: return (left, width, position of the estimate) in percent of the chart's width.
-
-    The axis shows ratios from 1/``edge`` to ``edge``. Return None if there is no estimate.
-    """
+    """Return an interval's (left, width, estimate) in percent of an axis from 1/``edge`` to ``edge``, or None."""
     if answer.change is None:
         return None
     low = 0.0 if answer.low is None else _axis_percent(math.log1p(answer.low), edge)

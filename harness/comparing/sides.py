@@ -1,7 +1,4 @@
-"""Loads one side of a comparison: the runs of a campaign, optionally filtered by a setting.
-
-Metrics come from the campaign's journal and each run's ``results.json``; histories are not read.
-"""
+"""Loads one side of a comparison from a campaign's journal and its runs' ``results.json``, without the histories."""
 
 from __future__ import annotations
 
@@ -77,10 +74,7 @@ _RESULTS = msgspec.json.Decoder(_Results)
 
 
 def side(store: Store, text: str) -> Side:
-    """Load the runs selected by ``text``: ``campaign``, or ``campaign:field=value`` to filter by a setting.
-
-    Raises UsageError if there is no such campaign, or if no run fits.
-    """
+    """Load the runs of ``campaign`` or ``campaign:field=value``. Raises UsageError if there are none."""
     choice = _CHOICE.fullmatch(text)
     folder = campaign_folder(store, choice["campaign"] if choice else text)
     _, journal = read_journal(folder)

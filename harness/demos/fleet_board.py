@@ -45,10 +45,7 @@ CHANGES_MAX = 10_000
 
 
 class Scenario:
-    """Worker processes on a running fleet, and a sequence of faults to inject while they work.
-
-    Each fault is a method that returns whether it could be injected; if not, it is tried again.
-    """
+    """Workers on a running fleet, and faults to inject meanwhile: methods that are retried until they return True."""
 
     def __init__(self, folder: Path) -> None:
         self.local = Local(folder)

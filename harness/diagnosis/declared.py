@@ -1,7 +1,4 @@
-"""Looks up what checkers declare about their guarantees and anomalies, given only their results.
-
-A third-party checker's code is never loaded for this. Its declarations are stored in its results.
-"""
+"""Looks up checkers' declarations from their results, which store them, so that no third-party code is loaded."""
 
 from __future__ import annotations
 

@@ -219,10 +219,7 @@ def _times(
 
 
 def _caused_and_observed(anomaly: Anomaly, ordered: Sequence[Operation], stop: int) -> tuple[int, int]:
-    """Return two times in ns: when the anomaly was caused, and when a client first observed it.
-
-    For lost data, the first is the time at which the write was acknowledged.
-    """
+    """Return when the anomaly was caused (for lost data, acknowledged) and when a client first saw it, in ns."""
     if anomaly.type in LOSSES and len(ordered) > 1:
         known, *later = _from_first_success(ordered)
         return end_time(known), later[0].invoke.time if later else stop
@@ -240,10 +237,7 @@ def _from_first_success(ordered: Sequence[Operation]) -> Sequence[Operation]:
 
 
 def _wrong_operation(anomaly: Anomaly, ordered: Sequence[Operation]) -> Operation | None:
-    """Return the operation that got an incorrect response, or None if it cannot be identified.
-
-    For a dependency cycle, return the transaction that failed to observe a write, provided there is exactly one.
-    """
+    """Return the operation with the wrong response (in a cycle, the only one that missed a write), or None."""
     named = [anomaly.data.get("op"), *_writer_and_reader(anomaly)[-1:]]
     cycle = anomaly.data.get("cycle")
     if isinstance(cycle, list) and all(isinstance(step, dict) for step in cycle):

@@ -23,11 +23,7 @@ ENDS = ("killed", "power_lost", "panic")
 
 
 class Tenure(NamedTuple):
-    """A period during which one node was leader.
-
-    ``stop`` is -1 if it lasted until the end of the run. ``events`` holds the indexes of the trace events that
-    began and ended it.
-    """
+    """A node's time as leader (``stop`` -1: to the end), with the indexes of its first and last trace ``events``."""
 
     node: str
     term: int

@@ -42,11 +42,7 @@ class Chosen(NamedTuple):
 
 
 class Operations:
-    """All operations of a history, in invocation order.
-
-    ``begin[i]`` and ``end[i]`` are the history positions of operation i's invocation and completion. ``end[i]`` is -1
-    if it never completed.
-    """
+    """Operations in invocation order, with the history positions ``begin`` and ``end`` (-1 if never completed)."""
 
     def __init__(self, history: History) -> None:
         self.history = history

@@ -33,10 +33,7 @@ UNREACHED_MAX = 12
 
 
 def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -> list[str]:
-    """Return summary lines: verdict counts, each kind of failure and of unknown, and what was and was not covered.
-
-    With ``together``, the first line counts both long and short runs.
-    """
+    """Summarize verdicts, kinds of failure and unknown, and coverage. ``together`` counts short runs in line one."""
     short = reached.short or ShortRuns()
     long = [entry for entry in entries if entry.group != SHORT]
     total = figures(long)

@@ -1,7 +1,4 @@
-"""Executes a batch of short runs in memory, and returns their totals and those that failed.
-
-A short run is an ordinary run of the simulator that writes no files. The hunt repeats a failed one with files.
-"""
+"""Executes short runs, which are simulated without files, and returns totals and failures to repeat with files."""
 
 from __future__ import annotations
 

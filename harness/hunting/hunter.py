@@ -80,10 +80,7 @@ class Bounds(msgspec.Struct, frozen=True):
 
 
 class Hunter(CampaignRunner):
-    """A campaign runner that generates random runs with consecutive seeds, starting at ``seed``.
-
-    ``stated`` names the settings that the user fixed, which are not randomized.
-    """
+    """Runs random runs with consecutive seeds from ``seed``, except for the settings that the user ``stated``."""
 
     def __init__(
         self,

@@ -1,7 +1,4 @@
-"""Derives a short run from an earlier one by adding faults at a moment that occurred in it.
-
-The simulation is deterministic, so the new run repeats the old one up to that moment, and the faults meet it.
-"""
+"""Derives a short run by adding faults at a moment of an earlier one, which it repeats exactly until then."""
 
 from __future__ import annotations
 
@@ -99,10 +96,7 @@ def _ended_by(fault: Fault, end_ms: int) -> Fault:
 
 
 class _At:
-    """A builder of faults that start at one moment of ``node``, in the millisecond ``ms`` of the main phase.
-
-    Each action returns its faults; none if it does not fit this moment.
-    """
+    """Builds faults at one moment of ``node``, ``ms`` into the main phase. An action that does not fit gives none."""
 
     def __init__(self, space: SearchSpace, start: Start, draws: Stream) -> None:
         self.spec = start.spec()

@@ -35,10 +35,7 @@ Situation = tuple[Any, ...]
 
 
 class Moment(msgspec.Struct, frozen=True, gc=False):
-    """A time at which a node acted. ``message`` is the tag of what it sent, if the moment is a message.
-
-    ``members`` are the voters, as far as the node has reported them.
-    """
+    """A time at which a node acted, with the tag of any ``message`` sent and the voters (``members``) it reported."""
 
     time_ns: int
     node: str

@@ -72,7 +72,6 @@ def _is_stray(pid: int, mark: str, network: str) -> bool:
 
 
 def _is_descendant(pid: int) -> bool:
-    """Return whether a process descends from this one."""
     while pid > 1:
         if pid == os.getpid():
             return True

@@ -65,10 +65,7 @@ def by_relevance(faults: Sequence[Fault]) -> list[Fault]:
 
 
 def kinds(incidents: Sequence[Incident]) -> list[list[Incident]]:
-    """Group similar anomalies. Groups are in the order of their first anomaly.
-
-    A checker explains only a few of many anomalies. Those without an explanation join the first group of their type.
-    """
+    """Group similar anomalies, in order of appearance. Unexplained ones join the first group of their type."""
     found: dict[tuple[str, str, str], list[Incident]] = {}
     first: dict[tuple[str, str], str] = {}
     for incident in incidents:

@@ -61,10 +61,7 @@ def _deltas(numbers: Int64) -> Int64:
 def pack(
     chosen: Chosen, rows: Mapping[str, int], extra: dict[str, Any], limit: int, witnesses: frozenset[int]
 ) -> bytes:
-    """Encode operations as a compressed payload, adding ``extra`` to its header.
-
-    Values are truncated to ``limit`` characters. Operations whose index is in ``witnesses`` have a higher limit.
-    """
+    """Compress operations, with ``extra`` in the header. Values are cut at ``limit``, later for ``witnesses``."""
     history, lines = chosen.history, chosen.lines
     process, process_of = np.unique(history.process[lines], return_inverse=True)
     processes = [str(history.names[-1 - code] if code < 0 else code) for code in process.tolist()]

@@ -37,10 +37,7 @@ class Box(msgspec.Struct):
 
 
 class Arrow(msgspec.Struct):
-    """An arrow from one box to the next, as an SVG path, with the position of its label.
-
-    ``kind`` is ww, wr, rw, process or realtime. ``label`` also contains the key.
-    """
+    """An SVG path between boxes. ``kind`` is ww, wr, rw, process or realtime; ``label`` also has the key."""
 
     path: str
     kind: str

@@ -1,7 +1,4 @@
-"""Lay out an SVG diagram of node roles, messages and client operations around the time of a failure.
-
-Positions are in ``viewBox`` units. Time runs from left to right.
-"""
+"""Lay out roles, messages and operations around a failure, in SVG ``viewBox`` units with time from left to right."""
 
 from __future__ import annotations
 

@@ -50,10 +50,7 @@ class Cell(msgspec.Struct):
 
 
 class Row(msgspec.Struct):
-    """A table row for one member's proposal or vote in one round, with a cell for each recipient.
-
-    ``is_conflicting`` is True if it sent conflicting values. ``wrong`` labels the violation, if there is one.
-    """
+    """One member's proposal or vote in one round, with a cell per recipient. ``wrong`` labels any violation."""
 
     round: int
     by: str

@@ -66,10 +66,7 @@ def minimize(items: Sequence[T], first_failing: Callable[[Iterable[list[T]]], li
 
 
 def smallest(schedule: Schedule, fails: Callable[[Schedule], bool]) -> Schedule:
-    """Return a minimal subset of ``schedule`` for which ``fails`` is still true.
-
-    ``schedule`` itself is assumed to fail. Targets such as ``leader`` stay as written and are resolved in each run.
-    """
+    """Return a minimal subset of the failing ``schedule`` that still ``fails``. Targets resolve in each run."""
 
     def first_failing(parts: Iterable[list[Fault]]) -> list[Fault] | None:
         return next((part for part in parts if fails(Schedule(faults=part))), None)

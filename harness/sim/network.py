@@ -108,7 +108,6 @@ class ActiveFaults:
         world.reschedule(arrival)
 
     def is_cut(self, link: Link) -> bool:
-        """Return whether the link is cut."""
         found = self._severed.get(link)
         if found is None:
             found = self._severed[link] = any(link in links for links in self.cuts.values())
@@ -130,11 +129,7 @@ class ActiveFaults:
 
 
 class SimLink:
-    """A directed link.
-
-    ``deliver(src, message)`` hands a frame to the receiving node. ``sender`` holds the counters shared by all
-    links of the sending node. ``stream`` names the link's random streams.
-    """
+    """A directed link to ``deliver(src, message)``, with its ``sender``'s shared counters and a ``stream`` name."""
 
     __slots__ = (
         "_exponential",

@@ -89,10 +89,7 @@ class Storage:
         return self._wal.snapshots
 
     def open(self, make_wal: MakeWal, records: Any) -> tuple[Any, ...]:
-        """Open the write-ahead log and return its records. Raises WalCorruptError or OSError.
-
-        Raises AssertionError if recovery breaks one of the log's guarantees.
-        """
+        """Return the log's records. Raises WalCorruptError, OSError or, for a broken guarantee, AssertionError."""
         self._syncs = self._sync_ns = self._token = 0
         self.files.deferred = False
         self._during = RECOVERY

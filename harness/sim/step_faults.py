@@ -38,10 +38,7 @@ def tag_of(kind: type) -> str:
 
 
 class Traps:
-    """The armed traps of a cluster. ``restart(node)`` starts a node that is down.
-
-    There is one list for each kind of step, so that a node only tests for an empty list while nothing is armed.
-    """
+    """A cluster's armed traps, in a list per kind of step for a cheap test. ``restart(node)`` starts a down node."""
 
     def __init__(self, world: World, restart: Callable[[str], None]) -> None:
         self._world = world

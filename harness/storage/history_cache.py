@@ -1,7 +1,4 @@
-"""Maintains ``history.npz``, a columnar cache of a run's ``history.jsonl`` that is faster to load.
-
-The cache stores the size and CRC-32 of the JSONL file, and is ignored if they no longer match.
-"""
+"""``history.npz``, a fast columnar cache of ``history.jsonl``, used only while that file's size and CRC-32 match."""
 
 from __future__ import annotations
 

@@ -47,10 +47,7 @@ def limit_bytes() -> int:
 
 
 def keep(store: Store, run: Path, *, spare: bool = False) -> None:
-    """Count a finished run's node data, and delete data until the store is within its limit.
-
-    What exceeds the limit by itself goes first, then what is ``spare``, then the oldest.
-    """
+    """Count a run's node data and trim the store: first what alone exceeds the limit, then ``spare``, then oldest."""
     if not (size := _size(run)):
         return
     limit, path = limit_bytes(), store.root / INDEX_FILE

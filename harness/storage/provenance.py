@@ -64,9 +64,7 @@ def own_files(spec: RunSpec) -> list[str]:
 
 
 def program_files(spec: RunSpec) -> list[str]:
-    """Return the files that a real cluster's nodes may run: a ``bin`` with a relative path, and the files beside the
-    user's own that these name in a string, such as ``service.py``.
-    """
+    """Return the files that nodes may run: a relative ``bin``, and neighbours that user files name in strings."""
     named = [Path(spec.bin)] if spec.bin and not Path(spec.bin).is_absolute() else []
     for source in map(Path, own_files(spec)):
         texts = {

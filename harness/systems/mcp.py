@@ -120,10 +120,7 @@ class Agent:
 
 
 def client_file(namespace: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the settings of a user's MCP adapter file with ``port``, ``command`` and ``Client`` added.
-
-    Raises ValueError if ``server`` is not a string or ``invoke`` is not callable.
-    """
+    """Add ``port``, ``command`` and ``Client`` to an MCP adapter. Raises ValueError for a bad server or invoke."""
     server, invoke = namespace["server"], namespace.get("invoke")
     if not isinstance(server, str):
         raise ValueError(  # noqa: TRY004

@@ -1,7 +1,4 @@
-"""A member of a PySyncObj cluster: serves its replicated dict as JSON lines over TCP. Run as a file.
-
-It imports nothing of the project, as its interpreter has PySyncObj and may have nothing else.
-"""
+"""A PySyncObj member that serves its dict as JSON lines over TCP. Run as a file, where only PySyncObj may exist."""
 
 from __future__ import annotations
 

@@ -8,10 +8,7 @@ BETWEEN_MS = (1, 2, 5, 20)
 
 
 def _stutter(family: str, shape: Shape, slot: Slot) -> list[Fault]:
-    """Plan four pauses of one node, doubling in length, so that one is likely to just exceed a timeout.
-
-    Between pauses the node runs for only a few milliseconds, usually too few for a round trip.
-    """
+    """Plan four doubling pauses, so that one just exceeds a timeout, with gaps too short for most round trips."""
     target = (slot.stream.choice(slot.nodes),)
     between_ms = slot.stream.choice(BETWEEN_MS)
     start, pauses = slot.start_ms, []

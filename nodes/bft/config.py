@@ -37,10 +37,7 @@ class BftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
-    """Choose random settings that suit a link delay of ``trip_ms`` and a sync time of ``sync_ms``.
-
-    The initial timeouts may be too short for these delays. That is harmless, as timeouts grow with each round.
-    """
+    """Choose random settings for delay ``trip_ms`` and sync time ``sync_ms``. Too short timeouts grow each round."""
     step_ms = max(1, trip_ms + sync_ms)
     settings = {
         "propose_ms": step_ms * draws.choice((2, 4, 8)),

@@ -17,7 +17,6 @@ _made_here: set[tuple[str, str, bytes]] = set()
 
 
 def new_key() -> str:
-    """Make a private key."""
     return Ed25519PrivateKey.generate().private_bytes_raw().hex()
 
 

@@ -90,10 +90,7 @@ def _has_content(path: Path) -> bool:
 
 
 def make(folders: Mapping[str, Path], chain: str) -> None:
-    """Generate a key pair for each owner in ``folders`` and write it to that owner's directory. Raises OSError.
-
-    If ``folders`` has no entry for the clients, their key is derived from the chain name.
-    """
+    """Write a key pair to each owner's folder. Clients without one derive theirs from the chain. Raises OSError."""
     private = {CLIENTS: derived_key(chain, CLIENTS), **{owner: new_key() for owner in folders}}
     keys = {owner: public_key(key) for owner, key in private.items()}
     clients = keys.pop(CLIENTS)

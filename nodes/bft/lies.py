@@ -130,10 +130,7 @@ def _stall(liar: Liar, word: Send) -> list[Effect]:
 
 
 def _learn(liar: Liar, event: Event, now: Now) -> list[Effect]:
-    """When a round's proposal arrives, choose the value and valid round that the liar will vote for in this round.
-
-    The liar's own proposals arrive here, too, as each member also sends its messages to itself.
-    """
+    """Choose the value and valid round that the liar will vote for when a proposal arrives, even its own."""
     if isinstance(event, Receive) and isinstance(event.message, Proposal):
         said, batch = event.message.statement, event.message.batch
         vote = (

@@ -198,10 +198,7 @@ BftRecord: TypeAlias = Spoke | Locked | Decided | Checkpoint
 
 
 def is_value(value: object) -> bool:
-    """Return whether ``value`` is a well-formed vote value: None (nil) or a hash of 64 hex digits.
-
-    Arbitrary strings would make the signed encoding ambiguous, since its fields are separated by spaces.
-    """
+    """Return whether ``value`` is None (nil) or 64 hex digits. Spaces would make the signed encoding ambiguous."""
     return value is None or (isinstance(value, str) and VALUE.fullmatch(value) is not None)
 
 

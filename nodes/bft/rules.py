@@ -120,10 +120,7 @@ class Rules:
         return any(s.by == new.by for s in self.tally.said(new.round, new.kind))
 
     def _shares_locks(self) -> bool:
-        """Return whether to send peers the prevote quorum that justifies this member's lock.
-
-        Always true, except in a planted bug: peers need that quorum to accept a new proposal of the locked value.
-        """
+        """Return whether to send peers the lock's quorum, which they need to accept it. False only in a bug."""
         return True
 
     # --- consensus rules: each returns whether it fired ---------------------------------------------------
@@ -257,10 +254,7 @@ class Rules:
     # --- state transitions --------------------------------------------------------------------------------
 
     def _start_round(self, round_: int) -> None:
-        """Start a round (the paper's lines 11 to 13).
-
-        Vote nil in the steps that this member skips, as others may still wait for a quorum there.
-        """
+        """Start a round (lines 11 to 13), voting nil in skipped steps, where others may await a quorum."""
         while self.round < round_:
             if self.step == PROPOSE:
                 self._vote(PREVOTE, None)

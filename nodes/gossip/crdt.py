@@ -188,7 +188,6 @@ class Data:
         return dict(sorted(dot for rival in self.rivals(update) for dot in rival.over))
 
     def overwritten_by(self, update: Update) -> list[Update]:
-        """Return the live updates that ``update`` overwrites."""
         over = dict(update.over)
         return [rival for rival in self.rivals(update) if rival.seq <= over.get(rival.origin, 0)]
 

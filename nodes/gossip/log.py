@@ -307,7 +307,6 @@ class Log:
 
     @property
     def has_tombstones(self) -> bool:
-        """Whether the log contains tombstones."""
         return bool(self._tombstones)
 
     @property
@@ -324,9 +323,7 @@ class Log:
         self._count(update.origin, update.seq, -1)
 
     def mark_gone(self, dot: Dot, by: tuple[Dot, ...]) -> Update:
-        """Flag a tombstone as ``gone``, so that receivers treat it as deleted even if its successors ``by`` no
-        longer say so. Return the flagged update.
-        """
+        """Flag and return a tombstone as ``gone``: deleted, even if its successors ``by`` no longer say so."""
         kept = self._kept[dot[0]]
         update = kept[dot[1]]
         kept[dot[1]] = msgspec.structs.replace(update, over=(*update.over, dot), needs=_needing(update, by))
@@ -474,10 +471,7 @@ class Log:
         )
 
     def whole(self, updates: Iterable[Update]) -> list[Update]:
-        """Return these updates plus all that must be sent atomically with them, sorted by id.
-
-        The log's current copies are returned, because garbage collection may have changed their metadata.
-        """
+        """Return these updates and their atomic groups by id, in current copies: collection may change metadata."""
         found: dict[Dot, Update] = {}
         for origin, seq in [update.dot for update in updates]:
             kept = self._kept[origin]

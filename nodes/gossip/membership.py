@@ -25,10 +25,7 @@ SUSPICION = "suspicion"
 
 
 class Membership:
-    """The SWIM membership logic, which handles claims that a member is alive, suspect, dead or has left.
-
-    The callback ``given_up`` runs after this member refutes a claim that it is dead or has left.
-    """
+    """SWIM's claims of alive, suspect, dead or left. ``given_up`` runs after refuting either of the last two."""
 
     __slots__ = (
         "_config",
@@ -85,16 +82,11 @@ class Membership:
         return incarnation + 1
 
     def _recorded(self, claim: Claim) -> Claim:
-        """Return the form of a membership claim to persist: any state other than "left" becomes "alive".
-
-        A persisted suspicion would never expire, since its timer does not survive a restart.
-        """
+        """Return a claim to persist: "left" or else "alive", as a suspicion's timer would not survive a restart."""
         return claim if claim.state == "left" else replace(claim, state="alive")
 
     def claims_for(self, member: str, claims: list[Claim]) -> list[Claim]:
-        """Return the claims to send to ``member``: ``claims``, plus any claim that ``member`` itself is dead, has
-        left or (with Lifeguard) is suspect, so that it can refute that claim.
-        """
+        """Return ``claims``, plus any that ``member`` may refute: that it is dead, left or (Lifeguard) suspect."""
         state = self.members.of(member)[1]
         if state == "alive" or (state == "suspect" and not self._config.lifeguard):
             return claims

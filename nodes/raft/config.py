@@ -71,10 +71,7 @@ class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
-    """Choose random settings that suit a link delay of ``trip_ms`` and a sync time of ``sync_ms``.
-
-    The election timeout is several times the broadcast time (Raft paper 5.6).
-    """
+    """Choose random settings for ``trip_ms`` and ``sync_ms``. Election timeouts span several broadcasts (5.6)."""
     broadcast_ms = 2 * trip_ms + 2 * sync_ms + 1
     election_ms = max(10, broadcast_ms * draws.choice((4, 8, 20) if broadcast_ms < SLOW_MS else (3, 5)))
     return {

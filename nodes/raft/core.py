@@ -600,10 +600,7 @@ class Raft:
         self._acknowledge(src, matched)
 
     def _first_new(self, prev_index: int, entries: tuple[Entry, ...]) -> int:
-        """Return the position in ``entries`` of the first one that the log lacks.
-
-        Only a conflict (same index, different term) removes entries from the log.
-        """
+        """Return the position of the first of ``entries`` that the log lacks. Only a term conflict truncates it."""
         index, last = prev_index, self.log.last_index
         for n, entry in enumerate(entries):
             index += 1

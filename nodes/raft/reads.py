@@ -1,7 +1,4 @@
-"""Reads that bypass the log (Raft thesis 6.4).
-
-A leader numbers its heartbeat rounds. A majority of acknowledgements confirms its leadership as of a round's start.
-"""
+"""Reads that bypass the log (thesis 6.4): a majority confirms the leader as of the start of a heartbeat round."""
 
 from __future__ import annotations
 

@@ -83,10 +83,7 @@ class Outgoing:
 
 
 class Incoming:
-    """A snapshot being reassembled from chunks, read from disk or received from the leader.
-
-    The chunks are loaded into ``machine``, which must be empty. ``number`` identifies the last chunk loaded.
-    """
+    """A snapshot loaded in chunks, from disk or the leader, into an empty ``machine``, so far up to ``number``."""
 
     __slots__ = ("_parts", "bytes", "index", "machine", "members", "number", "sessions", "term")
 

@@ -87,10 +87,7 @@ class Node:
     # --- lifecycle ----------------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Recover the log, open the ports, start the protocol, and connect to the peers.
-
-        Raises CannotOpenError, OSError or ValueError with a one-line message.
-        """
+        """Recover, listen, start the core and dial peers. Raises one-line CannotOpenError, OSError, ValueError."""
         config = self.config
         directory = self._settings.directory(config.node)
         earlier = (directory / "wal").exists()

@@ -136,10 +136,7 @@ def _by_element(objects: Objects, budget: Budget) -> Decisions:
 
 
 def _possible(observed: _Observations, timeline: Timeline, element: Int64, key: Int64) -> Flags:
-    """Return, per element, whether its operations are linearizable. Assumes at most one add and one remove each.
-
-    ``element`` has the element of each operation, and ``key`` the key of each element.
-    """
+    """Return whether each element (one add and remove at most) is linearizable. ``key`` is indexed by element."""
     count = len(key)
     low, high = key * timeline.span - 1, (key + 1) * timeline.span
     begin, end = timeline.begin, timeline.end

@@ -1,7 +1,4 @@
-"""A container as a node of a live cluster: it can be killed, paused, limited, and started again.
-
-When the container exits, its log is copied to the node's folder before the cluster is notified.
-"""
+"""A container as a node to kill, pause, limit and restart. On exit its log is copied before the cluster is told."""
 
 from __future__ import annotations
 

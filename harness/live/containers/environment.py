@@ -258,10 +258,7 @@ async def reachable(names: tuple[str, ...], streams: Streams, gateway: str) -> L
 
 @asynccontextmanager
 async def containers(subject: Subject, folder: Path) -> AsyncIterator[Containers]:
-    """Clean up orphans, build the image if necessary, and create the network. Raises UsageError.
-
-    The containers and the network are removed when the block exits.
-    """
+    """Sweep orphans, build the image if needed, and provide a network for the block only. Raises UsageError."""
     spec = subject.spec
     between = bool(spec.options.get("latency")) or subject.may_have("link")
     async with engine.held(len(spec.node_names())) as host, AsyncExitStack() as leaving:

@@ -1,7 +1,4 @@
-"""The image of a node: a base with Python, and the packages that nodes need (harness/live/remote/packages.py).
-
-The image's tag is a digest of its content, so it is built only once.
-"""
+"""A node's image: a base with Python, plus remote/packages.py's packages. Tagged by digest, so it is built once."""
 
 from __future__ import annotations
 

@@ -205,10 +205,7 @@ def fetch_health(node: PlayNode) -> Health | None:
 
 
 def signing_keys(wanted: Wanted, folder: Path) -> dict[str, Path]:
-    """Generate signing keys under ``folder`` for the nodes and clients, and return each owner's key folder.
-
-    The result is empty if the system does not sign its messages. Raises OSError.
-    """
+    """Generate keys in ``folder`` for nodes and clients, if they sign. Return each one's folder. Raises OSError."""
     make_keys = SYSTEMS[wanted.system].make_keys
     if make_keys is None:
         return {}

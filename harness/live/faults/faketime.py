@@ -80,9 +80,7 @@ def refusal(binary: str) -> str:
 
 @cache
 def _inspected(binary: str, path: Path, _modified_ns: int) -> tuple[str, bool]:
-    """Return why a program cannot load libfaketime, and whether it is Python's. A hunt asks this hundreds of times,
-    and a database's file is large.
-    """
+    """Return why a program cannot load libfaketime, and whether it is Python's. Cached, as the file may be large."""
     with path.open("rb") as file:
         head, whole = file.read(HEAD_BYTES), mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
     with whole:
@@ -145,10 +143,7 @@ class FakeClock:
             self._fix.write_bytes(sleep_fix.compiled())
 
     def environment(self, inside: str = "") -> dict[str, str]:
-        """Return the environment variables that make a process use this fake clock.
-
-        For a process in a container, ``inside`` is the path of libfaketime within the container.
-        """
+        """Return the variables that give a process this clock. ``inside``: libfaketime's path in its container."""
         inherited = {} if inside else dict(os.environ)
         fix, search = str(self._fix or ""), {}
         if " " in fix:  # LD_PRELOAD cannot name a path with spaces

@@ -80,10 +80,7 @@ def limit_memory(remote: Remote, pid: int, headroom_kb: int | None) -> None:
 
 
 def limit_own_memory(pid: int, headroom_kb: int | None) -> None:
-    """Limit a local process's address space to its current size plus ``headroom_kb``; None removes the limit.
-
-    The process must belong to the current user. Nothing happens if it has exited.
-    """
+    """Limit a local process of this user, if alive, to its size plus ``headroom_kb``; None lifts the limit."""
     import resource  # noqa: PLC0415  not on every system that can read a store
 
     limit = resource.RLIM_INFINITY

@@ -34,10 +34,7 @@ int clock_nanosleep(clockid_t id, int flags, const struct timespec *until, struc
 
 @cache
 def compiled() -> bytes:
-    """Compile the shared library that fixes sleeping under libfaketime. Return its bytes, or b"" if ``cc`` fails.
-
-    The library is not linked against a particular libc, so it also loads in containers.
-    """
+    """Compile the library that fixes sleep under libfaketime (b"" on failure), with no libc, for any container."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, NAME)
         command = ["cc", "-shared", "-fPIC", "-nostdlib", "-s", "-o", str(path), "-x", "c", "-"]

@@ -283,10 +283,7 @@ class Machine:
     # --- in the run -----------------------------------------------------------------------------------------
 
     def start(self, node: str, incarnation: int, arguments: list[str], before: Process | None) -> Process:
-        """Start the node's process. Idempotent for a given ``incarnation`` (start count).
-
-        First kills ``before``, the previous process, which may have survived while the host was unreachable.
-        """
+        """Start the node once per ``incarnation``, first killing ``before``, which may have outlived a lost link."""
         place = f"{self.run}/{node}"
         end = "" if before is None else f"end {before.pid} {before.start} || exit 1\n"
         supervisor = self.supervisor("start", place, incarnation, *arguments)
@@ -374,10 +371,7 @@ class Machine:
 
 
 def _unpack(tar: tarfile.TarFile, folder: Path) -> None:
-    """Extract ``tar`` safely into ``folder``.
-
-    If tarfile has no ``data`` filter (before Python 3.11.4), skip links, special files and paths outside ``folder``.
-    """
+    """Extract ``tar`` safely. Without the ``data`` filter (before 3.11.4), skip links, special and outside files."""
     if hasattr(tarfile, "data_filter"):
         tar.extractall(folder, filter="data")
         return

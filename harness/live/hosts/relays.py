@@ -79,10 +79,7 @@ class Relay:
             self._ask()
 
     def counts(self) -> dict[str, LinkCount]:
-        """Return per-peer counts of delivered, blocked and altered messages, summed across relay restarts.
-
-        If the host does not respond, return the last known counts.
-        """
+        """Return delivered, blocked and altered messages by peer, across restarts; the last known if no answer."""
         with self._lock, suppress(RemoteError):
             self._ask(patience_s=0.0)
         found = {}

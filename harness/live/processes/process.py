@@ -104,10 +104,7 @@ def own_arguments(spec: RunSpec) -> list[str]:
 
 
 class ProcessMember(LocalData):
-    """A node as a process, in a session and process group of its own.
-
-    Subclasses give the command and the process's pipes, and open a channel once the process runs.
-    """
+    """A node as a process in its own session. Subclasses give its command and pipes, and open a channel to it."""
 
     def __init__(self, name: str, folder: Path, reaper: Reaper, on_line: OnLine, on_exit: OnExit) -> None:
         self.name = name

@@ -48,10 +48,7 @@ BESIDE = (
 
 
 def sources() -> dict[str, Path]:
-    """Return the source files to install on a host, as relative destination path -> local path.
-
-    This includes plug-in modules with Byzantine behaviours, and the ``nemeses`` package, which they may import.
-    """
+    """Return the files to install on a host (destination -> local path), with Byzantine plug-ins and ``nemeses``."""
     roots = {
         m.__name__: Path(str(m.__file__)).absolute().parent.parent for m in (fleet, harness, nemeses, nodes)
     }

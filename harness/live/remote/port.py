@@ -64,10 +64,7 @@ class Remote(Protocol):
 
 
 class Channel(Protocol):
-    """A connection with paramiko's methods and errors: TimeoutError, OSError, EOFError, SSHException.
-
-    One thread may send while another receives.
-    """
+    """A paramiko-like channel (TimeoutError, OSError, EOFError, SSHException). Threads may send and read at once."""
 
     def settimeout(self, timeout: float | None, /) -> None: ...
     def sendall(self, data: bytes, /) -> None: ...
