@@ -10,6 +10,7 @@
 | formats | formats of histories: JSON, EDN, logs, columns |
 | record, result | the input of a checker; verdicts and anomalies |
 | registry | lookup of built-in and third-party checkers |
+| exemptions | what a checker excused, and why |
 | own | loading user-defined checkers from Python files |
 | declarations, options | what a checker declares about itself; shared options, and the validation of options |
 | functions | normalizes operation names (``Op.f``) and rejects unsupported ones |

@@ -35,6 +35,8 @@ SEVERITY: dict[Verdict, int] = {"valid": 0, "unknown": 1, "invalid": 2}
 
 NOT_CHECKED = "not-checked"
 """the ``reason`` of a valid result whose checker found nothing to check"""
+MOSTLY_EXCUSED = "mostly-excused"
+"""the ``reason`` of an unknown result whose checker excused most of the run (checkers/exemptions.py)"""
 UNREADABLE = "unreadable"
 """the ``reason`` of an unknown result whose checker rejected the history as malformed"""
 UNUSED = "unused-evidence"
