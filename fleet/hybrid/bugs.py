@@ -9,11 +9,15 @@ from fleet.hybrid.voter import Voter
 from fleet.member import ACQUIRING
 from nodes.description import Bug
 from nodes.kernel import Reply
+from nodes.raft.configurations import Configuration
 
 
 class HastyVoter(Voter):
     def _is_lost(self, voter: str) -> bool:
         return self.edge.lasted(voter, self.now_ns)[0] != "alive"
+
+    def _commits_without(self, members: Configuration, voter: str) -> bool:
+        return self._has_quorum_without(members, voter)  # most suspicions would not outlast a no-op
 
 
 class ReplacesSuspects(Hybrid):
@@ -28,6 +32,16 @@ class CarelessVoter(Voter):
 
 class PromotesAnybody(Hybrid):
     voter_type = CarelessVoter
+
+
+class TrustingVoter(Voter):
+    def _has_stored(self, voter: str, index: int) -> bool:
+        del voter, index
+        return True
+
+
+class IgnoresLag(Hybrid):
+    voter_type = TrustingVoter
 
 
 class GrantingRelay(Relay):
@@ -53,5 +67,7 @@ BUGS: dict[str, Bug] = {
             client_symptom=False),
         Bug("grants-while-cut-off", 3, "a node that is cut off from the voters grants a claim itself",
             GrantsWhileCutOff, (("lock", "two-holders"),), "partition", client_symptom=True),
+        Bug("ignores-lag", 4, "a dead voter is removed although the disk of another voter hangs",
+            IgnoresLag, (("voter-replacement", "removal-without-quorum"),), "disk", client_symptom=False),
     )
 }  # fmt: skip

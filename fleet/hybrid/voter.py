@@ -47,6 +47,8 @@ class Voter(Member):
         """node -> when its unbroken series of healthy polls of this leader began, and when the last one came"""
         self._tried_ns: dict[str, int] = {}
         """node -> when this one last began to add it"""
+        self._probe = (0, LONG_AGO)
+        """the index and time of the last no-op with which this leader tested the voters' disks"""
         self._receivers[Seek] = self._on_seek
 
     def forget_founders(self) -> None:
@@ -103,6 +105,7 @@ class Voter(Member):
 
     def _lead(self) -> None:
         self._polls.clear()
+        self._probe = (0, LONG_AGO)
         super()._lead()
 
     def _on_seek(self, src: str, m: Seek) -> None:
@@ -169,10 +172,25 @@ class Voter(Member):
         if not size % 2:
             self._add(members, best, f"the core has an even number of voters, {size}")
         elif lost:
-            if self._has_quorum_without(members, lost):
+            if self._commits_without(members, lost):
                 self._remove(members, lost, best)
         elif len(healthy) > 1 and all(map(self._is_active, self.peers)):
             self._add(members, best, f"the core has {size} of {self.settings.voters} voters")
+
+    def _commits_without(self, members: Configuration, voter: str) -> bool:
+        """Return whether a majority of the other voters has just stored a no-op, and append one if necessary.
+
+        A removal applies before it commits (thesis 4.1), so the removed voter cannot help if it returns. In an idle
+        cluster, only a write shows that a disk hangs.
+        """
+        index, sent_ns = self._probe
+        if not self._has_quorum_without(members, voter, index):
+            return False
+        if self.now_ns - sent_ns <= self._timeout_ns + self.config.heartbeat_ms * MS:
+            return True
+        self._append_own()
+        self._probe = self.log.last_index, self.now_ns
+        return False
 
     def _remove(self, members: Configuration, voter: str, successor: str) -> None:
         dead_ms, silent_ms = self.edge.lasted(voter, self.now_ns)[1], self._silent_ms(voter)

@@ -27,8 +27,17 @@ runs:
     defaults: &deaths
       faults: [{start_ms: 500, stop_ms: 4000, family: kill, shape: leader, target: leader, permanent: true}]
     matrix: {bug: [promotes-anybody]}
+  - name: hung-disks   # one voter is down while another responds to heartbeats but stores nothing
+    expect: invalid
+    defaults: &hung-disks
+      time_limit: 6
+      faults:
+        - {start_ms: 500, stop_ms: 4000, family: disk, shape: slow, target: [n1], parameters: {delay_us: 3000000}}
+        - {start_ms: 1500, stop_ms: 3500, family: kill, shape: explicit, target: [n0]}
+    matrix: {bug: [ignores-lag]}
 
   - {name: sound-partitions, defaults: *partitions, matrix: {}, seeds: &few {start: 1, count: 10}}
   - {name: sound-rumours, defaults: *rumours, matrix: {}, seeds: *few}
   - {name: sound-deaths, defaults: *deaths, matrix: {}, seeds: *few}
+  - {name: sound-hung-disks, defaults: *hung-disks, matrix: {}, seeds: *few}
 gate: {invalid: 0, unknown: 0, min_effective: 0.5}

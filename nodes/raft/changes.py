@@ -7,8 +7,9 @@
 ``add_member`` runs steps 1 and 2, ``remove_member`` runs step 3, and ``replace_member`` runs all three. Each step
 must commit before the next one starts or the client gets its response.
 
-Step 3 of a replacement waits until a majority of the remaining voters respond and need no snapshot, like etcd's
-strict reconfiguration check. A learner can be elected, because its log may be the only one that a majority accepts.
+Step 3 of a replacement waits until a majority of the remaining voters respond and keep up with the log, like
+etcd's strict reconfiguration check and the health check of HashiCorp's autopilot. A learner can be elected, because
+its log may be the only one that a majority accepts.
 """
 
 from __future__ import annotations

@@ -414,7 +414,7 @@ class Raft:
                 self._send_snapshot(peer)
         self._keep_time()
         self._begin_round()
-        followers.last_at_tick = self.log.last_index
+        followers.tick(self.log.last_index, self.now_ns, self._timeout_ns)
         self._out.append(self._heartbeat_timer)
 
     def _begin_round(self) -> None:
@@ -912,10 +912,17 @@ class Raft:
             return ""
         return f"without {change.leaves}, too few voters are responsive and up to date to form a majority"
 
-    def _has_quorum_without(self, members: Configuration, leaves: str) -> bool:
-        """Return whether a majority of the voters other than ``leaves`` responds and needs no snapshot."""
+    def _has_quorum_without(self, members: Configuration, leaves: str, index: int = 0) -> bool:
+        """Return whether a majority of the voters other than ``leaves`` responds, needs no snapshot, does not lag,
+        and has stored the entry ``index``.
+        """
         rest = [name for name in members.voters if name != leaves]
-        return 2 * sum(name == self.id or self._can_take_over(name) for name in rest) > len(rest)
+        able = [name for name in rest if name == self.id or self._can_take_over(name)]
+        return 2 * sum(self._has_stored(name, max(index, self.followers.due)) for name in able) > len(rest)
+
+    def _has_stored(self, voter: str, index: int) -> bool:
+        """Return whether a voter has the log up to ``index`` on disk. Heartbeats do not show a disk that hangs."""
+        return (self.own.match if voter == self.id else self.followers[voter].match) >= index
 
     def _is_active(self, peer: str) -> bool:
         """Return whether the peer responded to a heartbeat, or voted for this leader, within an election timeout."""

@@ -87,7 +87,7 @@ class Progress:
 class Followers(dict[str, Progress]):
     """The progress of each node that has been a leader's peer in its current term."""
 
-    __slots__ = ("last_at_tick", "since_ns")
+    __slots__ = ("_marked", "_marked_ns", "due", "last_at_tick", "since_ns")
 
     def __init__(self, peers: Iterable[str] = (), next_index: int = 1, now_ns: int = 0) -> None:
         super().__init__((peer, Progress(next_index)) for peer in peers)
@@ -95,6 +95,15 @@ class Followers(dict[str, Progress]):
         """when the leader was elected"""
         self.last_at_tick = 0
         """the end of the leader's log at its last heartbeat tick"""
+        self.due = 0
+        """an entry that is at least an election timeout old. A voter that has not stored it lags"""
+        self._marked, self._marked_ns = 0, now_ns
+
+    def tick(self, last_index: int, now_ns: int, timeout_ns: int) -> None:
+        """Note the end of the leader's log at a heartbeat tick."""
+        self.last_at_tick = last_index
+        if now_ns - self._marked_ns >= timeout_ns:
+            self.due, self._marked, self._marked_ns = self._marked, last_index, now_ns
 
     def change(self, before: tuple[str, ...], peers: tuple[str, ...], next_index: int) -> None:
         """Follow a membership change that replaced the peers ``before``."""

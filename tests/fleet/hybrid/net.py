@@ -57,6 +57,7 @@ class Net:
         self.cores, self.disks, self.books, self.seeds = {}, {}, {}, {}
         self.now, self.heap, self.numbers, self.timers = 0, [], count(1), {}
         self.draws, self.apart = Draws(1), set()
+        self.bug, self.hung = None, set()  # the writes of hung nodes never complete
         self.events, self.replies, self.sent = [], {}, []
 
     def found(self, *names):
@@ -74,7 +75,7 @@ class Net:
 
     def start(self, name):
         spares = () if name in self.seeds[name] else (name,)
-        self.cores[name] = self.system.core(name, self.seeds[name], spares, None, self.config)
+        self.cores[name] = self.system.core(name, self.seeds[name], spares, self.bug, self.config)
         records = tuple(self.disks.setdefault(name, Disk()).records)
         self.feed(name, Start(records, Draws(next(self.numbers)), self.books[name]))
 
@@ -86,6 +87,8 @@ class Net:
         core = self.cores[name]
         for effect in core.handle(event, Now(self.now, self.now)):
             match effect:
+                case Persist() | Send(after=int()) if name in self.hung:
+                    pass
                 case Persist():
                     self.disks[name].write(effect)
                     self.push(MS, name, core, Stored(effect.token))

@@ -85,6 +85,40 @@ def test_a_successor_that_dies_as_it_gets_its_vote_does_not_cost_the_quorum():
     assert "e" in net.run(5000).voters(leader)
 
 
+@pytest.mark.parametrize(
+    ("bug", "hangs", "busy"),
+    [
+        (None, "follower", True),
+        (None, "follower", False),
+        (None, "leader", False),
+        ("ignores-lag", "follower", True),
+    ],
+)
+def test_no_voter_is_removed_while_the_disk_of_another_hangs(bug, hangs, busy):
+    net = Net()
+    net.bug = bug
+    leader, away = net.found(*"abcd").leader("d"), follower(net)
+    [hung] = {leader} if hangs == "leader" else {*"abc"} - {leader, away}
+    net.hung = {hung}
+    net.kill(away)
+    if busy:
+        net.send(leader, {"type": "add", "name": "early"})
+    net.run(5000).start(away)
+    net.kill(hung)
+    assert net.run(2000).ask("d", type="add", name="t")["type"] == ("error" if bug else "add_ok")
+
+
+def test_a_dead_voter_is_replaced_once_the_disk_of_another_works_again():
+    net = Net().found(*"abcd")
+    leader, dead = net.leader("d"), follower(net)
+    net.hung = {*"abc"} - {leader, dead}
+    net.kill(dead)
+    last = net.run(5000).cores[leader].raft.core.log.last_index
+    assert net.run(2000).cores[leader].raft.core.log.last_index == last  # no-ops do not pile up
+    net.start(net.hung.pop())
+    assert dead not in net.run(4000).voters("d")
+
+
 def test_two_dead_voters_of_five_are_replaced_one_change_at_a_time():
     net = Net(voters=5).found(*"abcdefg")
     leader = net.leader("g")

@@ -275,6 +275,18 @@ def test_4_2_a_removal_that_would_leave_no_quorum_is_rejected(healthy):
     assert cluster.answers("c1") == [11, "remove_member_ok"]
 
 
+@pytest.mark.parametrize("working", ["n0", "n1"])
+def test_4_2_a_removal_is_rejected_while_the_disk_of_a_remaining_voter_hangs(working):
+    cluster = Timed(3).boot()
+    cluster.script("kill n2", "request n0 c2:1 write key=x value=1")
+    for _ in range(16):
+        cluster.advance(50)
+        cluster.script(f"stored {working}", "deliver *>*", "deliver *>*")
+    cluster.script("request n0 c1:1 remove_member member=n2", "settle")
+    cluster.script("request n0 c1:2 remove_member member=n2", "settle")
+    assert cluster.answers("c1") == [11, "remove_member_ok"]
+
+
 def test_4_2_a_replacement_keeps_the_old_member_while_the_quorum_needs_it():
     cluster = Timed(2).boot()
     cluster.script("spare n2", "request n0 c1:1 replace_member member=n1 by=n2")
