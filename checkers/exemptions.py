@@ -8,6 +8,7 @@ An exemption covers particular nodes, keys, operations or seconds, never a whole
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterable
 
 import msgspec
 
@@ -40,6 +41,15 @@ def exemptions(result: Result) -> list[Exemption]:
         return msgspec.convert(result.coverage.get(EXCUSED, []), list[Exemption])
     except msgspec.ValidationError:
         return []
+
+
+def summary(results: Iterable[Result]) -> list[str]:
+    """Return a line for each exemption in the results of a run, with the checkers that made it."""
+    checkers: defaultdict[Exemption, list[str]] = defaultdict(list)
+    for result in results:
+        for one in exemptions(result):
+            checkers[one].append(result.checker)
+    return [f"excused by {', '.join(names)}: {one}" for one, names in checkers.items()]
 
 
 def with_exemptions(result: Result, *added: Exemption) -> Result:

@@ -13,20 +13,27 @@ history is left unchanged. An overwritten update is not sent to an empty node, s
 that stored it have lost their disks, however far apart in time.
 
 In an eventually consistent system (option ``eventual``), an update is also gone if only nodes hold it that permanent
-faults keep away. If the trace does not show who holds what, that may be true of any update that such a node accepted.
+faults keep away. If the trace does not show who holds what, that may be true of an update that such a node accepted,
+unless a remaining node returned it, or ``replication_s`` without faults passed before the node went away.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
+from itertools import pairwise
 
 import msgspec
 
-from checkers.faults import away, faults
+from checkers.exemptions import Exemption, with_exemptions
+from checkers.faults import LIFE, STABILITY, away, faults
 from checkers.formatting import canonical
 from checkers.history import Op
-from checkers.record import Record, TraceEvent
+from checkers.options import MAX_CONVERGENCE_S, REPLICATION_S
+from checkers.record import Checker, Record, TraceEvent
+from checkers.result import Result
+from checkers.stepwise import SECOND, Disturbances, Stepwise
 
 KIND = "disk_lost"
 """the trace event of a member that lost its disk"""
@@ -34,6 +41,8 @@ FAULT = "disk:lost"
 EXCUSES = WIPED, STRANDED = "lost with a wiped disk", "possibly stored only on a node that never came back"
 """the errors of operations that succeeded, and whose outcome was made unknown"""
 FOREVER = 1 << 62
+WRITES = frozenset({"add", "broadcast", "write"})
+NOT_ABOUT_DATA = frozenset({"availability", "bite", "progress", "stats", "well-formed"})
 
 
 class _Holder(msgspec.Struct, gc=False):
@@ -141,8 +150,24 @@ def excused(record: Record) -> Record:
     account.strand(stranded)
     if not account.losses and not stranded:
         return record
-    history = _Rewriter(account).apply(record.history)
-    return msgspec.structs.replace(record, history=history)
+    history = _Rewriter(account, _Unreplicated(record, account.untraced)).apply(record.history)
+    served = [op for op in history if op.type == "ok" or op.error in EXCUSES]
+    totals = Counter(map(_unit, served))
+    counts = Counter((_unit(op), op.error) for op in served if op.type != "ok")
+    used = tuple(Exemption(count, totals[unit], unit, why) for (unit, why), count in counts.items())
+    return msgspec.structs.replace(record, history=history, excused=used)
+
+
+def _unit(op: Op) -> str:
+    return "read" if op.f == "read" else "acknowledged update"
+
+
+def checked(checker: Checker, record: Record) -> Result:
+    """Run a checker. If it checks the clients' data, its result says which operations were ``excused``."""
+    result = checker.check(record)
+    if isinstance(checker, Stepwise) or checker.name in NOT_ABOUT_DATA:
+        return result
+    return with_exemptions(result, *record.excused)
 
 
 def inputs(record: Record, sees: Mapping[str, Callable[[Op], bool]]) -> Callable[[str], Record]:
@@ -162,18 +187,69 @@ def inputs(record: Record, sees: Mapping[str, Callable[[Op], bool]]) -> Callable
     return lambda name: part(sees[name]) if name in sees else record
 
 
+class _Unreplicated:
+    """The updates that ``nodes`` may not have passed on before they went away, judged without a trace."""
+
+    def __init__(self, record: Record, nodes: frozenset[str]) -> None:
+        self.since: dict[str, int] = {}
+        """node -> the time from which the updates that it acknowledged may be on no other node"""
+        self.shown: dict[str, list[tuple[int, int]]] = {}
+        """node -> from when to when it may have shown such an update without keeping it"""
+        self._replicated: set[bytes] = set()
+        if not nodes:
+            return
+        limit = MAX_CONVERGENCE_S if MAX_CONVERGENCE_S.name in record.options else REPLICATION_S
+        needed = int(limit.value_in(record.options) * SECOND)
+        nemesis = Disturbances()
+        for op in record.history:
+            nemesis.observe(op)
+        for node in sorted(nodes):
+            spans = [(0, 0), *nemesis.spans(FOREVER, among=[node])]
+            calm_until = [start for (_, stop), (start, _) in pairwise(spans) if start - stop >= needed]
+            self.since[node] = max(calm_until, default=needed) - needed
+        if not any(
+            op.f != "read" and op.time >= self.since.get(op.node or "", FOREVER) for op in record.history
+        ):
+            return
+        first = min(self.since.values())
+        self.shown = {node: [(first, FOREVER)] for node in nodes}
+        for fault in nemesis.faults():
+            if fault.since >= first and (LIFE in fault.takes or STABILITY in fault.takes):
+                for node in fault.targets:  # a crash may take a copy that is not yet durable
+                    self.shown.setdefault(node, []).append((max(first, fault.since - needed), fault.since))
+        self._find_replicated(record.history, first)
+
+    def _find_replicated(self, history: Sequence[Op], first: int) -> None:
+        """Find the values that were written once, and that a remaining node returned."""
+        writes = [op for op in history if op.type == "invoke" and op.f in WRITES]
+        counts = Counter(_element(op.key, op.value) for op in writes)
+        registers = any(op.f == "write" for op in writes)  # other single values are the sums of counters
+        for op in history:
+            if op.type != "ok" or op.f != "read" or op.time < first or op.node is None:
+                continue
+            if not any(since <= op.time <= until for since, until in self.shown.get(op.node, ())):
+                values = op.value if isinstance(op.value, list | tuple) else [op.value] * registers
+                self._replicated.update(name for v in values if counts[name := _element(op.key, v)] == 1)
+
+    def includes(self, node: str, begin: Op, end: Op) -> bool:
+        """Return whether the update that ``node`` acknowledged with ``end`` may be on no remaining node."""
+        return end.time >= self.since.get(node, FOREVER) and (
+            begin.f not in WRITES or _element(begin.key, begin.value) not in self._replicated
+        )
+
+
 class _Rewriter:
     """A history rewriter that gives operations affected by a wiped disk an unknown outcome.
 
     A client gets a new process id after such an operation, and after its node has lost its disk.
     """
 
-    def __init__(self, account: _UpdateTracker) -> None:
-        self._losses = account.losses
-        self._away, self._untraced = account.away, account.untraced
+    def __init__(self, account: _UpdateTracker, unreplicated: _Unreplicated) -> None:
+        self._losses, self._away = account.losses, account.away
+        self._unreplicated = unreplicated
         self._updates: dict[str, list[int]] = {}
         """member -> when it accepted an update that no member has any more"""
-        self._shown: dict[str, list[tuple[int, int]]] = {}
+        self._shown = dict(unreplicated.shown)
         """member -> from when to when it may have shown such an update"""
         self._removed: dict[tuple[str, bytes], list[tuple[int, int]]] = {}
         """member and element -> the times (from, to) in which the member had removed the element by an update that
@@ -226,7 +302,7 @@ class _Rewriter:
 
     def _excuses(self, begin: Op, end: Op) -> bool:
         node = end.node or begin.node or ""
-        if node in self._untraced:
+        if begin.f != "read" and self._unreplicated.includes(node, begin, end):
             return True
         if any(begin.time <= loss <= end.time for loss in self._losses.get(node, ())):
             return True  # the node may have answered before or after it lost its disk
@@ -242,5 +318,5 @@ class _Rewriter:
         )
 
     def _unknown(self, op: Op, begin: Op, name: int) -> Op:
-        why = STRANDED if (op.node or begin.node) in self._away else WIPED
+        why = STRANDED if (op.node or begin.node) in self._away or not self._losses else WIPED
         return Op(op.index, op.time, name, "info", op.f, op.key, begin.value, op.node, why)

@@ -31,6 +31,24 @@ SETTLE_S = Option("settle_s", NUMBER, "how long the system may take to settle af
 PATIENCE_S = Option("patience_s", NUMBER, "how long the system may take to recover")
 ALLOWANCE_S = Option("allowance_s", NUMBER, "how long a healthy quorum may take to serve", 5.0)
 MAX_CONVERGENCE_S = Option("max_convergence_s", NUMBER, "the longest replication lag; by default, no limit")
+REPLICATION_S = Option(
+    "replication_s",
+    NUMBER,
+    "after how long without faults an update must outlive the node that accepted it, unless `max_convergence_s` "
+    "is set. The harness allows as long as for the final convergence",
+    10.0,
+)
+UNACKNOWLEDGED_CONVERGE = Option(
+    "unacknowledged_converge",
+    BOOLEAN,
+    "whether a write of unknown outcome must end on all nodes or on none",
+    True,
+)
+ASSUMED_CONVERGENCE = (
+    "If the system promises nothing about unacknowledged writes, declare `Promises(unacknowledged_converge=False)` "
+    "or set the checker option `unacknowledged_converge` to false"
+)
+"""the hint for an anomaly that rests only on that option"""
 SIMULATED = Option("simulated", BOOLEAN, "whether the run took place in virtual time", False, hidden=True)
 ONE_CLOCK = Option(
     "one_clock", BOOLEAN, "whether the history and all traces share a clock", True, hidden=True

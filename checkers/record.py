@@ -7,6 +7,7 @@ from typing import Any, Protocol
 
 import msgspec
 
+from checkers.exemptions import Exemption
 from checkers.history import Op
 from checkers.result import Result
 
@@ -40,6 +41,8 @@ class Record(msgspec.Struct):
     trace: Iterable[TraceEvent] = ()
     nodes: tuple[str, ...] = ()
     options: dict[str, Any] = {}
+    excused: tuple[Exemption, ...] = ()
+    """the operations whose outcome was made unknown in ``history`` (checkers/lost_disks.py)"""
 
 
 class Checker(Protocol):

@@ -6,11 +6,11 @@ trace events are interleaved, as long as each stream stays in order. ``check`` p
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from checkers.declarations import FOREVER_S, option_value
-from checkers.faults import STABILITY, Fault, faults
+from checkers.faults import STABILITY, Fault, away, faults
 from checkers.history import NEMESIS, MalformedHistoryError, Op
 from checkers.record import Record, TraceEvent
 from checkers.requests import resolved
@@ -125,14 +125,17 @@ class Disturbances:
             self._injected = len(self.ops), [f for f in faults(self.ops) if f.start is not None]
         return list(self._injected[1])
 
-    def spans(self, end: int) -> list[tuple[int, int]]:
+    def spans(self, end: int, among: Collection[str] | None = None) -> list[tuple[int, int]]:
         """Return the sorted, merged (start, stop) intervals, in ns, during which any fault was active.
 
         A fault counts from when its injection began, because it may act before it is recorded. A fault that was
-        never healed lasts until ``end``.
+        never healed lasts until ``end``. A permanent fault that keeps none of the nodes ``among`` away counts only
+        while it is being injected.
         """
         merged: list[tuple[int, int]] = []
-        for first, last in sorted((fault.since, span(fault, end)[1]) for fault in self.faults()):
+        for fault in sorted(self.faults(), key=lambda fault: fault.since):
+            is_elsewhere = among is not None and fault.permanent and away([fault]).isdisjoint(among)
+            first, last = fault.since, span(fault, 0 if is_elsewhere else end)[1]
             if merged and first <= merged[-1][1]:
                 merged[-1] = (merged[-1][0], max(merged[-1][1], last))
             else:

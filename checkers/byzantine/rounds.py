@@ -13,8 +13,10 @@ from typing import Any
 from checkers import options as shared
 from checkers.byzantine.honest_checker import HonestChecker
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
-from checkers.faults import HONESTY
+from checkers.exemptions import Exemption, with_exemptions
+from checkers.faults import HONESTY, away
 from checkers.formatting import seconds
+from checkers.honest_trace import liars
 from checkers.record import TraceEvent
 from checkers.result import Result
 from checkers.stepwise import integer, number, span
@@ -46,12 +48,14 @@ class BftProgress(HonestChecker):
         self._most = int(number(self.options, "rounds_max", 0))
         self._entered: dict[int, dict[int, tuple[int, int]]] = {}
         """height -> round -> time and trace index of the first event in which a member entered it; without round 0"""
+        self._heights: set[int] = set()
         self._events = self._decided = self._last = 0
         self.handlers |= {"role": self._enter, "decide": self._enter}
 
     def _enter(self, event: TraceEvent) -> None:
         height, at = integer(event, "height"), integer(event, "round")
         self._events += 1
+        self._heights.add(height)
         self._last = event.time
         if event.kind == "decide":
             self._decided = event.time
@@ -67,7 +71,10 @@ class BftProgress(HonestChecker):
         members = len(self.chain.keys) if self.chain is not None else 0
         most = self._most or 2 * members
         faults = [f for f in self.disturbances.faults() if HONESTY not in f.takes]
-        disturbed = [span(fault, self._last) for fault in faults]
+        # Nodes that stay away delay a decision no more than Byzantine ones, if the cluster tolerates them all.
+        faulty = away(faults).union(self.liars, liars(self.disturbances.ops))
+        until = 0 if 3 * len(faulty) < members else self._last
+        disturbed = [span(fault, until if fault.permanent else self._last) for fault in faults]
         longest = 0
         for height, entered in sorted(self._entered.items()):
             # fault-free period (identified by the number of earlier faults) -> the rounds entered during it
@@ -79,13 +86,13 @@ class BftProgress(HonestChecker):
                 count = rounds[-1] - rounds[0] + 1
                 longest = max(longest, count)
                 if count > most:
-                    (since, begin), (until, end) = entered[rounds[0]], entered[rounds[-1]]
+                    (since, begin), (last, end) = entered[rounds[0]], entered[rounds[-1]]
                     self._report(
                         "too-many-rounds",
                         [],
                         [begin, end],
                         f"height {height} took {count} extra rounds between {seconds(since)} and "
-                        f"{seconds(until)}, although the network was healthy; the limit is {most}",
+                        f"{seconds(last)}, although the network was healthy; the limit is {most}",
                         height=height,
                     )
         coverage = {"events": self._events, "rounds_wasted": longest, "rounds_max": most}
@@ -94,4 +101,7 @@ class BftProgress(HonestChecker):
             unknown = "no node reported its rounds"
         elif not any(f.permanent for f in faults) and any(self._decided <= last for _, last in disturbed):
             unknown = "nothing was decided after the last fault was healed"
-        return self._verdict(coverage, unknown)
+        slow = sum(max(entered) - min(entered) >= most for entered in self._entered.values())
+        excused = slow - self._counts.get("too-many-rounds", 0)
+        exemption = Exemption(excused, len(self._heights), "height", "took too many rounds during a fault")
+        return with_exemptions(self._verdict(coverage, unknown), exemption)

@@ -28,6 +28,7 @@ from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option, Optio
 from checkers.faults import FINAL, PHASE
 from checkers.formatting import canonical, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
+from checkers.lost_disks import EXCUSES
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
 
@@ -113,6 +114,11 @@ class _CounterState(msgspec.Struct):
     """node or process -> its last read of the final phase"""
     late: dict[str, _Read] = {}
     """node or process -> its last read since the last addition began"""
+    excused: int = 0
+    """the sum of the acknowledged additions that may have gone with a node (checkers/lost_disks.py)"""
+    replicated: int = 0
+    witness: Op | None = None
+    """how much of ``excused`` a remaining node must have had, given its read ``witness``"""
 
 
 class PnCounter(Running):
@@ -203,6 +209,7 @@ class PnCounter(Running):
             key.certain += add.delta
         elif op.type == "info":
             key.crashed = key.crashed.with_(add.delta)
+            key.excused += add.delta * (op.error in EXCUSES)
         else:
             key.tried[add.delta > 0] -= add.delta
             for read in (*key.reads.values(), *key.final.values(), *key.late.values()):
@@ -230,6 +237,9 @@ class PnCounter(Running):
                     read,
                     f"given the additions invoked so far, the value should have been {bounds}",
                 )
+            shown = done.value - (key.tried[1] - key.excused)
+            if not self._final and key.replicated < shown <= key.excused:
+                key.replicated, key.witness = shown, done
             key.late[node] = read
             return
         self._judged += 1
@@ -305,11 +315,12 @@ class PnCounter(Running):
             and not all(self._possible(r, []) for some in last for r in some.values())
         ):
             return found, 0
-        for some in last:
+        for key, some in zip(self._keys.values(), last, strict=True):
             for read in some.values():
                 judged += 1
-                if not self._possible(read, []) and found.room(self.anomalies[0]):
-                    self._report(found, read, self._explain_allowed_sums(read))
+                why = _decline(key, read) if self._possible(read, []) else self._explain_allowed_sums(read)
+                if why and found.room(self.anomalies[0]):
+                    self._report(found, read, why)
         return found, judged
 
     def result(self) -> Result:
@@ -367,6 +378,18 @@ class Counter(PnCounter):
         return (
             "above-bounds" if read.done.value > read.certain + self._sums(read, []).high else "below-bounds"
         )
+
+
+def _decline(key: _CounterState, final: _Read) -> str:
+    """Say so if a counter that only grows has lost excused additions that a remaining node had returned, else ""."""
+    assert final.done is not None
+    if key.witness is None or key.tried[0] or final.done.value >= final.certain + key.replicated:
+        return ""
+    return (
+        f"the value must be at least {final.certain + key.replicated}. The read of {key.witness.value} by "
+        f"{who(key.witness)} at {moment(key.witness)} included additions of {key.replicated} that a node had "
+        "acknowledged shortly before it went away"
+    )
 
 
 def _delta(op: Op) -> int:

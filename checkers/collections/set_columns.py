@@ -49,6 +49,7 @@ class Sets:
     - ``names``: the key of each set.
     - ``key``: the set of each element.
     - ``known``: the history position at which the element was first known to be in the set.
+    - ``acknowledged``: the position at which an add of the element was first acknowledged.
     - ``present``: the last-invoked read that contained the element, or -1.
     - ``absent``: the same for the reads that lacked it.
     - ``first``: the earliest-completed read that contained the element, or -1.
@@ -126,9 +127,10 @@ class Sets:
         self.seen = np.full(elements, NEVER, np.int64)
         was_read = self.first >= 0
         self.seen[was_read] = reads.end[self.first[was_read]]
-        self.known = self.seen.copy()
+        self.acknowledged = np.full(elements, NEVER, np.int64)
         ok = adds.outcome == OK
-        np.minimum.at(self.known, adds.element[ok], adds.end[ok])
+        np.minimum.at(self.acknowledged, adds.element[ok], adds.end[ok])
+        self.known = np.minimum(self.seen, self.acknowledged)
 
     def _final(self) -> dict[int, dict[str, int]] | None:
         """Return set -> node -> number of its last read in the final phase; None if the history has no such phase."""
@@ -158,8 +160,8 @@ class Sets:
         found: Int64 = begin[reads]
         return found
 
-    def lacking(self) -> Int64:
-        """Count, for each element, the nodes whose final read lacks it although it began after the addition."""
+    def lacking(self, known: Int64) -> Int64:
+        """Count, for each element, the nodes whose final read lacks it although it began after ``known``."""
         lacking = np.zeros(len(self.key), np.int64)
         by_key = np.argsort(self.key, kind="stable")
         bounds = np.searchsorted(self.key[by_key], np.arange(len(self.names) + 1))
@@ -168,15 +170,17 @@ class Sets:
             mine = by_key[bounds[key] : bounds[key + 1]]
             for number in nodes.values():
                 has[self.items[self.start[number] : self.start[number + 1]]] = number
-                lacking[mine[(self.known[mine] < self.reads.begin[number]) & (has[mine] != number)]] += 1
+                lacking[mine[(known[mine] < self.reads.begin[number]) & (has[mine] != number)]] += 1
         return lacking
 
-    def misread(self, elements: Int64, *, linearizable: bool) -> Iterator[tuple[int, int, bool]]:
+    def misread(
+        self, elements: Int64, *, linearizable: bool, by_reads: bool = True
+    ) -> Iterator[tuple[int, int, bool]]:
         """Yield (element, read, whether the read contained it) for elements that are wrongly present or absent.
 
         ``elements`` holds the ids of the elements that some client tried to remove. If ``linearizable``, every read
         is checked, and a read without an element proves that the element was absent. Otherwise only the final reads
-        are checked.
+        are checked. Unless ``by_reads``, only acknowledgements prove anything.
         """
         reads, span = self.reads, len(self.history) + 1
         final = sorted(number for nodes in (self.final or {}).values() for number in nodes.values())
@@ -199,7 +203,8 @@ class Sets:
             of, by = item[mine], having[mine]
             has = np.zeros(len(element), bool)
             has[(base[of] + place[by])[place[by] >= 0]] = True
-            lacks = ~has if linearizable else np.zeros(len(has), bool)
+            lacks = ~has if linearizable and by_reads else np.zeros(len(has), bool)
+            of, by = (of, by) if by_reads else (of[:0], by[:0])
             adds, removes = (t.where(np.isin(t.element, some)) for t in (self.adds, self.removes))
             there = _LatestBefore.from_observations(adds, of, reads.begin[by], reads.end[by], span)
             gone = _LatestBefore.from_observations(

@@ -8,9 +8,11 @@ from typing import Any, NamedTuple
 from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import Op
 from checkers.operations import Operation
+from checkers.options import ASSUMED_CONVERGENCE
 from checkers.running import Findings
 
 ADDS = frozenset({"add", "broadcast"})
+UNACKNOWLEDGED = "unacknowledged-divergence"
 
 
 class Element(NamedTuple):
@@ -53,8 +55,10 @@ class Element(NamedTuple):
         return [*first, *known, *(i for r in reads for i in r.indexes())]
 
 
-def lost(found: Findings, element: Element, lacking: list[Operation], having: list[Operation]) -> None:
-    """Explain a lost element. ``lacking`` and ``having`` are the reads of the final phase that miss it and show it.
+def lost(
+    found: Findings, kind: str, element: Element, lacking: list[Operation], having: list[Operation]
+) -> None:
+    """Explain a missing element. ``lacking`` and ``having`` are the final reads that miss it and show it.
 
     If ``lacking`` is empty, the explanation quotes the latest read of any phase that missed the element.
     """
@@ -72,7 +76,11 @@ def lost(found: Findings, element: Element, lacking: list[Operation], having: li
             f"; it was last read at {moment(last.invoke)}" if last else "; no read ever returned it"
         )
     text = f"{element.since()}, but {fate}{type_mismatch_hint(element.value, lacking[0])}"
-    found.keep("lost", element.witnesses(lacking), text, element=element.value, **had)
+    found.keep(kind, element.witnesses(lacking), text + _assumption(kind), element=element.value, **had)
+
+
+def _assumption(kind: str) -> str:
+    return f". Its add had not been acknowledged. {ASSUMED_CONVERGENCE}" if kind == UNACKNOWLEDGED else ""
 
 
 def describe_missing(read: Operation) -> str:
@@ -106,10 +114,10 @@ def describe_stale_read(element: Element, read: Operation) -> str:
 
 
 def misread(found: Findings, kind: str, element: Element, read: Operation) -> None:
-    """Report a read that contradicts the element's adds and removes. ``kind`` is lost, stale or resurrected."""
+    """Report a read that contradicts the element's adds and removes. ``kind`` is the anomaly's type."""
     removals = [m for m in element.removes if m.type == "ok" and m.end is not None and m.end < read.begin]
     done = removals[-1].completion if removals else None
-    if kind == "lost":
+    if kind in ("lost", UNACKNOWLEDGED):
         text = f"{element.since()}, but {describe_missing(read)}; no remove operation accounts for this"
     elif kind == "stale":
         text = f"{describe_stale_read(element, read)}; no remove operation accounts for this"
@@ -124,7 +132,7 @@ def misread(found: Findings, kind: str, element: Element, read: Operation) -> No
             f"later read by {who(read.invoke)} (invoked at {moment(read.invoke)}) returned it"
         )
     ops = element.witnesses([read]) + [i for m in element.removes[-2:] for i in m.indexes()]
-    found.keep(kind, ops, text, element=element.value)
+    found.keep(kind, ops, text + _assumption(kind), element=element.value)
 
 
 def unexpected(found: Findings, element: Element) -> None:

@@ -7,7 +7,8 @@ the final reads must. Outcomes of an element:
 | outcome | meaning |
 |---|---|
 | stable | the last reads have it; *stale* if an earlier one lacked it although it was known |
-| lost | known, and missing from the last reads |
+| lost | acknowledged, and missing from the last reads |
+| unacknowledged-divergence | the same, but it was known only from a read |
 | resurrected | read after its removal without being re-added (if eventually consistent: by a final read) |
 | never-read | not known, or nothing was read afterwards |
 | unexpected | read before any add of it had begun; failed adds do not count |
@@ -19,6 +20,7 @@ the final reads must. Outcomes of an element:
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -26,10 +28,10 @@ import numpy as np
 from checkers import options as shared
 from checkers.collections import set_explanations
 from checkers.collections.set_columns import NEVER, REMOVES, Sets
-from checkers.collections.set_explanations import ADDS
+from checkers.collections.set_explanations import ADDS, UNACKNOWLEDGED
 from checkers.columns import Int64, columnar
-from checkers.declarations import Anomalies, AnomalyType, Severity
-from checkers.formatting import quantiles_ms
+from checkers.declarations import Anomalies, AnomalyType, Severity, option_value
+from checkers.formatting import plural, quantiles_ms
 from checkers.operations import Operation
 from checkers.record import Record
 from checkers.result import Result
@@ -46,6 +48,7 @@ class SetFull:
         shared.LINEARIZABLE.using(
             "whether every read must be up to date, and not only the final reads", False
         ),
+        shared.UNACKNOWLEDGED_CONVERGE,
     )
     anomalies = Anomalies(
         AnomalyType("lost", "acknowledged elements are missing from the final reads"),
@@ -53,6 +56,12 @@ class SetFull:
         AnomalyType("resurrected", "an element reappeared after it was removed"),
         AnomalyType("unexpected", "a read returned an element that was never added"),
         AnomalyType("duplicated", "an element was returned more often than it was added", Severity.MINOR),
+        AnomalyType(
+            UNACKNOWLEDGED,
+            "elements whose adds were never acknowledged were read, but are missing from final reads",
+            Severity.MINOR,
+            "A write of unknown outcome ends on all nodes or on none.",
+        ),
     )
 
     @staticmethod
@@ -70,13 +79,15 @@ class SetFull:
             raise ValueError(  # noqa: TRY004 (as for other options)
                 f"{self.name}: the `linearizable` option is {linearizable!r}, expected true or false"
             )
-        return _SetAnalysis(Sets(columnar(record.history)), linearizable).result()
+        converge_all = option_value(self, record.options, "unacknowledged_converge")
+        return _SetAnalysis(Sets(columnar(record.history)), linearizable, converge_all).result()
 
 
 class _SetAnalysis:
     """A run of the checker: it classifies each element (stable, lost, stale, ...) and reports anomalies."""
 
-    def __init__(self, sets: Sets, linearizable: bool) -> None:
+    def __init__(self, sets: Sets, linearizable: bool, converge_all: bool) -> None:
+        self._converge_all = converge_all
         self._sets = sets
         self._linearizable = linearizable
         self._found = Findings()
@@ -104,7 +115,10 @@ class _SetAnalysis:
         elif not self._linearizable and sets.final is not None and len(final) < len(sets.names):
             unknown = "no read succeeded in the final phase"
         totals = {**self.counts, "visible_after_ms": quantiles_ms(self._latencies)}
-        return conclude(SetFull.name, SetFull.anomalies, self._found, totals, unknown)
+        result = conclude(SetFull.name, SetFull.anomalies, self._found, totals, unknown)
+        if result.verdict == "valid" and (count := self.counts.get(UNACKNOWLEDGED)):
+            result.why = f"the reads disagree on {plural(count, 'unacknowledged element')}, which is allowed"
+        return result
 
     def _classify_elements(self) -> None:
         """Decide the outcome of each element."""
@@ -116,12 +130,15 @@ class _SetAnalysis:
         plain = ~unexpected & ~removed
         known, present, absent = sets.known, sets.begun(sets.present), sets.begun(sets.absent)
         lacking = np.zeros(len(known), np.int64)
-        lost = plain & (known < NEVER) & (absent > present) & (absent > known)
+        missing = plain & (absent > present) & (absent > known)
+        lost = missing & (absent > sets.acknowledged)
         if not self._linearizable and sets.final is not None:  # earlier reads may just be stale
-            lacking = sets.lacking() if sets.final else lacking
-            lost = plain & np.isin(sets.key, list(sets.final)) & (lacking > 0)
-        never = plain & ~lost & ((known == NEVER) | (present < 0))
-        stable = plain & ~lost & ~never
+            lacking = sets.lacking(known)
+            missing = plain & (lacking > 0)
+            lost = missing & (sets.lacking(sets.acknowledged) > 0) if missing.any() else missing
+        never = plain & ~missing & ((known == NEVER) | (present < 0))
+        stable = plain & ~missing & ~never
+        known = known if self._converge_all else sets.acknowledged
         time, late = sets.history.time, stable & (absent > known)
         wait = np.zeros(len(known), np.int64)
         wait[late] = np.maximum(0, time[absent[late]] - time[known[late]] + 1)
@@ -130,7 +147,9 @@ class _SetAnalysis:
         counts["stable"] = int(stable.sum())
         counts.update(dict.fromkeys(("lost", "stale", "resurrected"), 0))
         counts["never-read"] = int(never.sum())
-        self._report_lost(np.flatnonzero(lost), lacking)
+        self._report_missing("lost", np.flatnonzero(lost), lacking)
+        if (missing & ~lost).any():
+            self._report_missing(UNACKNOWLEDGED, np.flatnonzero(missing & ~lost), lacking)
         for number in self._count_and_sample("stale", np.flatnonzero(wait > 0), judged=self._linearizable):
             set_explanations.stale(self._found, sets.element(number))
         if counts["removed"]:
@@ -147,31 +166,38 @@ class _SetAnalysis:
         is empty.
         """
         self.counts[kind] = self.counts.get(kind, 0) + len(numbers)
-        if not judged or not len(numbers):
+        if not judged or not len(numbers) or (kind == UNACKNOWLEDGED and not self._converge_all):
             return []
         before = self._found.counts.get(kind, 0)
         self._found.counts[kind] = before + len(numbers)
         few: list[int] = numbers[: max(0, KEPT_MAX - before)].tolist()
         return few
 
-    def _report_lost(self, elements: Int64, lacking: Int64) -> None:
-        """Report lost elements, starting with those missing from every node."""
+    def _report_missing(self, kind: str, elements: Int64, lacking: Int64) -> None:
+        """Report missing elements, starting with those missing from every node."""
         sets, final = self._sets, self._sets.final or {}
         nodes = np.array([len(final.get(key, ())) for key in range(len(sets.names))], np.int64)
         partly = lacking[elements] < nodes[sets.key[elements]]
-        for number in self._count_and_sample("lost", elements[np.argsort(partly, kind="stable")]):
+        for number in self._count_and_sample(kind, elements[np.argsort(partly, kind="stable")]):
             last = final.get(int(sets.key[number]), {}) if lacking[number] else {}
             without: list[Operation] = []
             having: list[Operation] = []
             for _, read in sorted(last.items()):
                 late = sets.known[number] < sets.reads.begin[read]
                 (without if late and not sets.has(read, number) else having).append(sets.read(read))
-            set_explanations.lost(self._found, sets.element(number), without, having)
+            set_explanations.lost(self._found, kind, sets.element(number), without, having)
 
     def _judge_removed(self, elements: Int64) -> None:
         sets = self._sets
-        for number, read, had in sets.misread(elements, linearizable=self._linearizable):
+        misread = partial(sets.misread, linearizable=self._linearizable)
+        wrong = list(misread(elements))
+        suspects = np.array([number for number, _, _ in wrong], np.int64)
+        by_acknowledged = {found[0]: found for found in misread(suspects, by_reads=False)} if wrong else {}
+        for found in wrong:
+            number, read, had = by_acknowledged.get(found[0], found)
             last = read + 1 == len(sets.reads.key) or sets.reads.key[read + 1] != sets.reads.key[read]
             kind = "resurrected" if had else "lost" if last or not self._linearizable else "stale"
+            if number not in by_acknowledged and (kind == "lost" or not self._converge_all):
+                kind = UNACKNOWLEDGED
             for _ in self._count_and_sample(kind, np.array([number])):
                 set_explanations.misread(self._found, kind, sets.element(number), sets.read(read))

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from checkers.consistency.subsets import Subsets, Transfer
 from checkers.formatting import listing, moment, plural, who
 from checkers.history import Op
+from checkers.options import ASSUMED_CONVERGENCE
 from checkers.running import Findings
 
 ROUNDING = 1e-9
@@ -36,8 +37,9 @@ class ExpectedBalances:
     those with an unknown outcome. ``opening`` is the initial balance of every account.
     """
 
-    def __init__(self, opening: float) -> None:
+    def __init__(self, opening: float, *, unacknowledged_converge: bool = True) -> None:
         self._opening = opening
+        self._converge_all = unacknowledged_converge
         self._acknowledged: dict[str, Any] = {}
         """account -> the sum of all acknowledged transfers to it, less those from it"""
         self._unsure: list[Transfer] = []
@@ -146,7 +148,7 @@ class ExpectedBalances:
         for one, other in combinations(final, 2):
             differing = [a for a, n in one.balances.items() if other.balances.get(a, n) != n]
             behind = [read for read in (one, other) if agrees.get(_key(read.balances)) is False]
-            persistent = max(one.since, other.since) < min(one.begin, other.begin)
+            persistent = self._converge_all and max(one.since, other.since) < min(one.begin, other.begin)
             if differing and (behind or persistent) and found.room("divergence"):
                 shown = (
                     f"{who(r.op)} read {_shown(r.balances, differing)} at {moment(r.op)}"
@@ -157,9 +159,14 @@ class ExpectedBalances:
                     if behind
                     else ""
                 )
+                hint = (
+                    ""
+                    if behind
+                    else f". Unacknowledged transfers can explain the difference. {ASSUMED_CONVERGENCE}"
+                )
                 text = (
                     f"the final reads disagree: {', but '.join(shown)}{blame}. If replicas need longer to catch up, "
-                    "increase the option `agree_s`"
+                    f"increase the option `agree_s`{hint}"
                 )
                 found.keep("divergence", (op.index for r in (one, other) for op in (r.invoke, r.op)), text)
                 return

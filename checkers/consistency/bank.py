@@ -25,6 +25,7 @@ from checkers.declarations import AMOUNT, BOOLEAN, LIST, Anomalies, AnomalyType,
 from checkers.faults import FINAL, PHASE
 from checkers.formatting import canonical, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
+from checkers.options import UNACKNOWLEDGED_CONVERGE
 from checkers.result import Result
 from checkers.running import Running, conclude
 
@@ -49,6 +50,7 @@ class Bank(Running):
         Option("total", AMOUNT, "the sum of all balances; by default, that of the first complete read"),
         Option("total_amount", AMOUNT, "Jepsen's name for `total`"),
         Option("negative_balances", BOOLEAN, "whether an account may be overdrawn", False),
+        UNACKNOWLEDGED_CONVERGE,
     )
     anomalies = Anomalies(
         AnomalyType("unknown-account", "a read shows an account that does not exist"),
@@ -68,7 +70,10 @@ class Bank(Running):
         self._given = self._total is not None
         self._negative = self.option("negative_balances")
         opening = self.options.get("balance")
-        self._expected = None if opening is None else ExpectedBalances(opening)
+        converge_all = self.option("unacknowledged_converge")
+        self._expected = (
+            None if opening is None else ExpectedBalances(opening, unacknowledged_converge=converge_all)
+        )
         self._reads = 0
         self._transfers = 0
         self._lowest: Any = None

@@ -41,6 +41,7 @@ import msgspec
 from checkers import options as shared
 from checkers.coordination.task_plan import NEVER, PLANNING, Plan, listed, new_tasks
 from checkers.declarations import Anomalies, AnomalyType
+from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import CLOCK, FINAL, PHASE, Fault
 from checkers.formatting import canonical, identity, listing, plural, seconds, who
 from checkers.history import MalformedHistoryError, Op
@@ -668,15 +669,11 @@ class Tasks(Running):
             )
         result = conclude(self.name, self.anomalies, self.found, coverage, why)
         result.why = result.why or "; ".join(self._untested())
-        return result
+        why = "the previous lease ended early during a clock fault"
+        return with_exemptions(result, Exemption(self._unjudged, self._claimed, "claim", why))
 
     def _untested(self) -> Iterable[str]:
         """Return caveats for a valid verdict: the properties that this history did not test."""
-        if self._unjudged:
-            yield (
-                f"{plural(self._unjudged, 'lease')} ended early; this is not reported as an anomaly "
-                "while clock faults are active"
-            )
         if not self._fenced:
             yield (
                 "fencing was not tested: no available node received a stale result for an unfinished task. "

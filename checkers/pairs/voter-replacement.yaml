@@ -79,7 +79,7 @@
     - [n3, contact, {cut_off: false, leader: n0}]
     - [n0, member, {member: n2, state: dead}, {time_ms: 2500}]
   trace_change: {7: [n0, member, {member: n2, state: dead}, {time_ms: 1500}]}
-- anomaly: voter-not-replaced       # two voters are left, and only in the modified history is no learner catching up
+- anomaly: voter-not-replaced       # two voters are left, and only in the modified history is the learner up
   options: *options
   ops:
     - [0, invoke, read, x, null, {time_ms: 5000}]
@@ -87,10 +87,12 @@
     - [n0, started, {}]
     - [n1, started, {}]
     - [n3, started, {}]
-    - [n0, members, {index: 5, voters: [n0, n1], learners: [n3]}]
+    - [n0, members, {index: 5, voters: [n0, n1], learners: [n4]}]
     - [n0, role, {role: leader, term: 1}]
     - [n3, contact, {cut_off: false, leader: n0}]
-  trace_change: {3: [n0, members, {index: 5, voters: [n0, n1]}]}
+    - [n4, started, {}]
+    - [n4, killed, {}, {time_ms: 2900}]
+  trace_change: {7: [n4, killed, {}, {time_ms: 3100}]}
 - anomaly: healthy-voter-replaced   # a slow link may hold messages after it has healed; the modified history's was elsewhere
   options: *options
   ops:
@@ -139,6 +141,17 @@
     - [n1, contact, {cut_off: false, leader: n0}]
     - [n2, contact, {cut_off: true, leader: ""}]
   trace_change: {6: [n2, contact, {cut_off: false, leader: n0}]}
+- anomaly: removal-without-quorum   # in the modified history, the entry from 2 s is uncommitted when n2 is removed
+  options: *options
+  ops: []
+  trace:
+    - [n0, members, {index: 0, voters: [n0, n1, n2]}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n0, append, {index: 3, entries: [[1, a]]}, {time_ms: 2000}]
+    - [n0, append, {index: 4, entries: [[1, b]]}, {time_ms: 3500}]
+    - [n0, commit, {index: 3}, {time_ms: 3600}]
+    - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
+  trace_change: {4: [n0, commit, {index: 2}, {time_ms: 3600}]}
 - verdict: unknown
   why: no node reported its voters
   options: *options

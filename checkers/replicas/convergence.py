@@ -12,6 +12,8 @@ If ``max_convergence_s`` is set, replicas must also converge within that time (`
 - For other values, the time runs from the last heal. Final reads that begin after the deadline must match the node's
   last read.
 
+A permanent fault lifts that limit only for the nodes that it keeps away, and for the elements that they acknowledged.
+
 The result's ``coverage`` gives lag quantiles per node. The lag is the time from an element's acknowledgement until a
 read at that node first returns it.
 """
@@ -29,7 +31,8 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option, Severity
-from checkers.faults import FINAL, PHASE
+from checkers.exemptions import Exemption, with_exemptions
+from checkers.faults import FINAL, PHASE, away, faults
 from checkers.formatting import (
     canonical,
     identities,
@@ -43,14 +46,16 @@ from checkers.formatting import (
 )
 from checkers.history import Op
 from checkers.liveness.positions import NEVER
+from checkers.lost_disks import EXCUSES
 from checkers.operations import Operation
-from checkers.replicas.in_flight import TAKES_EFFECT_S, InFlight, separates
-from checkers.result import Anomaly, Result
+from checkers.replicas.in_flight import TAKES_EFFECT_S, InFlight, differ_by, separates
+from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.running import Running
 from checkers.runs.stats import refused
 from checkers.stepwise import SECOND, number
 
 NODES_MIN = 2
+UNACKNOWLEDGED = "unacknowledged"
 ADDS = frozenset({"add", "broadcast"})
 
 
@@ -68,6 +73,8 @@ class _Elements(msgspec.Struct):
     times: array[int] = msgspec.field(default_factory=partial(array, "q"))
     waiting: deque[tuple[int, Hashable]] = msgspec.field(default_factory=deque)
     due: set[Hashable] = set()
+    origins: dict[Hashable, str | None] = {}
+    """element -> the node that acknowledged it, if there is a deadline"""
     removed: set[Hashable] = set()
     everywhere: set[Hashable] = set()
     """elements that reads of every node have shown"""
@@ -90,10 +97,17 @@ class Convergence(Running):
             "after the last heal",
             False,
         ),
+        shared.UNACKNOWLEDGED_CONVERGE,
+        shared.REPLICATION_S,
         shared.NODES,
     )
     anomalies = Anomalies(
-        AnomalyType("divergence", "replicas did not agree after every fault was healed", Severity.MINOR),
+        AnomalyType(
+            "divergence",
+            "replicas did not agree after every fault was healed",
+            Severity.MINOR,
+            kinds={UNACKNOWLEDGED: "replicas did not agree on writes that were never acknowledged"},
+        ),
         AnomalyType("too-late", "the nodes took longer to converge than allowed"),
     )
 
@@ -102,6 +116,7 @@ class Convergence(Running):
         self._ordered = self.option("ordered_reads")
         self._null_is_empty = self.option("null_is_empty")
         self._holds_requests = self.option("holds_requests")
+        self._converge_all = self.option("unacknowledged_converge")
         bound = self.options.get("max_convergence_s")
         self._bound = None if bound is None else int(number(self.options, "max_convergence_s", 0) * SECOND)
         self._final: int | None = None
@@ -119,10 +134,13 @@ class Convergence(Running):
         self._lags: defaultdict[str, list[int]] = defaultdict(list)
         self._active: set[int] = set()
         self._healed = 0
-        """the time since which no fault has been active"""
+        """the time since which no fault has been active, except permanent ones"""
+        self._away: frozenset[str] = frozenset()
         self._updated = False
         self._unknown: defaultdict[bytes, list[Op]] = defaultdict(list)
         """key -> updates without an answer"""
+        self._excused: set[int] = set()
+        """the indexes of those among them that did get an answer (checkers/lost_disks.py)"""
         self._during: defaultdict[bytes, list[InFlight]] = defaultdict(list)
         """key -> updates that were acknowledged in the final phase"""
 
@@ -135,6 +153,9 @@ class Convergence(Running):
         if op.f == PHASE:
             if value.get("name") == FINAL and self._final is None:
                 self._final = position
+        elif value.get("phase") == "start" and value.get("permanent") is True:
+            self._away |= away(faults([op]))
+            self._healed = op.time
         elif type(value.get("fault")) is int and value.get("phase") == "start":
             self._active.add(value["fault"])
         elif value.get("phase") == "stop":
@@ -157,6 +178,8 @@ class Convergence(Running):
                 answers.pop(op.process, None)
         if invoke.f != "read" and op.type == "info":
             self._unknown[canonical(invoke.key)].append(invoke)
+            if op.error in EXCUSES:
+                self._excused.add(invoke.index)
         elif invoke.f != "read" and op.type == "ok" and self._final is not None:
             self._during[canonical(invoke.key)].append(InFlight(invoke, op.time))
         if op.type != "ok":
@@ -179,6 +202,7 @@ class Convergence(Running):
         elements.times.append(op.time)
         if self._bound is not None:
             elements.waiting.append((op.time, element))
+            elements.origins[element] = op.node or invoke.node
         for node, shown in elements.shown.items():
             if element in shown or element in elements.everywhere:
                 self._lags[node].append(0)
@@ -197,15 +221,16 @@ class Convergence(Running):
         # The node's value changed after the convergence deadline: remember the earlier read as stale.
         if (
             before is not None
-            and self._calm(before.invoke.time)
+            and self._calm(node, before.invoke.time)
             and _parts(before, self._ordered) != _parts(operation, self._ordered)
         ):
             self._stale.setdefault(key, {})[node] = before
         last[node] = self._round[key][invoke.process] = operation
 
-    def _calm(self, time: int) -> bool:
-        """Return whether the cluster has been fault-free for at least ``max_convergence_s`` at ``time``."""
-        return self._bound is not None and not self._active and time >= self._healed + self._bound
+    def _calm(self, node: str, time: int) -> bool:
+        """Return whether ``node`` and its remaining peers were fault-free for the limit before ``time``."""
+        is_disturbed = self._active or node in self._away
+        return self._bound is not None and not is_disturbed and time >= self._healed + self._bound
 
     def _shown(self, node: str, ids: frozenset[Hashable], invoke: Op, done: Op) -> None:
         elements = self._elements[identity(invoke.key)]
@@ -224,12 +249,12 @@ class Convergence(Running):
         if common:
             elements.everywhere |= common
             elements.shown = {name: has - common for name, has in elements.shown.items()}
-        if not self._calm(invoke.time):
+        if not self._calm(node, invoke.time):
             return
         assert self._bound is not None
         while elements.waiting and elements.waiting[0][0] + self._bound <= invoke.time:
             elements.due.add(elements.waiting.popleft()[1])
-        missing = elements.due - ids - elements.removed
+        missing = [e for e in elements.due - ids - elements.removed if elements.origins[e] not in self._away]
         if missing:
             late = sorted(missing, key=elements.acknowledged.__getitem__)
             self._missed(node, elements, late, invoke, done)
@@ -254,6 +279,18 @@ class Convergence(Running):
     # --- computing the result -----------------------------------------------------------------------------
 
     def result(self) -> Result:
+        read = {node for reads in self._last.values() for node in reads}
+        silent = {node for node, refuses in self._refuses.items() if not refuses} - read - self._away
+        remaining = {*read, *self._refuses, *(self.options.get("nodes") or ())} - self._away
+        adds = [node for elements in self._elements.values() for node in elements.origins.values()]
+        stranded = sum(node in self._away for node in adds)
+        return with_exemptions(
+            self._compare(),
+            Exemption(len(silent), len(remaining), "node", "no response to the final reads"),
+            Exemption(stranded, len(adds), "deadline", "the node that acknowledged the element is lost"),
+        )
+
+    def _compare(self) -> Result:
         compared = {key: reads for key, reads in self._last.items() if len(reads) >= NODES_MIN}
         nodes = sorted({node for reads in self._last.values() for node in reads})
         coverage: dict[str, Any] = {
@@ -264,6 +301,11 @@ class Convergence(Running):
         if self._lags:
             coverage["lag_ms"] = {node: quantiles_ms(self._lags[node]) for node in sorted(self._lags)}
         diverged = [a for key in sorted(compared) if (a := self._diverged(key, compared[key]))]
+        note = ""
+        if not self._converge_all and (keys := sum(a.data.get("kind") == UNACKNOWLEDGED for a in diverged)):
+            diverged = [a for a in diverged if a.data.get("kind") != UNACKNOWLEDGED]
+            coverage["keys_with_unacknowledged_divergence"] = keys
+            note = f"the nodes disagree on unacknowledged writes to {plural(keys, 'key')}, which is allowed"
         late = self.found.anomalies(self.anomalies) + self._late(set(compared))
         if diverged:
             why = (
@@ -276,14 +318,16 @@ class Convergence(Running):
         if self._final is None:
             return Result("unknown", self.name, why="the history has no final phase", coverage=coverage)
         if len(nodes) == 1 and (why := self._alone(nodes[0])):
-            return Result("valid", self.name, why=why, coverage=coverage)
+            return Result(
+                "valid", self.name, why=f"not checked: {why}", coverage=coverage, reason=NOT_CHECKED
+            )
         if not compared:
             why = (
                 f"{plural(len(nodes), 'node')} responded to the final reads; a comparison needs at least "
                 f"{NODES_MIN}"
             )
             return Result("unknown", self.name, why=why, coverage=coverage)
-        return Result("valid", self.name, coverage=coverage)
+        return Result("valid", self.name, why=note, coverage=coverage)
 
     def _alone(self, node: str) -> str:
         """Return why the run is valid although only ``node`` answered the final reads: there are no other nodes, or
@@ -302,7 +346,24 @@ class Convergence(Running):
         answers = {read.begin: read for read in (*last.values(), *self._round[key].values())}
         reads, updates = [answers[begin] for begin in sorted(answers)], self._in_flight(key)
         found = _divergence(key, reads, self._ordered, updates)
-        return found if found or self._null_is_empty else _null_or_empty(key, reads, updates)
+        if found is None:
+            return None if self._null_is_empty else _null_or_empty(key, reads, updates)
+        distinct = {_parts(read, self._ordered): read for read in reads}.values()
+        if not all(self._differ_unacknowledged(key, *pair) for pair in combinations(distinct, 2)):
+            return found
+        text = f"Writes that were never acknowledged can explain the difference. {shared.ASSUMED_CONVERGENCE}"
+        explanation = f"{found.explanation}. {text}"
+        return msgspec.structs.replace(
+            found, explanation=explanation, data={**found.data, "kind": UNACKNOWLEDGED}
+        )
+
+    def _differ_unacknowledged(self, key: bytes, one: Operation, other: Operation) -> bool:
+        """Return whether two reads of ``key`` may differ only in updates that were never acknowledged."""
+        waiting = (op for op, _ in self.open.values() if op.f != "read" and canonical(op.key) == key)
+        updates = [op for op in (*self._unknown.get(key, ()), *waiting) if op.index not in self._excused]
+        elements = self._elements[identity(one.invoke.key)]
+        required = elements.acknowledged.keys() - elements.removed
+        return differ_by(updates, one, other, required, ordered=self._ordered)
 
     def _in_flight(self, key: bytes) -> list[InFlight]:
         """Return the updates of a key that may have taken effect in the final phase."""
@@ -326,6 +387,8 @@ class Convergence(Running):
             updates = self._in_flight(key)
             for node, read in sorted(self._stale[key].items()):
                 if separates(updates, [read], [self._last[key][node]], ordered=self._ordered):
+                    continue
+                if not self._converge_all and self._differ_unacknowledged(key, read, self._last[key][node]):
                     continue
                 last = self._last[key][node].completion
                 done = read.completion

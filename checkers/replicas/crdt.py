@@ -21,6 +21,7 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import BOOLEAN, NUMBER, TEXT, Anomalies, AnomalyType, Option, Severity
+from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import FINAL, PHASE, faults
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import Op
@@ -78,6 +79,7 @@ class Crdt(Running):
             "`crdt` must name a set or a register",
             False,
         ),
+        shared.UNACKNOWLEDGED_CONVERGE,
     )
     anomalies = Anomalies(
         AnomalyType("missing-update", "an acknowledged update is missing from the final state"),
@@ -106,6 +108,8 @@ class Crdt(Running):
         self._functions: set[str] = set()
         self._final: int | None = None
         self._monotonic = self.option("monotonic_replicas") and asked in (LWW, *SETS)
+        self._converge_all = self.option("unacknowledged_converge")
+        self._reads = 0
         self._regressions: list[tuple[Any, Regression]] = []
         self._nemesis: list[Op] = []
         self._lives: dict[str | None, int] = {}
@@ -160,6 +164,7 @@ class Crdt(Running):
             return
         if op.type != "ok":
             return
+        self._reads += 1
         if node is not None and (isinstance(op.value, list | tuple) or self._asked == LWW):
             shown = key.shown.setdefault((node, self._lives.get(node, 0)), {})
             for element in op.value if self._asked != LWW else (op.value,):
@@ -235,20 +240,38 @@ class Crdt(Running):
                 )
             else:
                 self._judge(kind, found)
-        self._report_regressions(found)
-        return conclude(self.name, self.anomalies, found, coverage, why)
+        excused = self._report_regressions(found)
+        exemption = Exemption(
+            excused, self._reads, "read", "a node went back in time after a fault of its disk"
+        )
+        return with_exemptions(conclude(self.name, self.anomalies, found, coverage, why), exemption)
 
-    def _report_regressions(self, found: Findings) -> None:
-        injected = faults(self._nemesis)
+    def _report_regressions(self, found: Findings) -> int:
+        """Report the nodes that went back in time, and return how many reads a disk fault excuses."""
+        injected, excused = faults(self._nemesis), set()
         for key, regression in self._regressions:
-            if not regression.is_excused(injected) and found.room(regression.kind):
+            if regression.is_excused(injected):
+                excused.add(regression.steps[-1].end)
+                continue
+            value = identity(regression.value)
+            writes = (
+                u for u in self._keys[identity(key)].updates.values() if identity(u.invoke.value) == value
+            )
+            is_assumed = regression.kind == VANISHED and all(update.done is None for update in writes)
+            if (self._converge_all or not is_assumed) and found.room(regression.kind):
+                hint = (
+                    f". Its write was never acknowledged. {shared.ASSUMED_CONVERGENCE}" if is_assumed else ""
+                )
                 found.keep(
                     regression.kind,
                     [op.index for step in regression.steps for op in (step.invoke, step.done)],
-                    ("" if key is None else f"key {canonical(key).decode()}: ") + regression.describe(),
+                    ("" if key is None else f"key {canonical(key).decode()}: ")
+                    + regression.describe()
+                    + hint,
                     nodes=[regression.steps[0].node],
                     **({} if key is None else {"key": key}),
                 )
+        return len(excused)
 
     def _judge(self, kind: str, found: Findings) -> None:
         merge = MERGES[kind][0]

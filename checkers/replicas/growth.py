@@ -22,6 +22,7 @@ from typing import Any, NamedTuple
 
 from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
+from checkers.exemptions import Exemption, with_exemptions
 from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
@@ -117,18 +118,24 @@ class Growth(Stepwise):
         if self._is_empty and not self._lives:
             return Result("unknown", self.name, why="the history and the trace are both empty")
         found: list[Anomaly] = []
-        snapshots = 0
+        snapshots = excused = 0
         for node, lives in sorted(self._lives.items()):
             snapshots += sum(life[-1].snapshots - life[0].snapshots for life in lives if life)
-            for rule in (self._logs, self._leaks):
-                found += [anomaly for life in lives for anomaly in rule(node, life)][:1]
-        if found or snapshots:
-            return self._verdict({"snapshots": snapshots}, "", found[:KEPT_MAX])
+            growth = [
+                [one for life in lives for one in rule(node, life)] for rule in (self._logs, self._leaks)
+            ]
+            found += [one for by_rule in growth for one in [*filter(None, by_rule)][:1]]
+            excused += any(None in by_rule for by_rule in growth)
+        if found or snapshots or excused:
+            exemption = Exemption(
+                excused, len(self._lives), "node", "log or memory kept growing during a fault"
+            )
+            return with_exemptions(self._verdict({"snapshots": snapshots}, "", found[:KEPT_MAX]), exemption)
         why = "not checked: no snapshot was taken, and none was due, while resource usage was being sampled"
         return Result("valid", self.name, why=why, reason=NOT_CHECKED)
 
-    def _logs(self, node: str, life: list[_Sample]) -> Iterator[Anomaly]:
-        """Yield an anomaly for each stretch in which a snapshot stayed overdue."""
+    def _logs(self, node: str, life: list[_Sample]) -> Iterator[Anomaly | None]:
+        """Yield an anomaly for each stretch in which a snapshot stayed overdue, or None if a fault excuses it."""
         most = INTERVALS * self._interval + ENTRIES_SLACK
         for _, group in groupby(life if self._interval else (), attrgetter("snapshots")):
             stretch = list(group)
@@ -137,7 +144,7 @@ class Growth(Stepwise):
                 (s for s in stretch if s.applied - first.applied > most and s.log > LOG_FACTOR * first.log),
                 last,
             )
-            if last.time - max(due.time, self._slowed_until(node, last.time)) < self._patience:
+            if last.time - due.time < self._patience:
                 continue
             entries = last.applied - first.applied
             text = (
@@ -147,15 +154,19 @@ class Growth(Stepwise):
                 f"{last.memory:,} bytes"
             )
             data = {"node": node, "applied": entries, "bytes": last.log - first.log}
-            yield Anomaly("unbounded-log", [], [first.event, last.event], text, data)
+            is_excused = last.time - self._slowed_until(node, last.time) < self._patience
+            yield None if is_excused else Anomaly("unbounded-log", [], [first.event, last.event], text, data)
 
     def _slowed_until(self, node: str, end: int) -> int:
         """Return when the last fault ended that slowed the node before ``end``; 0 if there was none."""
         faults = (f for f in self._nemesis.faults() if f.family in SLOWING and node in f.targets)
         return max((span(fault, end)[1] for fault in faults if fault.since <= end), default=0)
 
-    def _leaks(self, node: str, life: list[_Sample]) -> Iterator[Anomaly]:
-        """Yield an anomaly if memory outgrew what the log and the caches account for, and still rose at the end."""
+    def _leaks(self, node: str, life: list[_Sample]) -> Iterator[Anomaly | None]:
+        """Yield an anomaly if memory outgrew what the log and the caches account for, and still rose at the end.
+
+        Yield None instead if a fault excuses it.
+        """
         allowed = COPIES * max((sample.log for sample in life), default=0) + self._caches
         lows = [min(group, key=attrgetter("memory")) for _, group in groupby(life, attrgetter("snapshots"))]
         last = lows[-RISES - 2 : -1]  # the final stretch may be idle, and need not rise
@@ -166,6 +177,7 @@ class Growth(Stepwise):
         ):
             first, end = last[0], last[-1]
             if any(start <= end.time and first.time <= stop for start, stop in self._nemesis.spans(end.time)):
+                yield None
                 return
             text = (
                 f"the memory usage of {node} grew from {first.memory:,} to {end.memory:,} bytes between "

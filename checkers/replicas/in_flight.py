@@ -11,13 +11,13 @@ With the option ``holds_requests`` there is no such limit.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Hashable, Sequence
 from typing import Any
 
 import msgspec
 
 from checkers.collections.counters import Sums
-from checkers.formatting import canonical
+from checkers.formatting import canonical, identity
 from checkers.history import Op
 from checkers.operations import Operation
 from checkers.replicas.crdt_merges import delta
@@ -67,6 +67,36 @@ def _leads(
     for op in possible:
         sums = sums.with_(delta(op) or 0)
     return sums.has(new - old)
+
+
+def differ_by(
+    updates: Sequence[Op], one: Operation, other: Operation, required: Collection[Hashable], *, ordered: bool
+) -> bool:
+    """Return whether two reads may differ only in which of the ``updates`` they reflect, in whichever order.
+
+    ``required`` are the elements that every read of a set must contain unless one of the ``updates`` removes them.
+    """
+    written = {canonical(op.value) for op in updates if op.f == "write"}
+    values = [read.completion.value for read in (one, other) if read.completion is not None]
+    if not written.isdisjoint(map(canonical, values)):
+        return True
+    a, b = _answer(one), _answer(other)
+    if isinstance(a, list) and isinstance(b, list):
+        in_a, in_b = Counter(a), Counter(b)
+        differing = (in_a - in_b) + (in_b - in_a)
+        if not written.isdisjoint(differing):
+            return True  # a write to a multi-value register may have replaced any other value
+        if ordered and [e for e in a if e in in_b] != [e for e in b if e in in_a]:
+            return False
+        changed = {
+            canonical(op.value) for op in updates if op.f == "remove" or identity(op.value) not in required
+        }
+        return differing.keys() <= changed and all(count == 1 for count in differing.values())
+    sums = Sums()
+    for by in filter(None, map(delta, updates)):
+        sums = sums.with_(by).with_(-by)
+    a, b = a or 0, b or 0  # a counter that no update has reached may not exist
+    return bool(updates) and type(a) is int and type(b) is int and sums.has(a - b)
 
 
 def _answer(read: Operation) -> Any:

@@ -17,19 +17,21 @@ starts and stops. The first two anomalies apply at the end of the run, after ``s
 may return. A restarted member may briefly hold stale views, but must remember which peers had left and rejoined.
 
 The result's ``coverage`` counts all suspicions and the false ones. A suspicion is false if its target was running and
-no fault had affected the target or the network within ``settle_s``.
+no fault had affected the target, or its link to the node that suspected it, within ``settle_s``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from checkers import options as shared
 from checkers.declarations import NUMBER, TEXTS, Anomalies, AnomalyType, Option, Severity
-from checkers.faults import EXECUTION, HONESTY, LIFE, MESSAGES, STABILITY, TIMELY_MESSAGES, Fault
+from checkers.exemptions import Exemption, with_exemptions
+from checkers.faults import EXECUTION, HONESTY, LIFE, MESSAGES, STABILITY, TIMELY_MESSAGES, Fault, away
 from checkers.formatting import how_often, listing, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
@@ -99,7 +101,7 @@ class _Rejoin(msgspec.Struct, gc=False):
 
 
 class _Claim(msgspec.Struct, gc=False):
-    """The first claim that a running member is suspect or dead. ``since``: when somebody first suspected it.
+    """The first claim that a running member is suspect or dead. ``first_by`` first suspected it, at ``since``.
 
     ``size``: how many members the cluster had in the view of ``by``.
     """
@@ -111,6 +113,7 @@ class _Claim(msgspec.Struct, gc=False):
     event: int
     by: str
     size: int = 0
+    first_by: str = ""
 
 
 class Membership(Stepwise):
@@ -245,7 +248,7 @@ class Membership(Stepwise):
             )
             suspicion = self._claims.get((member, SUSPECT, incarnation), claim)
             if suspicion is not None:
-                claim.since = suspicion.since
+                claim.since, claim.first_by = suspicion.since, suspicion.by
             self._claims[member, state, incarnation] = claim if running and suspicion is not None else None
         first = self._claims.get((member, DEAD, incarnation)) if state == DEAD and running else None
         if first is not None and (before is None or before.state not in GONE):
@@ -322,7 +325,7 @@ class Membership(Stepwise):
     def result(self) -> Result:
         # events after the last op come from shutting the run down
         end = self._last_op or self._last_event
-        calm = end - max((self._calm_from(fault, end) for fault in self._nemesis.faults()), default=0)
+        recent = [f for f in self._nemesis.faults() if self._calm_from(f, end) > end - self._settle]
         processes = {
             name: process
             for name, lives in sorted(self._lives.items())
@@ -343,32 +346,45 @@ class Membership(Stepwise):
         }
         if suspicions:
             coverage["wrong_suspicions_ppm"] = len(wrong[SUSPECT]) * 1_000_000 // suspicions
-        why, found = "", []
+        why, found, unsettled = "", [], set[str]()
         if not self._events:
             why = "the trace does not record the nodes' membership views"
-        elif calm < self._settle and any(fault.permanent for fault in self._nemesis.faults()):
-            pass  # views may differ for good, or the last death may not have been detected yet
-        elif calm < self._settle:
+        elif end < self._settle or not all(fault.permanent for fault in recent):
             why = f"the history ends less than {seconds(self._settle)} after the last fault"
         elif not running:
             why = f"no node had been up for {seconds(self._settle)} at the end of the run"
         else:
-            found = self._in_the_end(processes, end)
+            # Views of these nodes may differ for good, or their deaths may not have been detected yet.
+            gone = away(recent)
+            unsettled = {name for name, p in processes.items() if name in gone or p.time > end - self._settle}
+            settled = {name: p for name, p in processes.items() if name not in unsettled}
+            found = self._in_the_end(settled, end, end - self._settle if recent else None)
         found += self._lapses()
         hasty = [claim for claim in self._claims.values() if claim is not None and self._is_hasty(claim)]
         found += [self._hasty(claim) for claim in hasty if claim.size >= self._standstill_nodes]
-        if excused := sum(claim.size < self._standstill_nodes for claim in hasty):
-            coverage["deaths_excused_by_pause"] = excused
+        if paused := sum(claim.size < self._standstill_nodes for claim in hasty):
+            coverage["deaths_excused_by_pause"] = paused
         deaths = [(death, node) for death in self._deaths if (node := self._isolated_third(death))]
         bystanders = [death for death, node in deaths if node not in self._relays]
-        if excused := len(deaths) - len(bystanders):
-            coverage["deaths_excused_by_relay"] = excused
+        if relayed := len(deaths) - len(bystanders):
+            coverage["deaths_excused_by_relay"] = relayed
         coverage["deaths_between_connected"] = len(bystanders)
         if len(bystanders) > (self._allowed or 0):
             found.append(self._bystanders(bystanders))
         if self._allowed is not None and len(wrong[DEAD]) > self._allowed:
             found.append(self._false_positives(wrong[DEAD]))
-        return self._verdict(coverage, why, found)
+        declared = sum(claim is not None and claim.state == DEAD for claim in self._claims.values())
+        by_fault = 0 if self._allowed is None else declared - len(wrong[DEAD])
+        death = partial(Exemption, total=self._events, unit="view change")
+        return with_exemptions(
+            self._verdict(coverage, why, found),
+            Exemption(
+                len(unsettled), len(processes), "node", "under a permanent fault, or just started or stopped"
+            ),
+            death(paused, why="false deaths after a pause, in a cluster too small to prevent them"),
+            death(relayed, why="false deaths while a relay was cut off"),
+            death(by_fault, why="false deaths that a fault on the two nodes may have caused"),
+        )
 
     def _calm_from(self, fault: Fault, end: int) -> int:
         """Return from when on a fault no longer keeps views from settling.
@@ -384,9 +400,19 @@ class Membership(Stepwise):
         return any(
             fault.since <= claim.since
             and (fault.stop is None or claim.since <= fault.stop.time + self._settle)
-            and (not OF_THE_NETWORK.isdisjoint(fault.takes) or claim.member in fault.targets)
+            and self._hinders(fault, claim)
             for fault in self._nemesis.faults()
         )
+
+    def _hinders(self, fault: Fault, claim: _Claim) -> bool:
+        """Return whether a fault acts on a suspected member, or on its way to the node that suspected it first."""
+        if claim.member in fault.targets:
+            return True
+        if OF_THE_NETWORK.isdisjoint(fault.takes):
+            return False
+        if self._relays or not fault.targets:
+            return True
+        return claim.first_by in fault.targets or claim.member in fault.severed(claim.first_by)
 
     def _is_hasty(self, claim: _Claim) -> bool:
         """Return whether a member declared a healthy peer dead only because it had itself been briefly paused.
@@ -453,12 +479,12 @@ class Membership(Stepwise):
         )
         return Anomaly("false-positive", [], [claim.event], text, {"member": claim.member, "by": claim.by})
 
-    def _in_the_end(self, processes: dict[str, _Process], end: int) -> list[Anomaly]:
+    def _in_the_end(self, settled: dict[str, _Process], end: int, held_from: int | None) -> list[Anomaly]:
         """Return an anomaly for each member that its peers wrongly consider alive or dead at the end of the run.
 
-        Members whose process changed state within the last ``settle_s`` are ignored.
+        Only ``settled`` members count. A node under a permanent fault may keep spreading rumours, so a view then
+        counts only if it has been ``held_from`` the given time on.
         """
-        settled = {name: p for name, p in processes.items() if p.time <= end - self._settle}
         observers = [name for name, p in settled.items() if p.up and name not in self._liars]
         found = []
         for member, process in settled.items():
@@ -468,6 +494,7 @@ class Membership(Stepwise):
             absent = member in self._outsiders or (member in self._joiners and not process.up)
             initial = LEFT if absent else ALIVE
             wrong = {o: v for o, v in views.items() if ((v.state if v else initial) in GONE) == process.up}
+            wrong = {o: v for o, v in wrong.items() if v is None or held_from is None or v.time <= held_from}
             if wrong:
                 found.append(
                     self._mistaken(

@@ -22,6 +22,8 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import Anomalies, AnomalyType, Severity
+from checkers.exemptions import Exemption, with_exemptions
+from checkers.faults import away
 from checkers.formatting import quantiles_ms, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
@@ -39,6 +41,7 @@ class _Update(msgspec.Struct, gc=False):
     time: int
     event: int
     holders: int
+    origin: int
 
 
 class Spreading(Stepwise):
@@ -63,9 +66,9 @@ class Spreading(Stepwise):
         self._everybody = (1 << len(self._places)) - 1
         self._nemesis = Disturbances()
         self._open: dict[str, _Update] = {}
-        self._lags: list[tuple[int, int, int, int, int]] = []
+        self._lags: list[tuple[int, int, int, int, int, int]] = []
         """for each update and each member that learned it: when it was accepted and when learned, in ns, the indexes
-        of these two events, and the member's number
+        of these two events, the member's number and that of the update's origin
         """
         self._updates = 0
         # ``_asked``: a client invoked some operation. ``_changed``: a client's update succeeded.
@@ -85,13 +88,15 @@ class Spreading(Stepwise):
         name, place = str(event.data.get("id")), self._place(event.node)
         if event.kind == "update":
             self._updates += 1
-            self._open[name] = _Update(event.time, event.index, 1 << place)
+            self._open[name] = _Update(event.time, event.index, 1 << place, place)
             return
         update = self._open.get(name)
         if update is None or update.holders >> place & 1:
             return  # already counted: the member is receiving this update a second time
         update.holders |= 1 << place
-        self._lags.append((update.time, max(event.time, update.time), update.event, event.index, place))
+        self._lags.append(
+            (update.time, max(event.time, update.time), update.event, event.index, place, update.origin)
+        )
         if update.holders & self._everybody == self._everybody > 0:
             del self._open[name]
 
@@ -99,8 +104,13 @@ class Spreading(Stepwise):
 
     def result(self) -> Result:
         taken, learned = [lag[0] for lag in self._lags], [lag[1] for lag in self._lags]
-        calm = _Calm(self._nemesis, max(learned, default=0))
-        waits = [calm.longest(first, last) for first, last in zip(taken, learned, strict=True)]
+        nodes, gone, end = list(self._places), away(self._nemesis.faults()), max(learned, default=0)
+        # A permanent fault delays only the updates from and to the nodes that it keeps away.
+        calm = {True: _Calm(self._nemesis.spans(end, among=())), False: _Calm(self._nemesis.spans(end))}
+        waits = [
+            calm[gone.isdisjoint((nodes[origin], nodes[place]))].longest(first, last)
+            for first, last, _, _, place, origin in self._lags
+        ]
         missing = sum((self._everybody & ~update.holders).bit_count() for update in self._open.values())
         coverage: dict[str, Any] = {
             "updates": self._updates,
@@ -114,7 +124,9 @@ class Spreading(Stepwise):
         self._found, self._counts = [], {}
         for i in sorted(late, key=lambda i: -waits[i]):
             self._late(i, waits[i])
-        return self._verdict(coverage, self._unknown(spread=bool(taken)))
+        slow = sum(self._bound is not None and last - first > self._bound for first, last, *_ in self._lags)
+        exemption = Exemption(slow - len(late), len(taken), "update receipt", "late while a fault was active")
+        return with_exemptions(self._verdict(coverage, self._unknown(spread=bool(taken))), exemption)
 
     def _unknown(self, *, spread: bool) -> str:
         """Return why the verdict must be unknown, or "" if there is no such reason. A run with only reads gives "".
@@ -129,7 +141,7 @@ class Spreading(Stepwise):
         return "" if spread or alone or not self._updates else "no update reached a second node"
 
     def _late(self, number: int, wait: int) -> None:
-        taken, learned, update, event, place = self._lags[number]
+        taken, learned, update, event, place, _ = self._lags[number]
         assert self._bound is not None
         node = next(name for name, at in self._places.items() if at == place)
         self._report(
@@ -150,8 +162,8 @@ class Spreading(Stepwise):
 class _Calm:
     """An index of the fault-free intervals of a run."""
 
-    def __init__(self, nemesis: Disturbances, end: int) -> None:
-        self._spans = nemesis.spans(end)
+    def __init__(self, spans: list[tuple[int, int]]) -> None:
+        self._spans = spans
         self._ends = [last for _, last in self._spans]
 
     def longest(self, first: int, last: int) -> int:

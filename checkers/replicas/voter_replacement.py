@@ -9,6 +9,8 @@ the leader.
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right, insort
+from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
@@ -17,7 +19,8 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option
-from checkers.faults import Fault
+from checkers.exemptions import Exemption, with_exemptions
+from checkers.faults import CLOCK, EXECUTION, Fault
 from checkers.formatting import listing, seconds
 from checkers.history import Op
 from checkers.liveness.positions import RECEIVING
@@ -25,7 +28,7 @@ from checkers.liveness.quorums import ENDS, allowance_ns
 from checkers.liveness.timeline import HARMLESS, overlaps
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
-from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, number
+from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, integer, number
 
 CRASHES = frozenset({"kill", "power-loss"})
 """fault types whose whole effect shows in the trace, as the end of a process"""
@@ -49,7 +52,7 @@ class _Tenure(msgspec.Struct):
     event: int
     leader: str
     voters: frozenset[str]
-    is_adding: bool
+    learners: frozenset[str]
     since: int
     until: int | None = None
 
@@ -61,7 +64,7 @@ class VoterReplacement(Stepwise):
     accepts = (
         Option("replace_after_s", NUMBER, "how long a voter must be dead before it is replaced; required"),
         Option("healthy_after_s", NUMBER, "how long a spare must be healthy before it is promoted", 0),
-        Option("contact_s", NUMBER, "how long a leader may take a dead spare for healthy", 0),
+        Option("contact_s", NUMBER, "how long a leader may take a failed node for healthy", 0),
         Option(
             "voters", NUMBER, "the size to which the cluster must grow; an even number is always too few", 0
         ),
@@ -83,6 +86,9 @@ class VoterReplacement(Stepwise):
             "voter-not-replaced",
             "a leader with a healthy quorum and spare kept a dead voter, or too few voters",
         ),
+        AnomalyType(
+            "removal-without-quorum", "a leader removed a voter while the other voters could commit nothing"
+        ),
     )
     counted = ("members",)
 
@@ -99,6 +105,10 @@ class VoterReplacement(Stepwise):
         self._members: dict[str, tuple[frozenset[str], frozenset[str]]] = {}
         """node -> the voters and learners that it reported last"""
         self._removals: list[_Change] = []
+        self._uncommitted: dict[str, deque[tuple[int, int]]] = {}
+        """leader -> the first index and the time of each of its appends that it has not committed"""
+        self._stalled_removals: list[tuple[_Change, int]] = []
+        """removals, each with the time of the leader's oldest uncommitted append"""
         self._additions: list[_Change] = []
         self._tenures: list[_Tenure] = []
         self._open: dict[str, _Tenure] = {}
@@ -118,7 +128,14 @@ class VoterReplacement(Stepwise):
             for fact in [fact for fact in self._facts if fact[0] == node]:
                 self._note(fact, event.time, "alive")  # a process begins with this view of the others
             self._lead(event, leads=False)
+        elif kind == "append" and node in self._open:
+            self._uncommitted[node].append((integer(event, "index"), event.time))
+        elif kind == "commit" and node in self._open:
+            waiting, index = self._uncommitted[node], integer(event, "index")
+            while waiting and waiting[0][0] <= index:
+                waiting.popleft()
         elif kind == "role":
+            self._uncommitted[node] = deque()
             self._lead(event, leads=data.get("role") == "leader")
         elif kind == CONTACT:
             self._note((CONTACT, node), event.time, data.get("leader"))
@@ -126,7 +143,7 @@ class VoterReplacement(Stepwise):
             state = "dead" if data.get("state") == "left" else data.get("state")
             self._note((node, str(data.get("member"))), event.time, state)
         elif kind == RECEIVING:
-            self._receiving.append(event.time)
+            insort(self._receiving, event.time)
         elif kind == "members":
             self._reconfigured(event)
 
@@ -138,6 +155,11 @@ class VoterReplacement(Stepwise):
         if event.node in self._open:
             change = partial(_Change, event.index, event.time, event.node)
             self._removals += map(change, sorted(before[0] - voters))
+            # With an even number of voters, a removal shrinks the quorum, and so may end a stall.
+            if len(before[0]) % 2 and (waiting := self._uncommitted[event.node]):
+                self._stalled_removals += (
+                    (change(node), waiting[0][1]) for node in sorted(before[0] - voters)
+                )
             self._additions += map(change, sorted(learners - before[1]))
             self._lead(event, leads=True)
 
@@ -146,7 +168,7 @@ class VoterReplacement(Stepwise):
             ended.until = event.time
         if leads:
             voters, learners = self._members.get(event.node, (frozenset[str](), frozenset[str]()))
-            self._tenures.append(_Tenure(event.index, event.node, voters, bool(learners), event.time))
+            self._tenures.append(_Tenure(event.index, event.node, voters, learners, event.time))
             self._open[event.node] = self._tenures[-1]
 
     def _note(self, fact: tuple[str, ...], time: int, value: object) -> None:
@@ -179,15 +201,15 @@ class VoterReplacement(Stepwise):
                 coverage, "the voter replacement delay is unknown; set the option `replace_after_s`"
             )
         faults = [f for f in self._nemesis.faults() if f.family not in HARMLESS | CRASHES]
-        found = [
-            anomaly
-            for rule in (self._healthy_replaced, self._dead_promoted, self._not_replaced)
-            for anomaly in [*rule(faults)][:KEPT_MAX]
-        ]
-        if not (found or self._removals or self._additions):
+        overdue, excused = self._not_replaced(faults)
+        rules = (self._healthy_replaced, self._dead_promoted, self._without_quorum)
+        found = [anomaly for rule in rules for anomaly in [*rule(faults)][:KEPT_MAX]] + overdue[:KEPT_MAX]
+        if not (found or excused or self._removals or self._additions):
             why = "not checked: no voter was removed or added"
             return Result("valid", self.name, why=why, coverage=coverage, reason=NOT_CHECKED)
-        return self._verdict(coverage, "", found)
+        why = "a change of voters was overdue while a fault or a snapshot transfer may have delayed it"
+        exemption = Exemption(excused / SECOND, self._end / SECOND, "second", why)
+        return with_exemptions(self._verdict(coverage, "", found), exemption)
 
     def _healthy_replaced(self, faults: Sequence[Fault]) -> Iterator[Anomaly]:
         for c in self._removals:
@@ -214,42 +236,74 @@ class VoterReplacement(Stepwise):
                 )
                 yield Anomaly(self.anomalies[1], [], [c.event], text, {"member": c.node, "leader": c.leader})
 
-    def _not_replaced(self, faults: Sequence[Fault]) -> Iterator[Anomaly]:
+    def _not_replaced(self, faults: Sequence[Fault]) -> tuple[list[Anomaly], int]:
+        """Return the first overdue change of each tenure, and the ns in which overdue changes were excused."""
         allowed = max(self._wait, self._healthy + 2 * self._contact) + self._allowance + self._slack
-        size = self.option("voters")
-        nodes = sorted(fact[1] for fact in self._facts if fact[0] == UP)
+        facts = (time for values in self._facts.values() for time, _ in values)
+        heals = (f.stop.time + after for f in faults if f.stop is not None for after in (0, self._allowance))
+        changes = sorted({*facts, *heals, *(time + 1 for time in self._receiving)})
+        found, excused, counted_until = [], 0, 0
         for t in self._tenures:
-            last = self._end if t.until is None else min(t.until, self._end)
-            first = last - allowed
-            if first < t.since or any(overlaps(fault, first, last) for fault in faults):
-                continue
-            if t.is_adding or any(first <= time <= last for time in self._receiving):
-                continue  # a change waits for a node to catch up, which the checker "catch-up" watches
-            up = [node for node in nodes if self._held((UP, node), True, first, last)]
-            spares = [
-                node
-                for node in up
-                if node not in t.voters
-                and self._held((CONTACT, node), t.leader, first, last)
-                and self._held((t.leader, node), "alive", first, last, initial="alive")
-            ]
-            dead = [
-                node
-                for node in sorted(t.voters)
-                if self._held((UP, node), False, first, last)
-                and self._held((t.leader, node), "dead", first, last)
-            ]
-            even = not len(t.voters) % 2
-            small = len(t.voters) < size and len(spares) > 1 and t.voters <= {*up}
-            if spares and (dead or even or small) and 2 * len(t.voters.intersection(up)) > len(t.voters):
-                voters = f"{'too few' if small else 'an even number of'} voters ({len(t.voters)})"
-                kept = f"the dead voter {dead[0]}" if dead else voters
+            latest = (self._end if t.until is None else min(t.until, self._end)) - allowed
+            during = changes[bisect_left(changes, t.since) : bisect_left(changes, latest)]
+            for first in sorted({*during, *range(t.since, latest, allowed or SECOND), latest}):
+                last = first + allowed
+                if first < t.since or not self._overdue(t, first, last, ()):
+                    continue
+                is_receiving = bisect_left(self._receiving, first) < bisect_right(self._receiving, last)
+                if not is_receiving and (anomaly := self._overdue(t, first, last, faults)):
+                    found.append(anomaly)
+                    break
+                excused += max(0, last - max(first, counted_until))
+                counted_until = max(counted_until, last)
+        return found, excused
+
+    def _overdue(self, t: _Tenure, first: int, last: int, faults: Sequence[Fault]) -> Anomaly | None:
+        """Return an anomaly if the leader could have made a necessary change at any time in the given interval."""
+        up = [
+            node
+            for node in sorted(fact[1] for fact in self._facts if fact[0] == UP)
+            if self._held((UP, node), True, first, last)
+            and not self._disturbed(faults, _Change(t.event, last - 1, t.leader, node), first)
+        ]
+        spares = [
+            node
+            for node in up
+            if node not in t.voters
+            and self._held((CONTACT, node), t.leader, first, last)
+            and self._held((t.leader, node), "alive", first, last, initial="alive")
+        ]
+        dead = [
+            node
+            for node in sorted(t.voters)
+            if self._held((UP, node), False, first, last)
+            and self._held((t.leader, node), "dead", first, last)
+        ]
+        even = not len(t.voters) % 2
+        small = len(t.voters) < self.option("voters") and len(spares) > 1 and t.voters <= {*up}
+        is_able = spares and t.learners <= {*up} and 2 * len(t.voters.intersection(up)) > len(t.voters)
+        if not (is_able and (dead or even or small)):
+            return None
+        voters = f"{'too few' if small else 'an even number of'} voters ({len(t.voters)})"
+        text = (
+            f"{t.leader} kept {f'the dead voter {dead[0]}' if dead else voters} from {seconds(first)} to "
+            f"{seconds(last)}, although a quorum and the spare nodes ({listing(spares)}) were up, connected and "
+            f"fault-free; the limit is {seconds(last - first)}"
+        )
+        return Anomaly(self.anomalies[2], [], [t.event], text, {"leader": t.leader, "dead": dead})
+
+    def _without_quorum(self, faults: Sequence[Fault]) -> Iterator[Anomaly]:
+        limit = (self._contact or self._allowance) + self._slack
+        of_time = [f for f in faults if EXECUTION in f.takes or CLOCK in f.takes]
+        for c, since in self._stalled_removals:
+            is_misled = any(c.leader in f.targets and overlaps(f, since, c.time + 1) for f in of_time)
+            if c.time - since > limit and not is_misled:
                 text = (
-                    f"{t.leader} kept {kept} from {seconds(first)} to {seconds(last)}, although a quorum and "
-                    f"the spare nodes ({listing(spares)}) were up, connected and fault-free; the limit is "
-                    f"{seconds(allowed)}"
+                    f"{c.leader} removed the voter {c.node} at {seconds(c.time)}, although an entry from "
+                    f"{seconds(since)} was still uncommitted. The other voters could not commit the removal, and "
+                    f"{c.node} could no longer help"
                 )
-                yield Anomaly(self.anomalies[2], [], [t.event], text, {"leader": t.leader, "dead": dead})
+                yield Anomaly(self.anomalies[3], [], [c.event], text, {"member": c.node, "leader": c.leader})
 
     def _disturbed(self, faults: Sequence[Fault], change: _Change, first: int) -> bool:
         """Return whether a fault may have affected the two nodes of a change, or their link, since ``first``."""

@@ -17,7 +17,7 @@ from checkers.columns import History, columnar
 from checkers.formats import AUTO, Meant
 from checkers.history import Op
 from checkers.honest_trace import HonestTrace
-from checkers.lost_disks import inputs
+from checkers.lost_disks import checked, inputs
 from checkers.rechecks import Checked, settle
 from checkers.record import Checker, Record, TraceEvent
 from checkers.result import Result
@@ -118,7 +118,7 @@ class _Check:
             )
             results = [
                 registry.with_declarations(
-                    judge.check(_record_for(judge, input_of(judge.name), names)), judge
+                    checked(judge, _record_for(judge, input_of(judge.name), names)), judge
                 )
                 for judge in judges
             ]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from textwrap import indent
 
+from checkers import exemptions
 from checkers.result import NOT_CHECKED, Result, Verdict
 from splitbrain_io.console import say
 
@@ -36,6 +37,8 @@ def result_lines(
         yield from ((line, "yellow") for line in _caveats(results, first))
     else:
         yield from checker_lines([result for result in results if result.verdict == verdict], first)
+    if verbose or verdict == "valid":
+        yield from ((line, "yellow") for line in exemptions.summary(results))
 
 
 def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:

@@ -26,6 +26,11 @@ FINAL_S, FINAL_RECOVERIES = 10.0, PATIENCE + 2
 """Final reads end when none has succeeded for ``FINAL_S`` or, if that is longer, for ``FINAL_RECOVERIES``: those in
 which the system may recover, and 2 in which it must then serve a read.
 """
+AGREE_S = 10.0
+AGREEING = {"convergence": AGREE_S, "bank": 30.0}
+"""Checkers that expect replicas to agree in the final reads, with the default of ``agree_s``. Databases replicate
+over one TCP connection, which may stay silent after a partition for as long as the partition lasted.
+"""
 FAILOVER_S = 90.0
 """A third-party system's failover is taken for normal up to this length, unless its recovery time is known."""
 CATCH_UP_S, PROTOCOL_CATCH_UP_S = 10.0, 2.0
@@ -42,6 +47,7 @@ def checker_timeouts(subject: Subject) -> dict[str, float]:
         "patience_s": patience_s,
         "catch_up_s": allowance if spec.simulated else real_catch_up_s,
         "allowance_s": allowance,
+        "replication_s": quiet_s(subject) + (0.0 if "settle_s" in sut.stated else agree_s(subject)),
         **({"failover_s": allowance if sut.recovery_s else FAILOVER_S} if sut.is_probed else {}),
     }
 
@@ -87,6 +93,13 @@ def quiet_s(subject: Subject) -> float:
     promised = max(settle_s(subject), PATIENCE * recovery_s)
     start_s = min(START_S, allowance_s(subject) / PATIENCE) if spec.simulated else START_S
     return max(spec.quiet, promised + start_s if promised else 0.0)
+
+
+def agree_s(subject: Subject) -> float:
+    """Return the seconds that the replicas of a third-party system get to agree after the quiet period."""
+    usual_s = max((AGREEING.get(name, AGREE_S) for name in subject.workload.checkers), default=AGREE_S)
+    usual_s = max(usual_s, 2 * (subject.spec.recovery_s or 0.0))  # a deposed leader may have to be rebuilt
+    return float(subject.spec.options.get("agree_s", usual_s))
 
 
 def set_up_s(subject: Subject) -> float:

@@ -7,7 +7,8 @@ from typing import Any
 
 import msgspec
 
-from checkers.result import Result
+from checkers import exemptions
+from checkers.result import MOSTLY_EXCUSED, Result
 from harness.diagnosis import declared, prose, verdict_summary
 from harness.diagnosis import roles as roles_
 from harness.diagnosis.case import Case
@@ -93,7 +94,10 @@ def draw(case: Case, about: About) -> str:
         smallest=case.smallest if smallest else None,
         original=headline(case, found) if smallest else None,
         sentence=verdict_summary.sentence(case, faults),
-        notes=notes,
+        notes=[
+            *notes,
+            *map(prose.sentence, exemptions.summary(case.results) if case.verdict == "valid" else ()),
+        ],
         incidents=incidents,
         kinds=kinds,
         total=sum(1 + others for _, others in kinds),
@@ -154,14 +158,16 @@ def _fault_row(fault: Fault) -> dict[str, Any]:
 
 
 def _result_row(result: Result) -> dict[str, Any]:
-    cost = result.cost
+    cost, excused = result.cost, exemptions.exemptions(result)
+    coverage = {name: v for name, v in result.coverage.items() if not excused or name != exemptions.EXCUSED}
     return {
         "verdict": result.verdict,
         "checker": result.checker,
         "promise": declared.guarantee(result),
         "why": result.why,
+        "excused": [] if result.reason == MOSTLY_EXCUSED else list(map(str, excused)),
         "anomalies": len(result.anomalies),
-        "coverage": [prose.measure(str(name), v) for name, v in result.coverage.items()],
+        "coverage": [prose.measure(str(name), v) for name, v in coverage.items()],
         "proved": result.proved_prefix,
         "elapsed": "" if cost is None else f"{cost.elapsed_s:.2f} s",
         "peak": "" if cost is None or not cost.peak_mb else f"{cost.peak_mb:,.0f} MB",

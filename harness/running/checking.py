@@ -12,6 +12,7 @@ from checkers import options as of_checkers
 from checkers import registry as checkers
 from checkers.history import Op
 from checkers.honest_trace import ByzantineFilter
+from checkers.lost_disks import checked
 from checkers.record import Checker, Record, TraceEvent
 from checkers.requests import resolved
 from checkers.result import UNREADABLE, Result
@@ -69,7 +70,7 @@ def judge(names: Sequence[str], record: Record, monitors: Sequence[Stepwise]) ->
 
 
 def _checked(checker: Checker, record: Record) -> Result:
-    return checkers.with_declarations(checker.check(record), checker)
+    return checkers.with_declarations(checked(checker, record), checker)
 
 
 def _concluded(monitor: Stepwise, history: Sequence[Op]) -> Result:

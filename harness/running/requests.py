@@ -21,7 +21,7 @@ from harness.errors import UsageError, one_line
 from harness.planning.environment import Cluster
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
-from harness.planning.timeouts import SET_UP_S, final_reads_ns
+from harness.planning.timeouts import AGREEING, SET_UP_S, agree_s, final_reads_ns
 from harness.running.client_threads import Interpreter
 from harness.runtime import Runtime
 from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
@@ -29,11 +29,6 @@ from workloads.generators import Context, Emission, Gen, map_ops, on_threads, sc
 from workloads.generators.bursts import bursts
 from workloads.port import Call, CallError, CallTimeoutError, Workload
 
-AGREE_S = 10.0
-AGREEING = {"convergence": AGREE_S, "bank": 30.0}
-"""Checkers that expect replicas to agree in the final reads, with the default of ``agree_s``. Databases replicate
-over one TCP connection, which may stay silent after a partition for as long as the partition lasted.
-"""
 PAUSE_S = 0.25
 """seconds between two rounds of final reads, or two attempts at a request of the set-up"""
 
@@ -139,9 +134,7 @@ async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Se
 
 
 def _agree_by(subject: Subject, runtime: Runtime) -> int:
-    usual_s = max((AGREEING.get(name, AGREE_S) for name in subject.workload.checkers), default=AGREE_S)
-    usual_s = max(usual_s, 2 * (subject.spec.recovery_s or 0.0))  # a deposed leader may have to be rebuilt
-    return runtime.now() + int(subject.spec.options.get("agree_s", usual_s) * SECOND)
+    return runtime.now() + int(agree_s(subject) * SECOND)
 
 
 async def settle(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from checkers.exemptions import exemptions
 from checkers.history import NEMESIS, Op, OpType
 from checkers.record import Record
 from checkers.result import Result
@@ -40,6 +41,16 @@ class History:
     def nemesis(self, f: str, value: Any, **fields: Any) -> Op:
         return self.op(NEMESIS, "info", f, value, **fields)
 
+    def permanent(self, family: str, *targets: str, at_ms: int, number: int = 9, **detail: Any) -> None:
+        start = {
+            "fault": number,
+            "phase": "start",
+            "targets": list(targets),
+            "permanent": True,
+            "detail": detail,
+        }
+        self.nemesis(family, start, at_ms=at_ms)
+
     def phase(self, name: str, **fields: Any) -> None:
         self.nemesis("phase", {"name": name}, **fields)
 
@@ -50,6 +61,11 @@ class History:
         indexes = {op.index for op in self.ops}
         assert all(i in indexes for a in result.anomalies for i in a.op_indexes)
         return result
+
+
+def excused(result: Result) -> list[tuple[float, float]]:
+    """Return the count and the total of each exemption."""
+    return [(one.count, one.total) for one in exemptions(result)]
 
 
 def types(result: Result) -> list[str]:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from checkers.collections.counters import PnCounter
 from checkers.collections.sets import SetFull
 from checkers.consistency.sessions import Sessions
-from checkers.lost_disks import excused
+from checkers.exemptions import exemptions
+from checkers.lost_disks import checked, excused
 from checkers.record import Record
 from checkers.replicas.crdt import Crdt
+from checkers.result import MOSTLY_EXCUSED, Result
 from checkers.runs.well_formed import WellFormed
 from tests.checkers.histories import History, types
 from tests.checkers.traces import trace
@@ -142,3 +145,75 @@ def test_a_copy_does_not_count_that_a_crash_may_have_taken(kind, data, at_ms, fo
 def test_a_synced_copy_survives_a_power_loss(durable_events, found) -> None:
     synced = ("n1", "synced", {"events": durable_events}, 16)
     assert anomalies_after_a_copy(synced, ("n1", "power_lost", {"lost_bytes": 9}, 17)) == found
+
+
+# --- nodes that stay away, without a trace of updates -------------------------------------------------------
+
+
+def after_a_death(run: History, checker, final, **options) -> Result:
+    """Check a run in which n2 dies at 30 s, and n0 finally returns ``final``."""
+    run.permanent("kill", "n2", at_ms=30_000)
+    run.phase("final", at_ms=40_000)
+    run.done(0, "read", None, final)
+    return checked(
+        checker, excused(Record(run.ops, options={"eventual": True, "replication_s": 2, **options}))
+    )
+
+
+def added(at_ms: int, value: int = 5) -> History:
+    run = History()
+    run.done(0, "add", 1)
+    run.done(2, "add", value, at_ms=at_ms)
+    return run
+
+
+@pytest.mark.parametrize(("checker", "final"), [(SetFull(), [1]), (Crdt(), [1]), (PnCounter(), 1)])
+@pytest.mark.parametrize(
+    ("at_ms", "options", "verdict"),
+    [(28_100, {}, "valid"), (27_900, {}, "invalid"), (28_100, {"max_convergence_s": 1}, "invalid")],
+)
+def test_only_the_last_updates_of_a_dead_node_are_excused(checker, final, at_ms, options, verdict) -> None:
+    result = after_a_death(added(at_ms), checker, final, **options)
+    assert result.verdict == verdict
+    assert [(one.count, one.total) for one in exemptions(result)] == [(1, 2)] * (verdict == "valid")
+
+
+@pytest.mark.parametrize(("healed_ms", "verdict"), [(28_100, "valid"), (27_900, "invalid")])
+def test_time_under_faults_is_no_time_to_replicate(healed_ms: int, verdict: str) -> None:
+    run = added(1000)
+    run.nemesis("partition", {"fault": 0, "phase": "start", "targets": ["n2"]}, at_ms=2000)
+    run.nemesis("partition", {"fault": 0, "phase": "stop"}, at_ms=healed_ms)
+    assert after_a_death(run, SetFull(), [1]).verdict == verdict
+
+
+def test_the_death_of_another_node_leaves_time_to_replicate() -> None:
+    run = added(1000)
+    run.permanent("kill", "n3", at_ms=2000, number=0)
+    assert types(after_a_death(run, SetFull(), [1])) == ["lost"]
+
+
+@pytest.mark.parametrize(
+    ("checker", "seen", "final", "anomaly"),
+    [
+        (SetFull(), [1, 5], [1], "lost"),
+        (Crdt(), [1, 5], [1], "missing-update"),
+        (PnCounter(), 6, 1, "impossible-value"),
+    ],
+)
+@pytest.mark.parametrize(
+    ("reader", "crashes", "found"), [(1, False, True), (1, True, False), (2, False, False)]
+)
+def test_a_late_update_must_stay_once_a_remaining_node_has_it(
+    checker, seen, final, anomaly, reader, crashes, found
+):
+    run = added(29_000)
+    run.done(reader, "read", None, seen)
+    for phase in ("start", "stop") * crashes:
+        run.nemesis("kill", {"fault": 0, "phase": phase, "targets": ["n1"]})
+    assert types(after_a_death(run, checker, final)) == [anomaly] * found
+
+
+def test_a_run_whose_updates_were_mostly_excused_is_unknown() -> None:
+    run = added(29_000)
+    run.done(2, "add", 6)
+    assert after_a_death(run, SetFull(), [1]).reason == MOSTLY_EXCUSED

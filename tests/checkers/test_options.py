@@ -18,14 +18,15 @@ from checkers.txn import evidence
 
 SOURCES = Path(checkers.__file__).parent
 READ = re.compile(
-    r'(?:\boptions\.get|\.flag|\.option|\b(?:number|names)\((?:self\.)?options,|options\[)\(?\s*"(\w+)"'
+    r"(?:\boptions\.get|\.flag|\.option|\b(?:number|names)\((?:self\.)?options,|options\["
+    r'|option_value\(self, [\w.]+,)\(?\s*"(\w+)"'
 )
 SIGNATURES = {(o.name, o.type, o.hidden) for o in options.declared().values()}
 
 
 def read() -> Iterator[str]:
     """Yield every name that a checker looks up in its options."""
-    yield from (evidence.WFR, evidence.SEQUENTIAL, evidence.LINEARIZABLE)
+    yield from (evidence.WFR, evidence.SEQUENTIAL, evidence.LINEARIZABLE, options.REPLICATION_S.name)
     for path in SOURCES.rglob("*.py"):
         yield from READ.findall(path.read_text())
 
@@ -66,6 +67,8 @@ def read_by(name: str) -> set[str]:
         functions = [f for _, f in inspect.getmembers(place, inspect.isfunction)]
         texts += [inspect.getsource(f) for f in functions if "options" in inspect.signature(f).parameters]
     assumed = {evidence.WFR, evidence.SEQUENTIAL, evidence.LINEARIZABLE} if name == "rw-register" else set()
+    if name == "convergence":
+        assumed = {options.REPLICATION_S.name}  # checkers/lost_disks.py prepares its input
     return {found for text in texts for found in READ.findall(text)} | assumed
 
 

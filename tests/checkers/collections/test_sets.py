@@ -87,7 +87,7 @@ def test_known_by_a_read_though_never_acknowledged() -> None:
     h = added(1)
     h.invoke(2, "add", 9)  # never answered
     assert read(read(h, 0, [1, 9]), 1, [1, 9]).judge(SetFull(), linearizable=True).verdict == "valid"
-    assert types(read(h, 1, [1]).judge(SetFull(), linearizable=True)) == ["lost"]
+    assert types(read(h, 1, [1]).judge(SetFull(), linearizable=True)) == ["unacknowledged-divergence"]
 
 
 @pytest.mark.parametrize(("outcome", "found"), [("info", []), ("fail", ["unexpected"])])

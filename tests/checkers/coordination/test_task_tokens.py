@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from checkers.coordination.tasks import Tasks
-from tests.checkers.histories import History, types
+from tests.checkers.histories import History, excused, types
 
 
 def claimed_twice(h: History, token: int = 2, at_ms: int = 1000) -> History:
@@ -34,7 +34,7 @@ def test_overlaps_under_clock_faults_are_named() -> None:
     assert types(claimed_twice(History(), at_ms=100).judge(Tasks())) == ["two-holders"]
     h = History()
     h.nemesis("clock", {"fault": 0, "phase": "start", "targets": ["n0"], "takes": ["the clock"]})
-    assert "1 lease ended early" in claimed_twice(h, at_ms=100).judge(Tasks()).why
+    assert excused(claimed_twice(h, at_ms=100).judge(Tasks())) == [(1, 2)]
 
 
 @pytest.mark.parametrize(("limits", "found"), [({}, ["two-holders"]), ({"timeout_ms": 1000}, [])])

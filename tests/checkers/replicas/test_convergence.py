@@ -7,7 +7,7 @@ import pytest
 from checkers.history import Op
 from checkers.replicas.convergence import Convergence
 from checkers.result import Result
-from tests.checkers.histories import History, types
+from tests.checkers.histories import History, excused, types
 
 
 def final(*reads: tuple[int, Any], key: Any = None) -> History:
@@ -287,3 +287,29 @@ def test_a_value_that_an_update_of_unknown_outcome_changed_is_not_too_late() -> 
     assert types(h.judge(Convergence(), max_convergence_s=0)) == []
     h.ops[0] = Op(0, 1_000_000, 7, "invoke", "write", "x", 2, node="n7")
     assert types(h.judge(Convergence(), max_convergence_s=0)) == ["too-late"]
+
+
+@pytest.mark.parametrize(("away", "found"), [("n0", []), ("n1", []), ("n2", ["too-late"])])
+def test_a_permanent_fault_lifts_the_deadline_only_for_its_node(away: str, found: list[str]) -> None:
+    h = History()
+    h.done(0, "add", 7)
+    h.permanent("link", away, at_ms=100)
+    read(h, "n1", [], 1200)
+    result = h.judge(Convergence(), max_convergence_s=1)
+    assert (types(result), excused(result)) == (found, [(1, 1)] * (away == "n0"))
+
+
+@pytest.mark.parametrize(
+    ("second", "silent", "verdict"), [([1], 1, "valid"), ([], 1, "invalid"), ([1], 3, "unknown")]
+)
+def test_nodes_without_a_final_read_are_excused_visibly(second: list[int], silent: int, verdict: str) -> None:
+    h = History()
+    h.permanent("kill", "n2", at_ms=0)
+    h.phase("final")
+    read(h, "n0", [1], 10)
+    read(h, "n1", second, 20)
+    for process in range(3, 3 + silent):
+        h.invoke(process, "read")
+        h.op(process, "info", "read", error=[0, "timed out"])
+    result = h.judge(Convergence())
+    assert (result.verdict, excused(result)) == (verdict, [(silent, 2 + silent)])

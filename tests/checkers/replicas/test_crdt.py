@@ -12,7 +12,7 @@ from checkers.history import MalformedHistoryError
 from checkers.record import Record
 from checkers.replicas.crdt import Crdt
 from checkers.result import Anomaly
-from tests.checkers.histories import History, types
+from tests.checkers.histories import History, excused, types
 from tests.checkers.traces import Event, trace
 
 NODES = 3
@@ -376,3 +376,16 @@ def test_a_node_that_lost_its_disk_may_not_have_seen_its_earlier_updates(
     h.phase("final")
     h.done(0, "read", None, shown, node="n0")
     assert h.judge(Crdt(), crdt=crdt, skew_ms=1000).verdict == verdict
+
+
+@pytest.mark.parametrize(("node", "at_ms", "found"), [("n0", 20, False), ("n1", 20, True), ("n0", 3, True)])
+def test_a_node_may_go_back_only_across_a_fault_of_its_own_disk(node: str, at_ms: int, found: bool) -> None:
+    h = History()
+    for phase in ("start", "stop"):
+        h.nemesis("disk", {"fault": 0, "phase": phase, "targets": [node]}, at_ms=at_ms)
+    h.done(0, "add", 1, at_ms=10)
+    h.done(0, "read", None, [], at_ms=30)
+    h.phase("final")
+    h.done(0, "read", None, [1])
+    result = h.judge(Crdt(), crdt="g-set", monotonic_replicas=True)
+    assert (types(result), excused(result)) == ((["vanished-update"], []) if found else ([], [(1, 2)]))

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from checkers.exemptions import exemptions
 from checkers.replicas.growth import Growth
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
@@ -61,6 +62,16 @@ def test_a_slow_disk_may_delay_a_snapshot(family: str, node: str, excused: bool)
     run = History()
     run.nemesis(family, {"fault": 0, "phase": "start", "targets": [node]})
     assert found(samples(), ops=run.ops) == ([] if excused else ["unbounded-log"])
+    assert bool(exemptions(judge(Growth(), *samples(), ops=run.ops, snapshot_entries=20))) == excused
+
+
+@pytest.mark.parametrize(("healed_ms", "verdict"), [(2900, "invalid"), (3100, "unknown")])
+def test_a_fault_excuses_only_the_memory_that_grew_during_it(healed_ms: int, verdict: str) -> None:
+    run = History()
+    run.nemesis("link", {"fault": 0, "phase": "start", "targets": ["n1"]})
+    run.nemesis("link", {"fault": 0, "phase": "stop"}, at_ms=healed_ms)
+    events = samples(lambda _: 900, lambda s: 100_000 * s, lambda s: s)
+    assert judge(Growth(), *events, ops=run.ops, cache_bytes=64_000).verdict == verdict
 
 
 def test_memory_that_the_log_does_not_account_for() -> None:

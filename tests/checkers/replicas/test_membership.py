@@ -8,7 +8,8 @@ import pytest
 
 from checkers.history import Op
 from checkers.replicas.membership import Membership
-from tests.checkers.histories import History, types
+from checkers.result import Result
+from tests.checkers.histories import History, excused, types
 from tests.checkers.traces import Event, judge
 
 STARTED: list[Event] = [(node, "started", {}, 0) for node in ("n0", "n1", "n2")]
@@ -237,3 +238,41 @@ def test_connected_members_do_not_give_up_one_another_on_the_word_of_one_that_wa
 def test_nobody_need_know_of_a_node_that_died_before_it_joined(founders, heard, anomalies) -> None:
     events = [*([told("n0", "n2", "alive", 1, 50)] if heard else []), ("n2", "killed", {}, 100)]
     assert found(*events, nodes=["n0", "n1", "n2"], founders=founders) == anomalies
+
+
+def after_permanent(family: str, *events: Event, at_ms: int = 1000, **options: Any) -> Result:
+    """Check a run of 60 s in which a permanent fault hits n2."""
+    h = History()
+    h.permanent(family, "n2", at_ms=at_ms, groups=[["n2"], ["n0", "n1"]])
+    h.invoke(1, "read", at_ms=60_000)
+    return judge(Membership(), *STARTED, *HERE, *events, ops=h.ops, **options)
+
+
+@pytest.mark.parametrize(
+    ("by", "member", "at_ms", "expected"),
+    [
+        ("n0", "n2", 9000, []),
+        ("n2", "n0", 9000, []),
+        ("n0", "n1", 49_000, ["live-seen-dead"]),
+        ("n0", "n1", 51_000, []),  # n1 may yet refute the rumour
+    ],
+)
+def test_a_node_that_is_cut_off_for_good_excuses_only_its_own_views(by, member, at_ms, expected) -> None:
+    result = after_permanent("partition", told(by, member, "dead", 1, at_ms), relays=["n2"])
+    assert (types(result), excused(result)[0]) == (expected, (1, 3))
+
+
+@pytest.mark.parametrize(("at_ms", "expected"), [(55_000, []), (45_000, ["dead-seen-alive"])])
+def test_a_late_death_excuses_only_the_views_of_the_dead_node(at_ms: int, expected: list[str]) -> None:
+    death: Event = ("n2", "killed", {}, at_ms)
+    assert types(after_permanent("kill", death, at_ms=at_ms)) == expected
+    assert "live-seen-dead" in types(
+        after_permanent("kill", told("n0", "n1", "dead", 1, 9000), death, at_ms=at_ms)
+    )
+
+
+@pytest.mark.parametrize(("by", "member", "count"), [("n0", "n2", 0), ("n2", "n1", 0), ("n0", "n1", 1)])
+def test_a_network_fault_excuses_only_false_deaths_on_its_links(by: str, member: str, count: int) -> None:
+    events = told(by, member, "dead", 1, 9000), told(by, member, "alive", 2, 9500)
+    result = after_permanent("link", *events, false_positives_max=0)
+    assert (types(result), len(excused(result))) == (["false-positive"] * count, 2 - count)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from checkers.replicas.spreading import Spreading
 from checkers.result import Result
-from tests.checkers.histories import History
+from tests.checkers.histories import History, excused
 from tests.checkers.traces import Event, judge
 
 NODES = ("n0", "n1", "n2")
@@ -50,7 +52,9 @@ def test_time_under_faults_does_not_count() -> None:
     ):
         assert judged(*events, faults=faults).coverage["lag_without_faults_ms"]["max"] == wait
     split = ((500, 8000),)
-    assert judged(*events, faults=split, max_convergence_s=1).verdict == "valid"
+    assert judged(*events, faults=split, max_convergence_s=1).verdict == "unknown", "all was excused"
+    prompt = judged(events[0], learned("n2", 1, 1010), events[1], faults=split, max_convergence_s=1)
+    assert (prompt.verdict, excused(prompt)) == ("valid", [(1, 2)])
     late = judged(*events, faults=split, max_convergence_s=0.9)
     assert late.anomalies[0].explanation == (
         "an update accepted at 1.000000 s did not reach n1 until 9.000000 s. No fault was active for 1.000000 "
@@ -66,3 +70,11 @@ def test_a_run_without_updates_has_nothing_to_spread() -> None:
     assert judge(Spreading(), ops=h.ops, nodes=NODES).verdict == "valid"
     h.done(0, "add", 1)
     assert "the trace has no update events" in judge(Spreading(), ops=h.ops, nodes=NODES).why
+
+
+@pytest.mark.parametrize(("away", "verdict"), [("n0", "valid"), ("n1", "valid"), ("n2", "invalid")])
+def test_a_permanent_fault_excuses_only_the_updates_from_and_to_its_node(away: str, verdict: str) -> None:
+    h = History()
+    h.permanent("link", away, at_ms=0)
+    events = [update(1, 1000), learned("n2", 1, 1010), learned("n1", 1, 9000)]
+    assert judge(Spreading(), *events, ops=h.ops, nodes=NODES, max_convergence_s=1).verdict == verdict

@@ -1,0 +1,73 @@
+"""A dead voter must be replaced in time, unless something keeps its leader from doing so."""
+
+from __future__ import annotations
+
+import pytest
+
+from checkers.replicas.voter_replacement import VoterReplacement
+from checkers.result import Result
+from tests.checkers.histories import History, excused, types
+from tests.checkers.traces import Event, judge
+
+OPTIONS = {"replace_after_s": 2, "contact_s": 1, "allowance_s": 1, "simulated": True}
+"""a change is overdue after 3 s"""
+
+
+def down_until(back_ms: int, *events: Event, run: History | None = None) -> Result:
+    """Check a run of 20 s in which n0 leads, n3 is a spare, and the voter n2 is dead from 1 s on."""
+    run = run or History()
+    run.invoke(0, "read", at_ms=20_000)
+    return judge(
+        VoterReplacement(),
+        *((f"n{n}", "started", {}) for n in range(5)),
+        ("n0", "members", {"index": 0, "voters": ["n0", "n1", "n2"]}),
+        ("n0", "role", {"role": "leader", "term": 1}),
+        ("n3", "contact", {"leader": "n0"}),
+        ("n2", "killed", {}, 900),
+        ("n0", "member", {"member": "n2", "state": "dead"}, 1000),
+        *events,
+        ("n2", "started", {}, back_ms),
+        ("n0", "member", {"member": "n2", "state": "alive"}),
+        ops=run.ops,
+        **OPTIONS,
+    )
+
+
+@pytest.mark.parametrize(("back_ms", "found"), [(3900, False), (4100, True), (7000, True)])
+def test_a_voter_that_returns_too_late_should_have_been_replaced(back_ms: int, found: bool) -> None:
+    assert types(down_until(back_ms)) == ["voter-not-replaced"] * found
+
+
+@pytest.mark.parametrize(("node", "found"), [("n0", False), ("n1", False), ("n3", False), ("n4", True)])
+def test_only_a_fault_on_the_leader_the_quorum_or_the_spare_excuses(node: str, found: bool) -> None:
+    run = History()
+    run.permanent("pause", node, at_ms=0)
+    result = down_until(7000, run=run)
+    assert types(result) == ["voter-not-replaced"] * found
+    assert [(round(count), total) for count, total in excused(result)] == [(5, 20)] * (not found)
+
+
+@pytest.mark.parametrize(("healed_ms", "found"), [(3900, True), (4100, False)])
+def test_a_fault_or_a_snapshot_excuses_only_its_own_seconds(healed_ms: int, found: bool) -> None:
+    run = History()
+    run.nemesis("pause", {"fault": 0, "phase": "start", "targets": ["n1"]})
+    run.nemesis("pause", {"fault": 0, "phase": "stop"}, at_ms=healed_ms)
+    pieces: list[Event] = [("n1", "receiving", {}, at_ms) for at_ms in (2000, healed_ms)]
+    assert (
+        types(down_until(7000, run=run)) == types(down_until(7000, *pieces)) == ["voter-not-replaced"] * found
+    )
+
+
+def test_a_run_that_is_mostly_excused_is_unknown() -> None:
+    run = History()
+    run.permanent("pause", "n1", at_ms=0)
+    assert down_until(19_000, run=run).verdict == "unknown"
+
+
+@pytest.mark.parametrize(("paused", "found"), [("n0", False), ("n1", True)])
+def test_only_its_own_pause_excuses_a_leader_that_removes_without_a_quorum(paused: str, found: bool) -> None:
+    run = History()
+    run.permanent("pause", paused, at_ms=0)
+    removal: Event = ("n0", "members", {"index": 5, "voters": ["n0", "n1"]}, 3500)
+    result = down_until(3600, ("n0", "append", {"index": 4}, 2000), removal, run=run)
+    assert types(result) == ["removal-without-quorum"] * found
