@@ -18,6 +18,7 @@ from typing import Literal, NamedTuple
 import msgspec
 import yaml
 
+from nemeses.aiming import Places, aim, aimed_shapes, without_leader
 from nemeses.draws import Draws, weighted
 from nemeses.family import EXECUTION, LENGTH_MS_MIN, LIFE, MESSAGES, Family, Shape, Slot
 from nemeses.fault import Fault
@@ -97,6 +98,8 @@ def plan(
     tolerates: Collection[str] = (),
     outlast: bool = False,
     bears: Collection[str] = (),
+    places: Places | None = None,
+    aim_at_leader: bool = True,
 ) -> Schedule:
     """Generate a random schedule of the faults named in ``nemesis``, such as ``kill`` or ``partition:halves``.
 
@@ -108,20 +111,28 @@ def plan(
     | ``may_fail`` | how many members may fail while the rest still serves; None: a minority |
     | ``tolerates`` | optional fault variants, such as ``disk:lost``, that this system tolerates; formerly ``bears`` |
     | ``outlast`` | whether faults that may hit the leader last through a failover of ``scale_ms`` |
+    | ``places`` | the groups and nodes that a name may aim at, as in ``kill:worker`` |
+    | ``aim_at_leader`` | whether the harness learns who leads; if not, only variants that are named aim at a leader |
 
     If a name has no variant, variants are chosen at random. Raises ValueError if a name is unknown, or if a variant
     needs more nodes or a leader.
     """
     hold_ms = outlasting_ms(scale_ms) if outlast and led and scale_ms else 0
-    succession = led and not (hold_ms and SUCCESSION * (scale_ms or 0) > time_limit_ms)
+    aim_at_leader = aim_at_leader and led
+    succession = aim_at_leader and not (hold_ms and SUCCESSION * (scale_ms or 0) > time_limit_ms)
     wanted: dict[str, tuple[Family, list[Shape]]] = {}
+    named = set()
     for name in nemesis:
-        family, shape = parse(name)
-        _, shapes = wanted.setdefault(family.name, (family, []))
-        shapes.extend(
-            [_plannable(name, shape, len(nodes), led=led)]
-            if shape
-            else _drawable(family, len(nodes), led=succession, tolerates=tolerates or bears)
+        family, shape, *ends = found_aim = aim(name, places or {})
+        if shape is not None:
+            named.add((family.name, shape.name))
+            shapes = [shape if ends[0] and not shape.weight else _plannable(name, shape, len(nodes), led=led)]
+        elif ends[1]:
+            shapes = []
+        else:
+            shapes = _drawable(family, len(nodes), led=succession, tolerates=tolerates or bears)
+        wanted.setdefault(family.name, (family, []))[1].extend(
+            aimed_shapes(name, found_aim, shapes) if ends[0] else shapes
         )
     families = list(wanted.values())
     tracks = [[rank] for rank in range(len(families))]
@@ -147,7 +158,14 @@ def plan(
         placed = ((rank, together.place(families[rank][0], fault)) for rank, fault in found)
         found = [(rank, fault) for rank, fault in placed if fault is not None]
         found.sort(key=lambda item: (item[1].start_ms, item[0]))
-    return Schedule(faults=[fault for _, fault in found])
+    return Schedule(
+        faults=[
+            fault
+            if aim_at_leader or (fault.family, fault.shape) in named
+            else without_leader(families[rank][0], fault)
+            for rank, fault in found
+        ]
+    )
 
 
 def _plannable(name: str, shape: Shape, nodes: int, *, led: bool) -> Shape:

@@ -13,6 +13,7 @@ import msgspec
 
 from nodes.kernel import Core
 from nodes.liar import Way
+from nodes.promises import Group, Needs, Promises
 from nodes.wal import Wal
 from splitbrain_loader.renamed import alias_fields
 
@@ -189,7 +190,7 @@ class System(msgspec.Struct, frozen=True):
     monitors: tuple[str, ...] = ()
     """names of the checkers that check the trace of the protocol's nodes"""
     unpromised: tuple[str, ...] = ()
-    """names of checkers to leave out, because the protocol does not guarantee what they check"""
+    """the released form of ``Promises.skip``. A run that names its workload still gets that workload's main check"""
     bears: frozenset[str] = frozenset()
     """the released name of ``tolerates``"""
     bugs: Mapping[str, Bug] = {}
@@ -296,6 +297,11 @@ class System(msgspec.Struct, frozen=True):
     """``(n, config)``: options for the checkers in ``monitors``"""
     defaults: Mapping[str, Any] = {}
     """defaults of ``splitbrain test``: a ``workload``, a ``config``, and the ``faults`` of a run that sets none"""
+    groups: Sequence[Group] = ()
+    """named groups of nodes; without any, a run has identical nodes named n0, n1 and so on"""
+    needs: Needs | None = None
+    """``(request)``: the groups or nodes that a request needs; None: every request needs all groups"""
+    promises: Promises = Promises()
     _aliased: tuple[Any, ...] = ()
 
     def __post_init__(self) -> None:

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
         error,
     )
     from nodes.kv import KeyValue
+    from nodes.promises import Group, Promises
     from nodes.sessions import Sessions
     from splitbrain._api import Outcome, check, hunt, run
 
@@ -39,6 +40,7 @@ __all__ = [
     "CancelTimer",
     "Effect",
     "Event",
+    "Group",
     "HarnessError",
     "KeyValue",
     "Membership",
@@ -46,6 +48,7 @@ __all__ = [
     "Now",
     "Outcome",
     "Persist",
+    "Promises",
     "Receive",
     "Record",
     "Reply",
@@ -73,6 +76,7 @@ _SOURCES = {
     "nodes.kernel": "CancelTimer Effect Event Message Now Persist Receive Record "
     "Reply Request Send SetTimer Start Stored Timer Trace error",
     "nodes.kv": "KeyValue",
+    "nodes.promises": "Group Promises",
     "nodes.sessions": "Sessions",
     "splitbrain._api": "Outcome check hunt run",
 }

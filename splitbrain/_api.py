@@ -64,7 +64,7 @@ RUNS_PER_LONG = 100
 """one in so many runs of a simulated hunt is a long one"""
 MESSAGES_S = 1.5
 """CPU seconds that a report may spend on replays for its sequence diagram; a failing test waits for it"""
-HUNT_FIELDS = ("bug", "env", "bin", "hosts", "nodes", "options", "rate", "recovery_s")
+HUNT_FIELDS = ("bug", "env", "bin", "hosts", "nodes", "options", "promises", "rate", "recovery_s")
 
 
 class Outcome:

@@ -40,7 +40,7 @@ BARE_NAMES = frozenset(
 SETTINGS = (
     BARE_NAMES
     | {"summary", "guarantee", "severity", "accepts", "anomalies"}
-    | {"max_clusters", "unknown_errors"}
+    | {"max_clusters", "unknown_errors", "groups", "needs", "promises", "may_fail", "recovery_s", "tolerates"}
 )
 """All settings. Add new ones here."""
 

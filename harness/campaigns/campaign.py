@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from hashlib import sha256
 from itertools import product
 from pathlib import Path
@@ -18,7 +18,7 @@ from harness.campaigns.side_by_side import CLUSTERS_MAX
 from harness.errors import UsageError, nearest
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
-from harness.planning.system_registry import under_test
+from harness.planning.system_registry import under_test, with_groups
 from harness.user_input import decode, load_yaml
 from nemeses import registry as nemeses
 from nemeses.fault import Fault, Trigger
@@ -256,7 +256,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
                 fields["env"] = overrides.env
             if overrides.time_limit is not None:
                 fields["time_limit"] = overrides.time_limit
-            spec = decode(fields, RunSpec, source, _known)
+            spec = _with_groups(decode(fields, RunSpec, source, _known), fields)
             if expect == "valid":
                 spec = _with_thresholds(campaign.gate, spec)
             seeded = (msgspec.structs.replace(spec, seed=seed) for seed in seeds)
@@ -293,6 +293,14 @@ def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[st
         if anomaly not in found:
             raise UsageError(f"{at}: checker {name} has no anomaly type {anomaly!r}{nearest(anomaly, found)}")
     return signs
+
+
+def _with_groups(spec: RunSpec, stated: Container[str]) -> RunSpec:
+    try:
+        sut = under_test(spec)
+    except UsageError:  # it is reported, with its place in the campaign, when the runs are checked
+        return spec
+    return with_groups(spec, stated, sut)
 
 
 def _signs_of(spec: RunSpec) -> list[str]:

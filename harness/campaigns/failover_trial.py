@@ -103,7 +103,9 @@ class FailoverTrial:
         planned = self._planned
         caller = partial(phases.caller_of(planned, cluster), cluster)
         setup_call = phases.setup_caller(planned, cluster, cluster)
-        await requests.set_up(planned.workload, cluster, setup_call, size=len(planned.served))
+        await requests.set_up(
+            planned.workload, cluster, setup_call, absent=set(cluster.nodes) - set(planned.served)
+        )
         clients = Interpreter(
             planned.workload,
             cluster,

@@ -34,6 +34,13 @@ StoreOption = Annotated[
         "--store", envvar="SPLITBRAIN_STORE", help="Directory in which runs are stored.", metavar="DIR"
     ),
 ]
+PromiseOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        help="State a promise of the system, such as `consistency=eventual` (docs/promises.md); repeatable.",
+        metavar="NAME=VALUE",
+    ),
+]
 VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Print the result of every checker.")]
 
 

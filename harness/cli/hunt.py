@@ -12,7 +12,7 @@ from typing import Annotated
 import typer
 
 from harness.campaigns.known_failures import of_systems, remember
-from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, console, open_store, say
+from harness.cli.common import DEFAULT_STORE, STYLES, PromiseOption, StoreOption, console, open_store, say
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.run import say_known
 from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
@@ -108,6 +108,7 @@ def hunt(
         typer.Option(help="Operations per second in long runs (default: random for each run).", metavar="N"),
     ] = None,
     clusters: ClustersOption = None,
+    promise: PromiseOption = None,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     until = time.monotonic() + minutes * 60
@@ -123,6 +124,7 @@ def hunt(
         "bin": binary,
         "hosts": None if hosts is None else str(hosts.absolute()),
         "options": options(option or []),
+        "promises": options(promise or [], "--promise"),
     }
     fixed = {"nodes": nodes, "recovery_s": recovery_s, "rate": rate}
     stated |= {field: value for field, value in fixed.items() if value is not None}
@@ -148,6 +150,7 @@ def hunt(
     again = {**tested, "bug": bug, "env": env, "hosts": hosts, **fixed}
     flags = [f"--{flag.replace('_', '-')}={value}" for flag, value in again.items() if value is not None]
     flags += [f"--option={given}" for given in option or []]
+    flags += [f"--promise={given}" for given in promise or []]
     say(f"seed {first_seed}; again: {shlex.join(['splitbrain', 'hunt', *flags, f'--seed={first_seed}'])}")
     if not base.simulated:
         say(hunter.clusters.in_words())

@@ -14,6 +14,7 @@ import yaml
 
 from harness.cli.common import (
     DEFAULT_STORE,
+    PromiseOption,
     StoreOption,
     VerboseOption,
     console,
@@ -81,7 +82,10 @@ def one_run(
         list[str] | None,
         typer.Option(help="Additional checker, by name or file; repeatable.", metavar="NAME"),
     ] = None,
-    nodes: Annotated[int, typer.Option(help="Number of nodes in the cluster.", metavar="N")] = 5,
+    nodes: Annotated[
+        int | None,
+        typer.Option(help="Number of nodes (default: 5, or those of the system's groups).", metavar="N"),
+    ] = None,
     spares: Annotated[
         int | None,
         typer.Option(
@@ -176,6 +180,7 @@ def one_run(
     ] = "all",
     recovery_s: RecoveryOption = None,
     verbose: VerboseOption = False,
+    promise: PromiseOption = None,
 ) -> int:
     """Execute one test run, check its history, and return the exit code for the verdict."""
     env = default_env(system, binary) if env is None else one_of_envs(env, "test: --env")
@@ -186,8 +191,9 @@ def one_run(
     ):
         if idle:
             raise UsageError(f"test: {flag} requires {partner}")
-    usual = defaults_of(system, binary)
-    workload = usual.get("workload", "register") if workload is None else workload
+    promises = options(promise or [], "--promise")
+    usual = defaults_of(system, binary, promises)
+    workload = usual["workload"] if workload is None else workload
     shown = Path(binary).name if binary else system
     fields = {
         "name": slug(name or "-".join(part for part in (shown, bug, workload) if part)),
@@ -196,7 +202,8 @@ def one_run(
         "checkers": checker or [],
         "nemesis": split_names(nemesis),
         "heal": heal,
-        "nodes": nodes,
+        **({} if nodes is None else {"nodes": nodes}),
+        "promises": promises,
         "spares": spares,
         **({} if time_limit is None else {"time_limit": time_limit}),
         "seed": secrets.randbelow(1 << 32) if seed is None else seed,
@@ -218,7 +225,9 @@ def one_run(
     chosen = fields["options"]
     if "config" in usual and isinstance(chosen, dict) and isinstance(chosen.get("config", {}), dict):
         chosen["config"] = {**usual["config"], **chosen.get("config", {})}
-    if (nemesis, schedule, heal, time_limit) == ("", None, "all", None) and nodes >= FAULTY_NODES_MIN:
+    if (nemesis, schedule, heal, time_limit) == ("", None, "all", None) and (
+        nodes is None or nodes >= FAULTY_NODES_MIN
+    ):
         fields["faults"] = usual.get("faults", [])
     spec = spec_of(fields, "test")
     if time_limit is None and recovery_s is not None:
@@ -257,6 +266,8 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
         say(f"stopped at op {stop['op']}: {stop['checker']} detected a violation")
     if late := outcome.summary.get("late_s"):
         say(f"faults were injected up to {late:.0f} s late because nodes or hosts were slow to respond")
+    if skipped := outcome.summary.get("skipped"):
+        say(f"not checked, because the system does not promise it: {', '.join(skipped)}")
     say_results(outcome.verdict, outcome.results, run_headline(folder), verbose=verbose)
     say(f"report: {folder / 'report.html'}")
     if outcome.verdict == "invalid":
@@ -331,14 +342,18 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
             _, _, what = str(e).removeprefix(": ").partition(": ")
             got = "" if what.startswith("unknown") else f", got {value!r}"
             raise UsageError(f"{command}: {FLAGS[field]}: {what or e}{got}") from e
-    return decode(fields, RunSpec, command, known)
+    from harness.planning.system_registry import with_groups  # noqa: PLC0415 (imports every system)
+
+    return with_groups(decode(fields, RunSpec, command, known), fields)
 
 
-def defaults_of(system: str, binary: str | None) -> Mapping[str, Any]:
-    """Return the system's own defaults for a run (``System.defaults``)."""
+def defaults_of(system: str, binary: str | None, promises: dict[str, Any]) -> Mapping[str, Any]:
+    """Return the system's own defaults for a run (``System.defaults``), with a workload that fits its promises."""
+    from harness.planning.promises import default_workload  # noqa: PLC0415
     from harness.planning.system_registry import under_test  # noqa: PLC0415
 
-    return under_test(RunSpec(system=system, bin=binary)).defaults
+    sut = under_test(RunSpec(system=system, bin=binary, promises=promises))
+    return {"workload": default_workload(sut), **sut.defaults}
 
 
 def default_env(system: str, binary: str | None) -> str:
@@ -366,16 +381,16 @@ def split_names(text: str) -> list[str]:
     return names
 
 
-def options(pairs: list[str]) -> dict[str, Any]:
+def options(pairs: list[str], flag: str = "--option") -> dict[str, Any]:
     """Parse ``name=value`` pairs. Values are read as YAML: ``8`` is a number, ``true`` a boolean."""
     found: dict[str, Any] = {}
     for pair in pairs:
         name, equals, value = pair.partition("=")
         if not equals or not name:
-            raise UsageError(f"test: --option: expected NAME=VALUE, got {pair!r}")
+            raise UsageError(f"test: {flag}: expected NAME=VALUE, got {pair!r}")
         try:
             found[name] = strict_yaml.load(value)
         except (yaml.YAMLError, ValueError) as e:
             why = f" ({e.problem})" if isinstance(e, yaml.MarkedYAMLError) and e.problem else ""
-            raise UsageError(f"test: --option {name}: invalid YAML value {value!r}{why}") from e
+            raise UsageError(f"test: {flag} {name}: invalid YAML value {value!r}{why}") from e
     return found

@@ -18,8 +18,10 @@ from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.planning.system_registry import under_test
+from harness.planning.system_under_test import SystemUnderTest
 from nemeses import registry as nemeses
 from nemeses import request, step
+from nemeses.aiming import without_leader
 from nemeses.disk import LOST_SNAPSHOTS
 from nemeses.draws import weighted
 from nemeses.family import MESSAGES, TIMELY_MESSAGES, Shape, Slot
@@ -82,15 +84,15 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
     system = under_test(base)
     changing = MEMBERSHIP in space.faults and draws.chance(CHANGING_PPM)
     lagging = draws.chance(LAGGING_PPM << changing)
-    nodes = base.nodes if "nodes" in stated else _size(draws, system, changing=changing)
+    nodes = base.nodes if "nodes" in stated or base.groups else _size(draws, system, changing=changing)
     spares = 0 if not changing else SPARES if nodes < NODES_MIN or not draws.below(4) else 1
     spec = replace(base, seed=seed, nodes=nodes, workload=_workload(draws, space))
     options, recovery_s, answer_s = _settings(draws, spec, system)
     recovery_ms = max(1, round(recovery_s * 1000))
     limit_ms = recovery_ms * weighted(draws, LENGTHS)
-    faults = _Schedule(draws, space, system, options["config"], nodes, recovery_ms, limit_ms).drawn(
-        spares=spares, lagging=lagging
-    )
+    faults = _Schedule(
+        draws, space, system, options["config"], spec.member_names(), recovery_ms, limit_ms
+    ).drawn(spares=spares, lagging=lagging)
     least = (
         OPERATIONS_SNAPSHOTS
         if any(f.shape == LOST_SNAPSHOTS for f in faults)
@@ -206,16 +208,16 @@ class _Schedule:
         self,
         draws: Stream,
         space: SearchSpace,
-        system: System,
+        system: SystemUnderTest,
         config: dict[str, Any],
-        nodes: int,
+        names: tuple[str, ...],
         recovery_ms: int,
         limit_ms: int,
     ) -> None:
         self._draws = draws
         self._system = system
         self._config = config
-        self._nodes = tuple(f"n{i}" for i in range(nodes))
+        self._nodes, nodes = names, len(names)
         self._recovery_ms = recovery_ms
         self._limit_ms = limit_ms
         self._shapes = _shapes(tuple(name for names in space.faults.values() for name in names), nodes)
@@ -364,6 +366,8 @@ class _Schedule:
                 continue
             nodes = self._liars if family.liars else self._nodes
             series = shape.series(family.name, shape, Slot(begin, length, nodes, draws, self._recovery_ms))
+            if not self._system.has_leader:
+                series = [without_leader(family, fault) for fault in series]
             yield from (self._tolerated(fault) for fault in series if fault.start_ms < self._limit_ms)
             free[family.name] = 1 + max((fault.end_ms for fault in series), default=begin)
             soon = begin + length + draws.below(1 + self._recovery_ms // 8)
@@ -384,7 +388,9 @@ class _Schedule:
         draws, system, nodes = self._draws, self._system, self._nodes
         lying = any(nemeses.get(fault.family).liars for fault in others)
         most = min(system.may_fail(len(nodes)) - (len(self._liars) if lying else 0), len(nodes) - 2)
-        led = system.roles.leader is not None
+        led = system.has_leader and not system.groups
+        if system.groups:
+            nodes = tuple(n for group in system.groups for n in draws.shuffle(group.nodes)[: group.may_fail])
         if lying and most < 1:  # the Byzantine nodes are faulty already, so they may also stop for good
             nodes, most, led = self._liars, len(self._liars), False
         if most < 1 or not system.full_mesh(self._config) or not draws.chance(PERMANENT_PPM):

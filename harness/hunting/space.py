@@ -14,8 +14,9 @@ from harness.errors import UsageError
 from harness.planning.plan import checked, looked_up
 from harness.planning.random_settings import NODES_MAX
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
+from harness.planning.system_registry import under_test, with_groups
 from nemeses import registry as nemeses
+from nemeses.aiming import needs_leader
 from workloads import registry as workloads
 
 LIVE_NODES = 3
@@ -57,6 +58,7 @@ class SearchSpace(msgspec.Struct, frozen=True):
 def search_space(base: RunSpec) -> SearchSpace:
     """Find all workloads and faults for a system. Raises UsageError if no workload fits."""
     system = under_test(base)
+    base = with_groups(base, sut=system)
     unpromised = frozenset(system.unpromised)
     usual = system.defaults.get("workload")
     served = [
@@ -85,6 +87,8 @@ def _faults(one: RunSpec) -> dict[str, list[str]]:
         if name == "disk" and not has_disk_faults:
             continue  # the system does not claim to tolerate disk faults
         shapes = {f"{name}:{shape.name}": shape for shape in family.shapes if shape.weight}
+        if not system.has_leader:
+            shapes = {name: shape for name, shape in shapes.items() if not needs_leader(shape)}
         fair = [
             shape for shape, about in shapes.items() if not about.if_tolerated or shape in system.tolerates
         ]

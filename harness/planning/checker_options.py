@@ -5,8 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 from harness.planning.plan import Plan
+from harness.planning.promises import EVENTUAL, promised_options
 from harness.planning.subject import role_options
+from harness.planning.system_registry import adapters
 from harness.planning.timeouts import checker_timeouts
+from nodes.description import minority
+from nodes.promises import Group
+from nodes.systems import SYSTEMS
 
 
 def options_of(planned: Plan) -> dict[str, Any]:
@@ -47,7 +52,28 @@ def derived_options(planned: Plan) -> dict[str, Any]:
         # The user's own limit applies at every cluster size.
         **({"standstill_nodes": 0} if "standstill_s" in spec.options.get("checker", {}) else {}),
         **_rounds_option(planned),
+        **promised_options(sut.promises, planned.checkers),
+        **({"groups": {group.name: _group_option(group) for group in sut.groups}} if sut.groups else {}),
+        **({"assumed": assumed} if (assumed := _assumed(planned)) else {}),
     }
+
+
+def _group_option(group: Group) -> dict[str, Any]:
+    return {"nodes": group.nodes, "may_fail": group.may_fail, "serves": group.serves}
+
+
+def _assumed(planned: Plan) -> list[str]:
+    """Return the declarations that a user's system has left to their defaults."""
+    spec, sut = planned.spec, planned.sut
+    if spec.bin is None and (spec.system in SYSTEMS or spec.system in adapters()):
+        return []
+    given = spec.options.get("checker", {})
+    is_default = sut.may_fail is minority and (sut.protocol is not None or "may_fail" not in sut.stated)
+    defaults = {
+        "may_fail": is_default and "may_fail" not in given,
+        "consistency": sut.promises.consistency is None and "model" not in given,
+    }
+    return [name for name, is_assumed in defaults.items() if is_assumed]
 
 
 def _rounds_option(planned: Plan) -> dict[str, Any]:
@@ -68,11 +94,12 @@ def _quorum_options(planned: Plan) -> dict[str, Any]:
     spec, sut = planned.spec, planned.sut
     is_stated = "may_fail" in sut.stated
     tolerant = is_stated or any(fault.permanent for fault in planned.schedule.faults)
+    consistency = sut.promises.consistency
+    is_weak = consistency == EVENTUAL if consistency else "linearizability" in sut.unpromised or not is_stated
     sizes = range(1, len(spec.node_names()) + 1)
     return {
         "may_fail": [0, *(planned.may_fail(n) for n in sizes)] if tolerant else 0,
         "may_lie": sut.may_lie(spec.nodes),
         "half_connected": sut.half_connected,
-        "eventual": ("linearizability" in sut.unpromised or not is_stated)
-        and "convergence" in planned.checkers,
+        "eventual": is_weak and "convergence" in planned.checkers,
     }

@@ -12,12 +12,14 @@ from checkers import registry as checkers
 from harness.errors import UsageError, nearest
 from harness.planning.environment import Environment, environment_of
 from harness.planning.options import check_options
+from harness.planning.promises import check_workload
 from harness.planning.random_streams import Streams
 from harness.planning.spec import INTERVAL_S, RunSpec
 from harness.planning.subject import MEMBERSHIP, Subject
-from harness.planning.system_registry import under_test
+from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from nemeses import registry as nemeses
+from nemeses.aiming import aim, with_nodes
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
 from nemeses.permanent import permanent_faults
@@ -42,7 +44,7 @@ class Plan(Subject, kw_only=True):
 FAULTY_PERCENT = 60
 """With ``heal: quorum``, the share of the main phase in which faults start and heal; the rest is calm."""
 REDRAWS = 20
-"""How often a schedule is drawn again if it lacks one of the fault families of the run."""
+"""How often a schedule is drawn again if it lacks a fault family of the run, or a fault on named nodes."""
 SPARES = (1, 3)
 """Range of the random number of spare nodes, used when a run has membership faults but does not set ``spares``."""
 
@@ -56,6 +58,8 @@ def make_plan(spec: RunSpec, schedule: Schedule | None = None) -> Plan:
         schedule = Schedule(faults=spec.faults)
     if schedule is not None:
         check_schedule(planned, schedule)
+        if planned.sut.groups:
+            schedule = Schedule(faults=[with_nodes(fault, planned.places) for fault in schedule.faults])
         planned.nemesis = sorted({fault.family for fault in schedule.faults})
     else:
         planned.nemesis, schedule = _planned_faults(planned, planned.streams, spec.swarm)
@@ -74,11 +78,13 @@ def checked(spec: RunSpec) -> Plan:
     planned = looked_up(spec)
     spec = planned.spec
     _check_spares(planned)
+    _check_groups(planned)
     _check_system(planned)
+    check_workload(planned.sut, planned.workload, planned.checkers)
     _check_nemesis(planned)
     if spec.faults:
         _check_faults(planned)
-    _check_operations(spec)
+    _check_operations(spec, planned.served)
     _check_checkers(planned)
     planned.environment.check(planned)
     check_options(spec, planned.workload)
@@ -96,7 +102,8 @@ def looked_up(spec: RunSpec) -> Plan:
     except ValueError as e:
         raise UsageError(f"workload: {e}") from e
     sut = under_test(spec)
-    if sut.membership is not None:
+    spec = with_groups(spec, sut=sut)
+    if sut.membership is not None and not sut.groups:
         spec = _with_spares(spec)
     subject = Subject(
         spec=spec,
@@ -127,6 +134,23 @@ def _check_spares(planned: Plan) -> None:
         )
     elif MEMBERSHIP not in planned.environment.faults(planned):
         raise UsageError(f"spares: environment {spec.env!r} does not support spare nodes")
+
+
+def _check_groups(planned: Plan) -> None:
+    """Raise UsageError for a declaration about groups that would have no effect."""
+    spec, sut = planned.spec, planned.sut
+    if sut.needs is not None and not (callable(sut.needs) and sut.groups):
+        raise UsageError(f"system: {spec.system}: needs: expected a function needs(request), beside `groups`")
+    if sut.groups and (sut.helpers or sut.membership is not None or spec.spares):
+        raise UsageError(
+            f"system: {spec.system}: groups cannot be combined with `helpers`, `membership` or spares"
+        )
+    for group in sut.groups if sut.protocol else ():
+        if group.command is not None or group.ports is not None or group.ready is not None:
+            raise UsageError(
+                f"system: {spec.system}: group {group.name!r}: `command`, `ports` and `ready` are for programs; "
+                "a protocol's `build` receives the node's name"
+            )
 
 
 def _check_system(subject: Subject) -> None:
@@ -200,7 +224,7 @@ def _check_nemesis(planned: Plan) -> None:
     able = planned.environment.faults(planned)
     for name in planned.spec.nemesis:
         try:
-            found = nemeses.parse(name)[0]
+            found = aim(name, planned.places).family
         except ValueError as e:
             raise UsageError(f"nemesis: {e}") from e
         family = found.name
@@ -222,8 +246,8 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
     """Choose the run's fault families and generate their schedule. Raises ValueError for an impossible fault
     variant.
     """
-    spec, system = subject.spec, subject.system
-    nemesis = spec.nemesis
+    spec, sut = subject.spec, subject.sut
+    nemesis, places = spec.nemesis, subject.places
     if swarm:
         draws = streams.stream("swarm")
         nemesis = draws.shuffle(nemesis)[: 1 + draws.below(swarm)]
@@ -241,16 +265,18 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         scale_ms=int(spec.recovery_s * 1000) if spec.recovery_s and spec.interval is None else None,
         liars=liars,
         led=subject.roles.leader is not None,
-        may_fail=system.may_fail(spec.nodes) if system is not None else None,
+        may_fail=sut.may_fail(spec.nodes) if sut.protocol or sut.groups else None,
         tolerates=subject.sut.tolerates,
         outlast=not spec.simulated,
+        places=places,
+        aim_at_leader=subject.sut.has_leader,
     )
     # Faults of one family can crowd out all those of another, and the run would then be unknown for certain.
-    schedule, wanted = draw(), {nemeses.parse(name)[0].name for name in nemesis}
+    schedule, wanted = draw(), [aim(name, places) for name in nemesis]
     drawn = chain([schedule], (draw() for _ in range(REDRAWS)))
-    schedule = next((one for one in drawn if wanted <= {fault.family for fault in one.faults}), schedule)
+    schedule = next((one for one in drawn if all(any(map(a.covers, one.faults)) for a in wanted)), schedule)
     if spec.heal == "quorum":
-        lying = liars if any(nemeses.get(name).liars for name in nemesis) else 0
+        lying = liars if any(a.family.liars for a in wanted) else 0
         faults = [*schedule.faults, *_permanent(subject, streams, lying, limit_ms)]
         schedule = Schedule(faults=sorted(faults, key=lambda fault: fault.start_ms))
     return nemesis, schedule
@@ -261,10 +287,18 @@ def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int) -> li
     spec, stream = planned.spec, streams.stream("permanent")
     members = [node for node in spec.member_names() if node in planned.served]
     may_fail = planned.may_fail(len(members))
+    if groups := planned.sut.groups:
+        members = [node for group in groups for node in stream.shuffle(group.nodes)[: group.may_fail]]
+        if not members:
+            raise UsageError(
+                f"`heal: quorum` leaves some nodes down, but no group of {spec.system} tolerates a failure; state "
+                "`may_fail` on a group, or aim temporary faults at one, as in `kill:GROUP`"
+            )
     if not may_fail:
         raise UsageError(
             f"`heal: quorum` leaves some nodes down, but a {len(members)}-node cluster of "
-            f"{spec.bin or spec.system} tolerates no failures; use more nodes"
+            f"{spec.bin or spec.system} tolerates no failures (`may_fail`)"
+            + ("; use more nodes" if planned.may_fail(len(members) + 4) else "")
         )
     families = [name for name in ("kill", "partition") if name in planned.environment.faults(planned)]
     if not families:
@@ -273,16 +307,16 @@ def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int) -> li
             "nor partition these nodes"
         )
     # Keep two nodes where there are more, so that replicas can still be compared.
-    most = min(may_fail - liars, max(1, len(members) - 2))
+    most = min(may_fail - liars, max(1, (spec.nodes if groups else len(members)) - 2))
     return permanent_faults(
         stream,
         members,
         stream.between(1, most) if most > 0 else 0,
         limit_ms,
-        planned.roles.leader is not None,
+        planned.sut.has_leader and not groups,
         families=families,
         half_connected=planned.sut.half_connected,
-        never_starts=planned.adapter is None,
+        never_starts=planned.adapter is None and not groups,
     )
 
 
@@ -323,7 +357,7 @@ def _check_checkers(planned: Plan) -> None:
                 raise UsageError(f"{place}: {e}") from e
 
 
-def _check_operations(spec: RunSpec) -> None:
+def _check_operations(spec: RunSpec, served: tuple[str, ...]) -> None:
     """Raise UsageError if an entry of ``spec.operations`` refers to a nonexistent client or node."""
     for number, asked in enumerate(spec.operations):
         if asked.client >= spec.clients():
@@ -333,12 +367,16 @@ def _check_operations(spec: RunSpec) -> None:
             )
         if asked.node is not None and asked.node not in spec.node_names():
             raise UsageError(f"operations[{number}].node: unknown node {asked.node!r}")
+        if asked.node is not None and spec.groups and asked.node not in served:
+            raise UsageError(f"operations[{number}].node: {asked.node} does not serve clients")
 
 
 def check_schedule(planned: Plan, schedule: Schedule) -> None:
     """Raise UsageError if a scheduled fault has an invalid target or is unsupported in this environment."""
     able, spec = planned.environment.faults(planned), planned.spec
-    for number, fault in enumerate(schedule.faults):
+    places = planned.places
+    for number, written in enumerate(schedule.faults):
+        fault = with_nodes(written, places) if spec.groups else written
         try:
             check_target(fault.target, spec.node_names())
             if OTHERS in fault.parameters:

@@ -14,9 +14,9 @@ import msgspec
 from harness.errors import UsageError, one_line
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
+from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
-from nemeses import registry as nemeses
+from nemeses.aiming import kind_of
 from nemeses.clock import RATE_PPM_MAX
 from nemeses.draws import weighted
 from nemeses.schedule import SUCCESSION, outlasting_ms
@@ -77,6 +77,7 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
     """Return ``spec`` with settings randomized from its seed, except the fields and options named in ``stated``."""
     draws = Streams(spec.seed).stream("vary")
     system = under_test(spec)
+    spec = with_groups(spec, stated, system)
     options, latest_us = _machines(draws, simulated=spec.simulated)
     if system.can_simulate and system.tuned is no_tuning:
         # Its timeouts are fixed, so it gets the default network and disks, which are fast.
@@ -99,7 +100,7 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
             recovery_s = max(elected_s, recovery_s or 0.0)
     elif system.recovery_s is not None:
         recovery_s = recovery_s or system.recovery_s({})
-    drawn: dict[str, Any] = {"nodes": weighted(draws, _sizes(spec, system))}
+    drawn: dict[str, Any] = {"nodes": spec.nodes if spec.groups else weighted(draws, _sizes(spec, system))}
     if recovery_s is not None:
         least_s = 0.0 if spec.simulated else room_s(spec.nemesis, recovery_s)
         clients = _clients(draws, recovery_s, served, drawn["nodes"], least_s, simulated=spec.simulated)
@@ -119,7 +120,7 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
 def room_s(nemesis: Sequence[str], recovery_s: float) -> float:
     """Return the shortest main phase in which the faults of up to two families can each outlast a failover."""
     try:
-        parsed = [nemeses.parse(name) for name in nemesis]
+        parsed = [kind_of(name) for name in nemesis]
     except ValueError:
         return 0.0  # unknown fault name; reported later, when the plan is validated
     faults = min(2, len({family.name for family, _ in parsed}))
@@ -147,13 +148,17 @@ def tuned_config(
 
     ``small`` adds the description's smallest limits. The user's settings take precedence.
     """
-    drifts = any(name in ("clock", "clock:drift") for name in spec.nemesis)
+    drifts = any(map(_may_drift, spec.nemesis))
     for _ in range(TUNINGS_MAX):
         drawn = system.tuned(draws, -(-trip_us // 1000), -(-sync_us // 1000))
         config = _config(spec, system, drawn | system.small(draws, drawn) if small else drawn)
         if not drifts or system.drift_ppm is None or system.drift_ppm(config) >= RATE_PPM_MAX:
             break
     return config
+
+
+def _may_drift(name: str) -> bool:
+    return name.partition(":")[0] == "clock" and getattr(kind_of(name)[1], "name", "drift") == "drift"
 
 
 def _config(spec: RunSpec, system: System, drawn: dict[str, Any]) -> dict[str, Any]:
@@ -183,7 +188,7 @@ def _sizes(spec: RunSpec, system: SystemUnderTest) -> list[tuple[int, int]]:
     Only sizes large enough to inject and tolerate the requested faults are included.
     """
     try:
-        parsed = [nemeses.parse(name) for name in spec.nemesis]
+        parsed = [kind_of(name) for name in spec.nemesis]
     except ValueError:
         return [(spec.nodes, 1)]  # unknown fault name; reported later, when the plan is validated
     fewest = max((shape.nodes_min for _, shape in parsed if shape is not None), default=1)

@@ -99,6 +99,14 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     options: dict[str, Any] = {}
     overrides: dict[str, dict[int, int]] = {}
     """Random values to override: stream name -> position in the stream -> 64-bit value."""
+    promises: dict[str, Any] = {}
+    """fields of ``Promises`` that replace the system's own"""
+    groups: dict[str, list[str]] = {}
+    """the system's groups and their nodes, which planning records here. They determine ``nodes``"""
+
+    def __post_init__(self) -> None:
+        if self.groups:
+            self.nodes = sum(map(len, self.groups.values()))
 
     @property
     def simulated(self) -> bool:
@@ -120,7 +128,9 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         return self.nemesis or list(dict.fromkeys(f"{f.family}:{f.shape}" for f in self.faults))
 
     def node_names(self) -> tuple[str, ...]:
-        """Return all node names (n0, n1, ...): the initial cluster members, followed by the spare nodes."""
+        """Return all node names: those of the groups, or else n0, n1... for the members and then the spares."""
+        if self.groups:
+            return tuple(node for nodes in self.groups.values() for node in nodes)
         return tuple(f"n{i}" for i in range(self.nodes + (self.spares or 0)))
 
     def member_names(self) -> tuple[str, ...]:

@@ -7,10 +7,12 @@ from typing import Any
 
 import msgspec
 
+from harness.errors import UserCodeError, nearest, one_line
+from harness.planning.promises import applicable
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
-from harness.systems.port import Adapter
+from harness.systems.port import Adapter, blame
 from nemeses.family import Family
 from nodes.description import Membership, Roles
 from nodes.systems import System
@@ -44,8 +46,8 @@ class Subject(msgspec.Struct, kw_only=True):
 
     @property
     def checkers(self) -> tuple[str, ...]:
-        """The names of the history checkers: the workload's defaults plus any listed in ``spec.checkers``."""
-        return tuple(dict.fromkeys((*self.workload.checkers, *self.spec.checkers)))
+        """The names of the history checkers: the workload's that apply, and any in ``spec.checkers``."""
+        return tuple(dict.fromkeys((*applicable(self.sut, self.workload), *self.spec.checkers)))
 
     @property
     def system(self) -> System | None:
@@ -64,6 +66,8 @@ class Subject(msgspec.Struct, kw_only=True):
     @property
     def served(self) -> tuple[str, ...]:
         """The nodes that receive client requests. Nodes that only run a supporting service are excluded."""
+        if self.sut.groups:
+            return tuple(node for group in self.sut.groups if group.serves for node in group.nodes)
         names = self.spec.node_names()
         return names[: len(names) - self.sut.helpers]
 
@@ -89,6 +93,27 @@ class Subject(msgspec.Struct, kw_only=True):
         # Nodes that relay for others: a second failure may disconnect the rest, or even the first.
         fragile = self.spec.spares or self.sut.cuts(self.spec.node_names(), self.config)
         return min(stated, 0 if fragile else 1)
+
+    @property
+    def places(self) -> dict[str, tuple[str, ...]]:
+        """The names of the groups and nodes, each with its nodes."""
+        return self.sut.places(self.spec.node_names())
+
+    def needs(self, request: Mapping[str, Any]) -> tuple[str, ...] | None:
+        """Return the groups and single nodes that a request needs; None if it needs all. Raises UserCodeError."""
+        if self.sut.needs is None:
+            return None
+        try:
+            given = self.sut.needs(request)
+            names = None if given is None else (given,) if isinstance(given, str) else tuple(given)
+        except Exception as e:
+            raise UserCodeError(one_line(f"system {self.sut.name}: {blame(f'needs {request!r}', e)}")) from e
+        places = self.places
+        for name in names or ():
+            if not isinstance(name, str) or name not in places:
+                hint = nearest(str(name), places)
+                raise UserCodeError(f"system {self.sut.name}: needs: unknown group or node {name!r}{hint}")
+        return names
 
     def may_have(self, family: str) -> bool:
         """Return whether this run's schedule can contain faults of the given family."""

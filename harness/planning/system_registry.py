@@ -6,7 +6,7 @@ an ``ADAPTER`` object or a protocol's ``System`` (nodes/system_file.py).
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from functools import cache
 from importlib.metadata import entry_points
 from typing import Any
@@ -14,6 +14,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.errors import UsageError, nearest, one_line
+from harness.planning.promises import with_promises
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import (
     SystemUnderTest,
@@ -47,6 +48,27 @@ def adapters() -> dict[str, Adapter]:
 
 def under_test(spec: RunSpec) -> SystemUnderTest:
     """Resolve the run's system. Raises UsageError for an unknown name or a bad file."""
+    try:
+        return with_promises(_resolved(spec), spec.promises)
+    except ValueError as e:
+        raise UsageError(one_line(f"system: {spec.bin or spec.system}: {e}")) from e
+
+
+def with_groups(spec: RunSpec, stated: Container[str] = (), sut: SystemUnderTest | None = None) -> RunSpec:
+    """Return ``spec`` with its system's groups. Raises UsageError if the user ``stated`` another number of nodes."""
+    groups = {group.name: list(group.nodes) for group in (sut or under_test(spec)).groups}
+    grouped = spec if not groups and not spec.groups else replace(spec, groups=groups)
+    if "nodes" in stated and grouped.nodes != spec.nodes:
+        sizes = ", ".join(f"{len(nodes)} {name}" for name, nodes in groups.items())
+        raise UsageError(
+            f"nodes: the groups of {spec.system} have {grouped.nodes} nodes ({sizes}), got {spec.nodes}"
+        )
+    if "groups" in stated and spec.groups not in ({}, groups):
+        raise UsageError(f"groups: expected those that {spec.system} declares, which a run cannot change")
+    return grouped
+
+
+def _resolved(spec: RunSpec) -> SystemUnderTest:
     if spec.bin is not None:
         return of_program(spec.bin)
     if (system := described(spec)) is not None:

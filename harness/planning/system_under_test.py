@@ -5,13 +5,14 @@ Only planning and the environments know which of these a run has. The rest of th
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NoReturn
 
 from msgspec.structs import asdict
 
-from harness.systems.port import Adapter
+from harness.systems.port import Adapter, groups_of
 from nodes.description import Roles, System, minority
+from nodes.promises import Group, Promises, check_groups
 
 SILENT_S = 1e6
 """the ``startup`` deadline of nodes that write no trace of their startup: none. ``progress`` covers them instead"""
@@ -51,8 +52,16 @@ class SystemUnderTest(System, frozen=True, kw_only=True):
     """whether nodes pass requests on to the leader, which decides on the response"""
     has_wal: bool = False
     """whether the nodes store their records in Splitbrain's write-ahead log, and so recover from any crash"""
+    skipped_monitors: tuple[str, ...] = ()
+    """the monitors that its promises leave out"""
+    has_leader: bool = False
+    """whether the harness learns which node leads, so that faults can aim at it"""
     can_simulate: bool = False
     """whether it runs in the simulator"""
+
+    def places(self, nodes: Sequence[str]) -> dict[str, tuple[str, ...]]:
+        """Return the names that faults and ``needs`` may use, each with its nodes: the groups, then the ``nodes``."""
+        return {group.name: group.nodes for group in self.groups} | {node: (node,) for node in nodes}
 
 
 def of_protocol(system: System) -> SystemUnderTest:
@@ -63,9 +72,10 @@ def of_protocol(system: System) -> SystemUnderTest:
         *system.monitors,
         "startup",
         *(["takeover"] if is_led else []),
-        *(name for name in LIVENESS if name not in system.unpromised),
+        *LIVENESS,
     )
     completed = {
+        **_of_groups(system.groups, system.may_fail),
         "monitors": tuple(dict.fromkeys(monitors)),
         "requests": frozenset(system.requests),
         "tolerates": frozenset(system.tolerates) | {name for name, has in implied.items() if has},
@@ -75,6 +85,7 @@ def of_protocol(system: System) -> SystemUnderTest:
         protocol=system,
         stated=frozenset({"requests", "may_fail", "settle_s", "recovery_s"}),
         forwards=is_led,
+        has_leader=is_led,
         has_wal=True,
         can_simulate=True,
     )
@@ -83,7 +94,8 @@ def of_protocol(system: System) -> SystemUnderTest:
 def of_adapter(adapter: Adapter) -> SystemUnderTest:
     """Describe a third-party system, given by an adapter or a client file."""
     recovery_s = adapter.recovery_s
-    stated = {"may_fail": adapter.may_fail, "recovery_s": recovery_s, "restart": recovery_s}
+    groups, promises = groups_of(adapter), adapter.promises
+    stated = {"may_fail": groups or adapter.may_fail, "recovery_s": recovery_s, "restart": recovery_s}
     return of_program(
         adapter.name,
         {} if adapter.restart_s is None else {"panics_max": SUPERVISED},
@@ -91,7 +103,10 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
         requests=frozenset(adapter.requests),
         tolerates=frozenset(adapter.bears or _fault_names(adapter.tolerates)),
         membership=adapter.membership,
-        may_fail=adapter.may_fail or minority,
+        **_of_groups(groups, adapter.may_fail or minority),
+        needs=adapter.needs if groups else None,
+        promises=promises if isinstance(promises, Promises) else Promises(),
+        has_leader=adapter.reports_leader(),
         recovery_s=None if recovery_s is None else lambda _config: recovery_s,
         stated=frozenset(name for name, value in stated.items() if value is not None),
         helpers=adapter.helpers,
@@ -117,6 +132,18 @@ def of_program(name: str, options: Mapping[str, Any] | None = None, **known: Any
 def of_absent_protocol(name: str, roles: Roles) -> SystemUnderTest:
     """Describe the protocol of a stored run by the roles that the run recorded, without running the user's file."""
     return of_program(name, roles=roles, forwards=roles.leader is not None, has_wal=True)
+
+
+def _of_groups(groups: Sequence[Group], may_fail: Callable[[int], int]) -> dict[str, Any]:
+    """Return the fields that follow from the groups. Raises ValueError if these are invalid."""
+    check_groups(groups)
+    if not groups:
+        return {"may_fail": may_fail}
+    if may_fail is not minority:
+        raise ValueError(
+            "may_fail: a system with groups states it for each one, as in Group(name, 3, may_fail=1)"
+        )
+    return {"groups": tuple(groups), "may_fail": lambda _n: sum(group.may_fail for group in groups)}
 
 
 def _no_core(*_arguments: object) -> NoReturn:

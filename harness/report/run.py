@@ -115,7 +115,10 @@ def commands(run: Run) -> list[tuple[str, str]]:
             parts += ["--nemesis", shlex.quote(",".join(str(name) for name in spec["nemesis"]))]
         if spec.get("faults"):
             parts += ["--schedule", f"{path}/schedule.yaml"]
-        parts += ["--nodes", str(spec.get("nodes", 5)), "--time-limit", _number(spec.get("time_limit", 10))]
+        parts += [] if spec.get("groups") else ["--nodes", str(spec.get("nodes", 5))]
+        for name, value in mapping(spec.get("promises")).items():
+            parts += ["--promise", shlex.quote(f"{name}={prose.compact(value)}")]
+        parts += ["--time-limit", _number(spec.get("time_limit", 10))]
         parts += ["--seed", str(spec.get("seed", 1)), "--env", str(spec.get("env", "sim"))]
         parts += _settings(spec)
         out.append(

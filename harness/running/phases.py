@@ -75,10 +75,10 @@ async def take(
     absent = await driver.prepare()
     if start:
         await cluster.start_all()
-    founders = min(spec.nodes, len(planned.served))
+    unserved = absent | (set(cluster.nodes) - set(planned.served))
     setup_call = setup_caller(planned, cluster, attempts)
     try:
-        await requests.set_up(workload, cluster, setup_call, set_up_s(planned), founders, absent)
+        await requests.set_up(workload, cluster, setup_call, set_up_s(planned), spec.nodes, unserved)
     except UsageError:
         if not getattr(cluster, "has_failed", False):  # only the simulator knows; the checkers then report it
             raise
@@ -86,7 +86,7 @@ async def take(
         return
     is_polled = "settle_s" not in planned.sut.stated
     if is_polled:
-        present = [node for node in planned.served[:founders] if node not in absent]
+        present = [node for node in spec.member_names() if node not in unserved]
         await requests.await_set_up(planned, cluster, setup_call, present)
     ledger.nemesis(cluster.now(), "phase", {"name": "main"})
     faults, ended = cluster.mailbox(), cluster.mailbox()
@@ -174,7 +174,7 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
     system, config = planned.sut, planned.config
     return partial(
         Caller,
-        nodes=cluster.nodes,
+        nodes=planned.served if system.groups else cluster.nodes,
         timeout_ns=int(planned.spec.op_timeout * SECOND),
         sessions=system.sessions and planned.spec.options.get("retries", True),
         answers=system.answers(len(cluster.nodes)),

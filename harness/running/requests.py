@@ -75,8 +75,8 @@ async def set_up(
 ) -> None:
     """Send the workload's setup requests, retrying each for up to ``patience_s``.
 
-    Only the first ``size`` nodes are set up; the rest are spares. ``absent`` nodes never start. Raises UsageError if
-    a node rejects a request or never answers.
+    Only the first ``size`` nodes are set up; the rest are spares. ``absent`` nodes get no requests. Raises UsageError
+    if a node rejects a request or never answers.
     """
     nodes = tuple(node for node in cluster.nodes[:size] if node not in absent)
     for node, body in workload.setup(nodes) if workload.setup is not None else ():

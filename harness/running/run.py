@@ -31,6 +31,7 @@ from harness.errors import UserCodeError
 from harness.planning.checker_options import derived_options, options_of
 from harness.planning.environment import Observer
 from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
+from harness.planning.promises import with_assumptions
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.running import phases
 from harness.running.checking import Monitors, judge, own_histories
@@ -65,6 +66,7 @@ class Outcome(msgspec.Struct):
     - ``convergence``: quantiles of the replication lag, in total (``lag_ms``) and in its longest fault-free stretch
       (``lag_without_faults_ms``).
     - ``stopped``: with ``stop_on_violation``, the ``op`` and ``checker`` that ended the main phase, or null.
+    - ``skipped``: the checkers that did not run, because the system's promises leave them out.
     - ``draws``: the number of draws from each random stream.
     - ``world``: the environment's own counters, such as ``delivered``, and the ``means`` of link faults.
     - ``run_s``, ``check_s``, ``elapsed_s``: wall-clock seconds.
@@ -199,6 +201,7 @@ class Recording:
         raise_on(self._guard.discrepancy(results))
         if self._folder is not None:
             results += own_histories(planned.spec, self._folder)
+        results = with_assumptions(results, self._options.get("assumed", ()))
         if self._cut_short:
             results = [Result("unknown", "run", why=self._cut_short), *results]
         return storm_results(results, record) if self._tally.kinds.get(Storm.name) else results
@@ -227,6 +230,7 @@ class Recording:
             "deposed_by": self._elections.deposed_by(ops),
             **({"convergence": lags} if lags else {}),
             **({"late_s": round(late, 3)} if late > LATE_S else {}),
+            **({"skipped": skipped} if (skipped := self._skipped()) else {}),
             "draws": self._planned.streams.counts(),
             "world": self._world,
             **(
@@ -235,6 +239,11 @@ class Recording:
                 else {}
             ),
         }
+
+    def _skipped(self) -> list[str]:
+        planned = self._planned
+        usual = dict.fromkeys((*planned.workload.checkers, *planned.sut.skipped_monitors))
+        return [name for name in usual if name not in planned.checkers]
 
 
 def late_s(schedule: Schedule, ops: Sequence[Op]) -> float:

@@ -212,7 +212,7 @@ def fewer_clients(spec: RunSpec, find: Find) -> RunSpec:
 
 def fewer_nodes(spec: RunSpec, find: Find) -> RunSpec:
     """Remove nodes while the run still fails. Pairs are tried first, to keep an odd cluster size odd."""
-    while True:
+    while not spec.groups:  # a system states the sizes of its groups
         smaller = (
             msgspec.structs.replace(candidate, seed=spec.seed + offset)
             for removed in (2, 1)
@@ -223,8 +223,9 @@ def fewer_nodes(spec: RunSpec, find: Find) -> RunSpec:
         )
         found = find(smaller)
         if found is None:
-            return spec
+            break
         spec = found
+    return spec
 
 
 def _without_nodes(spec: RunSpec, removed: Sequence[str]) -> RunSpec | None:

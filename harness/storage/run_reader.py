@@ -47,8 +47,11 @@ class Run(msgspec.Struct):
         return nodes_in(self.history)
 
     def _cluster_spec(self) -> RunSpec | None:
-        """Return a spec of only the node and client counts, as the rest may be another version's; None if bad."""
-        known = {name: self.spec[name] for name in ("nodes", "concurrency") if name in self.spec}
+        """Return a ``RunSpec`` with only this run's node and client counts, or None if they are missing or invalid.
+
+        Other fields are ignored because another version of Splitbrain may have written them.
+        """
+        known = {name: self.spec[name] for name in ("nodes", "concurrency", "groups") if name in self.spec}
         try:
             return msgspec.convert(known, RunSpec) if known else None
         except msgspec.ValidationError:

@@ -24,6 +24,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from nodes.promises import Promises
 from splitbrain_loader import BARE_NAMES, DECLARATIONS, SETTINGS, UserFile, instructions
 
 HOOKS = {
@@ -128,6 +129,16 @@ FORMS = {
         ("unknown_errors", "unsure"),  # the second is the released name
         Form(2, "exception classes, such as (pymysql.MySQLError,)", _are_exceptions),
     ),
+    "groups": Form(2, "a list of splitbrain.Group", lambda value: isinstance(value, list | tuple)),
+    "needs": Form(2, "a function needs(request)", callable),
+    "promises": Form(2, "a splitbrain.Promises", lambda value: isinstance(value, Promises)),
+    "may_fail": Form(
+        2,
+        "a number of nodes, or a function of the cluster's size",
+        lambda v: callable(v) or (type(v) is int and v >= 0),
+    ),
+    "recovery_s": Form(2, "seconds", lambda value: type(value) in (int, float) and 0 < value <= 3600),
+    "tolerates": Form(2, "a list of fault variants, such as ['disk:lost']", _are_names),
     "packages": Form(2, "a list of Debian packages", _are_names),
     "files": Form(2, "a mapping of paths in the image to local paths", _are_paths),
     "helpers": Form(

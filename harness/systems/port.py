@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextvars import ContextVar
 from http.client import HTTPException
 from pathlib import Path
@@ -12,7 +12,9 @@ from typing import Any, Protocol
 
 import msgspec
 
+from harness.errors import UsageError, one_line
 from nodes.description import Membership
+from nodes.promises import Group, Needs, Promises
 from splitbrain_loader.renamed import alias_fields
 
 UNANSWERED = 0
@@ -93,6 +95,10 @@ class Place(msgspec.Struct, frozen=True):
     """the folder for histories that clients write themselves, if the run has any"""
     endpoints: Mapping[str, Mapping[int, tuple[str, int]]] = {}
     """where clients reach members' ports, if not at their addresses: member -> port -> host and port"""
+    group: str = ""
+    """the name of the node's group, if the system has groups"""
+    groups: Mapping[str, Sequence[str]] = {}
+    """the system's groups and their nodes"""
     _aliased: tuple[Any, ...] = ()
 
     def __post_init__(self) -> None:
@@ -176,6 +182,11 @@ class Adapter:
     """The number of auxiliary nodes at the end of the node list. They get faults but no client requests."""
     max_clusters: int | None = None
     """The most clusters of this system that may run at once; 1 if its nodes use a fixed path or port."""
+    groups: Sequence[Group] = ()
+    """Named groups of nodes, with their own commands and ports (docs/promises.md)."""
+    needs: Needs | None = None
+    """``(request)``: the groups or nodes that a request needs. None: every request needs all groups."""
+    promises: Promises = Promises()
     settings: Mapping[str, str] = {}
 
     def check(self, config: Mapping[str, Any]) -> None:
@@ -232,6 +243,10 @@ class Adapter:
         """Return all ports that clients of a member dial."""
         return (self.port(),)
 
+    def reports_leader(self) -> bool:
+        """Return whether ``probe`` may report a leader."""
+        return type(self).probe is not Adapter.probe
+
     def tells_clock(self) -> bool:
         """Return whether members report their wall clocks. For members in containers this is the only way to see that
         a clock fault had an effect.
@@ -270,6 +285,38 @@ class Adapter:
         """
         del seen
         return True
+
+
+def groups_of(adapter: Adapter) -> Sequence[Group]:
+    """Return the adapter's groups. An adapter of an earlier release may use that attribute for something else."""
+    groups = adapter.groups
+    is_declared = isinstance(groups, list | tuple) and any(isinstance(group, Group) for group in groups)
+    return groups if is_declared else ()
+
+
+def group_of(adapter: Adapter, node: str) -> Group | None:
+    return next((group for group in groups_of(adapter) if node in group.nodes), None)
+
+
+def ports_of(adapter: Adapter, node: str) -> tuple[int, ...]:
+    """Return a node's ports: its group's, or else the adapter's. It has started when it listens on the first."""
+    group = group_of(adapter, node)
+    if group is not None and group.ports is not None:
+        return tuple(group.ports)
+    return tuple(dict.fromkeys((adapter.port(), *adapter.ports())))
+
+
+def command_of(adapter: Adapter, place: Place) -> list[str]:
+    """Return a node's command line: that of its group, or else the adapter's. Raises UsageError."""
+    group = group_of(adapter, place.name)
+    if group is None or group.command is None:
+        return adapter.command(place)
+    try:
+        return [str(word) for word in (group.command(place) if callable(group.command) else group.command)]
+    except Exception as e:
+        raise UsageError(
+            one_line(f"adapter {adapter.name}: group {group.name}: {blame('command', e)}")
+        ) from e
 
 
 def led(seen: Mapping[str, Mapping[str, dict[str, Any]]]) -> bool:

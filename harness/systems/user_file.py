@@ -22,8 +22,9 @@ from typing import Any
 from harness.errors import UsageError, one_line
 from harness.systems import mcp
 from harness.systems.optional_names import HOOKS, hook_keywords, settings_of
-from harness.systems.port import Adapter, Client, Event, Place, UnknownError, blame, role
+from harness.systems.port import Adapter, Client, Event, Place, UnknownError, blame, group_of, ports_of, role
 from harness.systems.user_client import ThreadedClient, run_in_thread
+from nodes.promises import Promises, check_groups
 from splitbrain_loader import UserFile
 
 REQUESTS = ("read", "write", "cas")
@@ -49,7 +50,11 @@ class ClientFileAdapter(Adapter):
         self._make: Callable[[], Any] = made
         self._hooks: Mapping[str, Callable[..., Any]] = hooks
         self._hook_keywords = {hook: hook_keywords(hook, function) for hook, function in hooks.items()}
+        self.groups, self.needs = namespace.get("groups", ()), namespace.get("needs")
+        check_groups(self.groups)
         port = namespace.get("port")
+        if port is None and self.groups and all(group.ports is not None for group in self.groups):
+            port = next(group.ports[0] for group in self.groups if group.serves and group.ports)
         if not isinstance(port, int):
             raise ValueError(  # noqa: TRY004  callers catch only ValueError
                 f"port: expected the server's port number for client connections, got {port!r}"
@@ -76,9 +81,17 @@ class ClientFileAdapter(Adapter):
             tuple(unknown_errors) if isinstance(unknown_errors, list | tuple) else (unknown_errors,)
         )
         self.settings = namespace.get("settings", {})
+        self.promises = namespace.get("promises", Promises())
+        self.tolerates = frozenset(namespace.get("tolerates", ()))
+        self.recovery_s = namespace.get("recovery_s")
+        may_fail = namespace.get("may_fail")
+        self.may_fail = (lambda _n: may_fail) if isinstance(may_fail, int) else may_fail
+        if self.needs is not None and not self.groups:
+            raise ValueError("needs: it has no effect without `groups`")
 
     def runs(self, *, inside: bool, image: str) -> None:
-        if not inside and self._command is None:
+        is_missing = self._command is None and not (self.groups and all(g.command for g in self.groups))
+        if not inside and is_missing:
             raise ValueError(
                 f"system: {self.name} has no `command`; define one, or use --env docker with an image"
             )
@@ -88,7 +101,7 @@ class ClientFileAdapter(Adapter):
                     f"system: {self.name} needs an image, but does not define `image`, `packages` or "
                     "`files`; pass --image NAME"
                 )
-            if self._command is None:
+            if is_missing:
                 raise ValueError(
                     f"system: {self.name} has no `command`, which is required when the image is built from "
                     "`packages` and `files`"
@@ -116,6 +129,9 @@ class ClientFileAdapter(Adapter):
         del config
         return self.programs or (() if self.tells_clock() else ("",))
 
+    def reports_leader(self) -> bool:
+        return "leads" in self._hooks
+
     def tells_clock(self) -> bool:
         return "clock" in self._hooks
 
@@ -135,10 +151,10 @@ class ClientFileAdapter(Adapter):
     def client(self, place: Place) -> Client:
         values: dict[str, Any] = {"config": place.config} if self.settings else {}
         values["workload"] = place.workload
-        values["members"] = {name: place.endpoint(self.port(), name) for name in place.addresses}
+        values["members"] = self._endpoints(dict.fromkeys(place.addresses, place))
         if place.histories is not None:
             values["histories"] = place.histories
-        return ThreadedClient(self._make, place.endpoint(self.port()), values, self._unknown_errors)
+        return ThreadedClient(self._make, values["members"][place.name], values, self._unknown_errors)
 
     async def _call(self, hook: str, places: Mapping[str, Place], *arguments: Any) -> Any:
         """Call a hook of the client file with ``arguments`` and the optional keyword arguments that it declares."""
@@ -167,7 +183,12 @@ class ClientFileAdapter(Adapter):
         return (again,) if isinstance(again, str) else tuple(again or ())
 
     def _endpoints(self, places: Mapping[str, Place]) -> dict[str, tuple[str, int]]:
-        return {name: place.endpoint(self.port()) for name, place in places.items()}
+        """Return the host and first port of each node that has a port."""
+        return {
+            name: place.endpoint(ports[0], name)
+            for name, place in places.items()
+            if (ports := ports_of(self, name))
+        }
 
     async def probe(self, place: Place, client: Client) -> list[Event]:
         """Return the member's readiness and role as events, using the user's optional ``ready`` and ``leads`` hooks.
@@ -177,8 +198,8 @@ class ClientFileAdapter(Adapter):
         del client
         if place.helper:
             return [Event("ready", {"ready": True})]
-        endpoint, events = place.endpoint(self.port()), []
-        if "ready" in self._hooks:
+        endpoint, events = place.endpoint(ports_of(self, place.name)[0]), []
+        if "ready" in self._hooks and not getattr(group_of(self, place.name), "ready", None):
             events.append(
                 Event("ready", {"ready": bool(await self._call("ready", {place.name: place}, *endpoint))})
             )

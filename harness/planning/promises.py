@@ -1,0 +1,167 @@
+"""Turns a system's promises into a choice of checkers and their options (docs/promises.md)."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection, Iterable, Mapping
+from functools import cache
+from typing import Any
+
+import msgspec
+
+from checkers import registry as checkers
+from checkers.result import Result
+from checkers.txn import isolation
+from harness.errors import UsageError, nearest
+from harness.planning.system_under_test import SystemUnderTest
+from nodes.promises import Promises
+from workloads import registry as workloads
+from workloads.port import Workload
+
+LINEARIZABLE, EVENTUAL = "linearizable", "eventual"
+LEVELS = {LINEARIZABLE: "strict-serializable", "sequential": "strong-session-serializable"}
+"""consistency model -> the isolation level that says the same about transactions"""
+REQUIRES = {
+    "linearizability": "strict-serializable",
+    "bank": "snapshot-isolation",
+    "long-fork": "snapshot-isolation",
+    "list-append": "read-uncommitted",
+    "rw-register": "read-uncommitted",
+}
+"""checker -> the weakest level under which it applies"""
+AT_ANY_LEVEL = frozenset({"list-append", "rw-register"})
+GENERAL = frozenset({"stats", "availability", "progress"})
+"""the checkers of every workload, which do not look at what requests return"""
+
+
+def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnderTest:
+    """Return ``sut`` with the promises that a run ``stated``, and without the monitors that do not apply.
+
+    Raises ValueError for a promise that is misspelt or has no effect.
+    """
+    if not isinstance(sut.promises, Promises):
+        raise ValueError(f"promises: expected a splitbrain.Promises, got {sut.promises!r}")  # noqa: TRY004
+    if not (stated or sut.unpromised) and sut.promises == Promises():
+        return sut
+    fields = {**msgspec.structs.asdict(sut.promises), **stated}
+    for name in fields.keys() - Promises.__struct_fields__:
+        raise ValueError(f"promises: unknown promise {name!r}{nearest(name, Promises.__struct_fields__)}")
+    if isinstance(fields["skip"], str):
+        fields["skip"] = fields["skip"].split(",")
+    try:
+        promises = msgspec.convert(fields, Promises)
+    except msgspec.ValidationError as e:
+        raise ValueError(f"promises: {e}".replace("$.", "")) from e
+    _level(promises)
+    for problem in _problems(tuple(promises.skip), sut.monitors):
+        raise ValueError(f"promises: skip: {problem}")
+    _warn(sut.name, tuple(sut.unpromised), sut.monitors)
+    skipped = {*promises.skip, *sut.unpromised}
+    monitors = tuple(name for name in sut.monitors if name not in skipped)
+    left_out = tuple(name for name in sut.monitors if name in skipped)
+    return msgspec.structs.replace(sut, promises=promises, monitors=monitors, skipped_monitors=left_out)
+
+
+@cache
+def _problems(skipped: tuple[str, ...], monitors: tuple[str, ...]) -> list[str]:
+    """Say which of the ``skipped`` checkers would never have run."""
+    usual = {
+        *monitors,
+        *(name for workload in workloads.names() for name in workloads.get(workload).checkers),
+    }
+    return [
+        f"{name} never runs on this system, so skipping it has no effect"
+        if name in checkers.names() and name != "bite"
+        else f"{name!r} is not a checker that can be skipped{nearest(str(name), sorted(usual))}"
+        for name in skipped
+        if name not in usual
+    ]
+
+
+@cache
+def _warn(system: str, unpromised: tuple[str, ...], monitors: tuple[str, ...]) -> None:
+    """Warn once of each mistake in the released spelling, which earlier releases accepted."""
+    for problem in _problems(unpromised, monitors):
+        sys.stderr.write(f"splitbrain: warning: {system}: unpromised: {problem}\n")
+
+
+def _level(promises: Promises) -> str | None:
+    """Return the promised isolation level, if there is one. Raises ValueError for an unknown model."""
+    name = promises.consistency
+    if name is None or name == EVENTUAL:
+        return None
+    try:
+        return isolation.known(LEVELS.get(name, name))
+    except ValueError as e:
+        hint = nearest(name, (*LEVELS, EVENTUAL, *isolation.STRONGER))
+        raise ValueError(f"promises: consistency: unknown model {name!r}{hint}") from e
+
+
+def _is_promised(promises: Promises, checker: str) -> bool:
+    if checker in promises.skip:
+        return False
+    if promises.consistency is None or checker not in REQUIRES:
+        return True
+    level = _level(promises)
+    return level is not None and isolation.FORBIDDEN[level] >= isolation.FORBIDDEN[REQUIRES[checker]]
+
+
+def applicable(sut: SystemUnderTest, workload: Workload) -> tuple[str, ...]:
+    """Return the workload's checkers that apply to the system."""
+    released = GENERAL.intersection(sut.unpromised)
+    return tuple(
+        name for name in workload.checkers if name not in released and _is_promised(sut.promises, name)
+    )
+
+
+def fitting_workloads(sut: SystemUnderTest) -> list[str]:
+    """Return the workloads whose requests the system serves, and that have a check left under its promises."""
+    return [
+        name
+        for name in workloads.names()
+        if not GENERAL.issuperset(applicable(sut, workload := workloads.get(name)))
+        if not sut.requests or sut.requests >= set(workload.requests) - set(workload.spare)
+    ]
+
+
+def default_workload(sut: SystemUnderTest) -> str:
+    """Return ``register``, unless the system does not promise what that checks and another workload fits."""
+    return (
+        "register"
+        if _is_promised(sut.promises, "linearizability")
+        else [*fitting_workloads(sut), "register"][0]
+    )
+
+
+def check_workload(sut: SystemUnderTest, workload: Workload, chosen: Collection[str]) -> None:
+    """Raise UsageError if the promises took from the ``chosen`` checkers all that look at results."""
+    dropped = [name for name in workload.checkers if name not in chosen and name not in GENERAL]
+    if dropped and GENERAL.issuperset(chosen):
+        fitting = ", ".join(fitting_workloads(sut)) or "none of the built-in ones"
+        raise UsageError(
+            f"workload: {workload.name!r} checks only {', '.join(dropped)}, which {sut.name} does not promise; "
+            f"workloads that fit: {fitting}"
+        )
+
+
+def promised_options(promises: Promises, chosen: Collection[str]) -> dict[str, Any]:
+    """Return the options that make the ``chosen`` checkers demand what is promised."""
+    level, options = _level(promises), dict[str, Any]()
+    if level is not None and not AT_ANY_LEVEL.isdisjoint(chosen):
+        options["model"] = level
+    if level == LEVELS[LINEARIZABLE]:
+        options["linearizable"] = True
+    if promises.unacknowledged_converge is not None:
+        options["unacknowledged_converge"] = promises.unacknowledged_converge
+    return options
+
+
+def with_assumptions(results: Iterable[Result], assumed: Collection[str]) -> list[Result]:
+    """Add to each failure that rests on an ``assumed`` consistency model how to state another."""
+    hint = "; if the system promises less, state that with Promises(consistency=...) or --promise consistency=..."
+    return [
+        msgspec.structs.replace(result, why=result.why + hint)
+        if result.verdict == "invalid" and result.checker in REQUIRES and "consistency" in assumed
+        else result
+        for result in results
+    ]

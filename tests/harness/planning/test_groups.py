@@ -1,0 +1,197 @@
+"""Named groups of nodes, and faults that are aimed at them."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+
+import splitbrain
+from harness.errors import UsageError
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.storage import run_reader
+from nemeses.fault import Fault
+from nemeses.targets import LEADERS
+from splitbrain import Group
+from tests.harness.planning import shards
+
+FILE, SHARDS = shards.__file__, set(shards.SHARDS.nodes)
+
+
+def faults(*nemesis, system=FILE, seeds=8, **fields):
+    specs = (RunSpec(system=system, nemesis=list(nemesis), seed=seed, **fields) for seed in range(seeds))
+    return [fault for spec in specs for fault in make_plan(spec).schedule.faults]
+
+
+def test_a_run_uses_the_names_and_asks_only_the_groups_that_serve(tmp_path):
+    found = splitbrain.run(FILE, nemesis=["kill:shard"], time_limit=2, rate=40, store=tmp_path)
+    found.assert_valid()
+    run = run_reader.read(found.directory)
+    assert run.nodes() == ["coordinator", "shard0", "shard1", "shard2"]
+    assert {op.node for op in run.history if op.type == "invoke"} == {"coordinator"}
+    assert "shard2" in found.report.read_text()
+
+
+@pytest.mark.parametrize("family", ["kill", "pause", "power-loss", "partition", "link", "clock", "disk"])
+def test_the_seed_varies_the_time_and_the_nodes_within_a_group(family):
+    found = faults(f"{family}:shard")
+    assert {node for fault in found for node in fault.target} == SHARDS
+    assert {len(fault.target) for fault in found} == {1, 3}
+    assert len({fault.start_ms for fault in found}) > 8
+
+
+def test_a_variant_or_a_single_node_can_be_named():
+    assert {(f.shape, len(f.target)) for f in faults("kill:all:shard")} == {("all", 3)}
+    assert {f.target for f in faults("kill:shard1")} == {("shard1",)}
+    assert {f.target for f in faults("kill:n1", system="raft")} == {("n1",)}
+
+
+@pytest.mark.parametrize("pair", ["shard/coordinator", "shard/shard", "shard/shard0", "shard0/shard"])
+def test_a_fault_between_two_names_spares_all_other_links(pair):
+    one, other = (make_plan(RunSpec(system=FILE)).places[name] for name in pair.split("/"))
+    found = faults(f"partition:{pair}")
+    for fault in found:
+        others = set(fault.parameters["others"].split())
+        assert fault.target
+        assert others
+        assert set(fault.target) <= set(one) - others
+        assert others <= set(other)
+    assert {fault.parameters["direction"] for fault in found} == {"both", "in", "out"}
+
+
+def test_each_named_target_gets_a_fault():
+    for seed in range(5):
+        planned = make_plan(
+            RunSpec(system=FILE, nemesis=["kill:shard0", "kill:coordinator"], seed=seed, time_limit=3)
+        )
+        assert {fault.target for fault in planned.schedule.faults} == {("shard0",), ("coordinator",)}
+
+
+def test_a_variant_keeps_its_meaning_beside_a_group_of_its_name(tmp_path):
+    path = tmp_path / "named.py"
+    path.write_text(
+        shards.__loader__.get_source(shards.__name__).replace('Group("coordinator")', 'Group("all")')
+    )
+    assert {fault.target for fault in faults("kill:all", system=str(path))} == {"all"}
+    assert {fault.target for fault in faults("kill:one:all", system=str(path))} == {("all",)}
+
+
+def test_a_handwritten_fault_may_name_groups():
+    between = {"others": "shard", "direction": "both"}
+    written = Fault(
+        start_ms=1,
+        stop_ms=9,
+        family="partition",
+        shape="between",
+        target=("coordinator",),
+        parameters=between,
+    )
+    [fault] = make_plan(RunSpec(system=FILE, faults=[written])).schedule.faults
+    assert set(fault.parameters["others"].split()) == SHARDS
+
+
+@pytest.mark.parametrize("system", [FILE, "gossip"])
+def test_no_fault_aims_at_a_leader_that_does_not_exist(system):
+    found = faults("kill", "partition", "pause", "link", system=system, workload="register")
+    assert not [fault for fault in found if fault.target in LEADERS or "leader" in fault.shape]
+    assert any(fault.target == "leader" for fault in faults("kill", system="raft"))
+
+
+def test_permanent_faults_stay_within_what_each_group_tolerates(tmp_path):
+    path = tmp_path / "tolerant.py"
+    path.write_text(
+        shards.__loader__.get_source(shards.__name__).replace("serves=False", "serves=False, may_fail=1")
+    )
+    permanent = faults(system=str(path), heal="quorum")
+    assert len(permanent) == 8
+    assert all(set(fault.target) < SHARDS for fault in permanent)
+
+
+@pytest.mark.parametrize(
+    ("changes", "fields", "word"),
+    [
+        ({}, {"nemesis": ["kill:shart"]}, "shard"),
+        ({}, {"nemesis": ["kill:minorty"]}, "kill:minority"),
+        ({}, {"nemesis": ["kill:shard/coordinator"]}, "partition:A/B"),
+        ({}, {"nemesis": ["partition:shard0/shard0"]}, "itself"),
+        ({}, {"nemesis": ["kill:leader:shard"]}, "aimed"),
+        ({}, {"nodes": 5}, "3 shard"),
+        ({}, {"heal": "quorum"}, "may_fail"),
+        ({"groups": ["shard"]}, {}, "splitbrain.Group"),
+        ({"groups": [shards.SHARDS]}, {}, "serves"),
+        ({"groups": [Group("shard1"), shards.SHARDS]}, {}, "twice"),
+        ({"groups": [Group("c", 2)]}, {}, "reserved"),
+        ({"groups": [Group("api", ports=[80])]}, {}, "ports"),
+        ({"groups": ()}, {}, "needs"),
+        ({"may_fail": lambda _n: 1}, {}, "may_fail"),
+    ],
+)
+def test_a_mistake_is_named(tmp_path, changes, fields, word):
+    with pytest.raises(UsageError, match=word):
+        splitbrain.run(replace(shards.SYSTEM, **changes), store=tmp_path, **fields)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [{"name": "a/b"}, {"size": 0}, {"may_fail": 2}, {"ports": ["80"]}, {"ports": ()}, {"command": "run"}],
+)
+def test_an_invalid_group_is_rejected(fields):
+    with pytest.raises(ValueError, match=next(iter(fields)).rstrip("s")):
+        Group(**{"name": "api", **fields})
+
+
+def test_a_hunt_keeps_the_groups(tmp_path):
+    found = splitbrain.hunt(
+        replace(shards.SYSTEM, tolerates=frozenset()), runs=12, shrink=False, store=tmp_path
+    )
+    assert found.verdict != "unknown"
+    assert all(result.checker == "linearizability" for result in found.results if result.verdict == "invalid")
+
+
+APPLICATION = """
+import socket, sys
+from splitbrain import Group
+
+SERVER = "import socket, sys; s = socket.create_server((sys.argv[1], int(sys.argv[2])))"
+SERVER += "\\nwhile True: s.accept()[0].close()"
+
+def server(port):
+    return lambda place: [sys.executable, "-c", SERVER, place.address, port]
+
+def worker(place):
+    (place.folder / "seen").write_text(f"{place.group} {place.groups['db']}")
+    return ["sleep", "600"]
+
+__splitbrain__ = {"groups": [
+    Group("api", command=server(8000), ports=[8000]),
+    Group("worker", 2, serves=False, may_fail=1, command=worker, ports=[]),
+    Group("db", serves=False, command=server(5432), ports=[5432], ready=lambda host, port: port == 5432),
+]}
+requests = {"echo"}
+
+class Client:
+    def open(self, host, port):
+        assert port == 8000 and sorted(self.members) == ["api", "db"]
+    def invoke(self, op):
+        socket.create_connection(self.members["db"], timeout=1).close()
+        return {"echo": op["echo"]}
+    def close(self):
+        pass
+"""
+
+
+def test_each_group_of_a_client_file_has_its_own_command_and_ports(tmp_path):
+    (tmp_path / "app.py").write_text(APPLICATION)
+    found = splitbrain.run(
+        tmp_path / "app.py",
+        workload="echo",
+        nemesis=["kill:worker"],
+        time_limit=1.5,
+        quiet=0.2,
+        rate=20,
+        store=tmp_path,
+    )
+    found.assert_valid()
+    assert (found.directory / "nodes/worker1/data/seen").read_text() == "worker ['db']"
+    events = map(json.loads, (found.directory / "trace.jsonl").read_text().splitlines())
+    assert {event["node"] for event in events if event["kind"] == "ready"} == {"db"}

@@ -1,0 +1,115 @@
+"""A system's promises decide what is checked, and a mistake in them is reported."""
+
+import pytest
+from msgspec.structs import replace
+
+import splitbrain
+from harness.errors import UsageError
+from harness.hunting.space import search_space
+from harness.planning.checker_options import options_of
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
+from nodes.systems import RAFT, SYSTEMS
+from splitbrain import Promises
+from tests.harness.planning.test_system_under_test import client_file
+
+BRIEF = {"nodes": 3, "time_limit": 0.5, "quiet": 0.3, "rate": 40}
+
+
+def plan(workload, **promises):
+    return make_plan(RunSpec(bin="true", env="process", workload=workload, promises=promises))
+
+
+@pytest.mark.parametrize(
+    ("consistency", "workload", "option", "value"),
+    [
+        ("snapshot-isolation", "txn-list-append", "model", "snapshot-isolation"),
+        ("sequential", "txn-rw-register", "model", "strong-session-serializable"),
+        ("linearizable", "g-set", "linearizable", True),
+        ("linearizable", "register", "model", None),
+        ("eventual", "g-set", "eventual", True),
+        ("serializable", "bank", "model", None),
+    ],
+)
+def test_the_consistency_model_reaches_the_checkers(consistency, workload, option, value):
+    assert options_of(plan(workload, consistency=consistency)).get(option) == value
+
+
+@pytest.mark.parametrize(
+    ("workload", "promises"),
+    [
+        ("register", {"consistency": "eventual"}),
+        ("register", {"consistency": "serializable"}),
+        ("bank", {"consistency": "read-committed"}),
+        ("txn-list-append", {"consistency": "eventual"}),
+        ("register", {"skip": ["linearizability"]}),
+    ],
+)
+def test_a_workload_with_nothing_left_to_check_is_rejected(workload, promises):
+    with pytest.raises(UsageError, match="g-set"):
+        plan(workload, **promises)
+
+
+def test_a_hunt_leaves_out_such_workloads():
+    usual, weak = (
+        search_space(RunSpec(promises=given)).workloads for given in ({}, {"consistency": "eventual"})
+    )
+    assert "register" in usual
+    assert "register" not in weak
+
+
+@pytest.mark.parametrize(
+    "spelling",
+    [{"promises": Promises(skip=("takeover", "progress"))}, {"unpromised": ("takeover", "progress")}],
+)
+def test_skipped_checkers_do_not_run_and_are_listed(tmp_path, spelling):
+    found = splitbrain.run(replace(RAFT, **spelling), store=tmp_path, **BRIEF)
+    assert {"takeover", "progress"}.isdisjoint(result.checker for result in found.results)
+    assert '"skipped":["progress","takeover"]' in (found.directory / "results.json").read_text()
+
+
+@pytest.mark.parametrize(
+    ("promises", "word"),
+    [
+        ({"consistency": "linearisable"}, "linearizable"),
+        ({"consistancy": "eventual"}, "consistency"),
+        ({"unacknowledged_converge": "no"}, "bool"),
+        ({"skip": ["takeovr"]}, "takeover"),
+        ({"skip": ["raft-invariants"]}, "effect"),
+        ({"skip": ["bite"]}, "skipped"),
+    ],
+)
+def test_a_misspelt_or_ineffective_promise_is_an_error(promises, word):
+    with pytest.raises(UsageError, match=word):
+        plan("register", **promises)
+
+
+def test_a_mistake_in_the_released_spelling_is_a_warning(tmp_path, capsys):
+    splitbrain.run(replace(RAFT, unpromised=("takeovr",)), store=tmp_path, **BRIEF).assert_valid()
+    assert "takeover" in capsys.readouterr().err
+    for name in SYSTEMS:
+        under_test(RunSpec(system=name))
+    assert not capsys.readouterr().err
+
+
+def test_a_client_file_states_its_promises_and_a_run_overrides_them(tmp_path):
+    declared = (
+        "{'promises': Promises(consistency='eventual', skip=['takeover']), 'may_fail': 1, 'recovery_s': 3}"
+    )
+    sut = client_file(tmp_path, f"from splitbrain import Promises\n__splitbrain__ = {declared}")
+    assert (sut.may_fail(5), sut.recovery_s({}), sut.skipped_monitors) == (1, 3, ("takeover",))
+    changed = under_test(RunSpec(system=str(tmp_path / "client.py"), promises={"consistency": "sequential"}))
+    assert changed.promises == Promises(consistency="sequential", skip=["takeover"])
+
+
+@pytest.mark.parametrize("consistency", [None, "linearizable"])
+def test_a_failure_names_the_promise_only_if_it_was_assumed(tmp_path, consistency):
+    weak = replace(SYSTEMS["gossip"], promises=Promises(consistency=consistency))
+    found = splitbrain.run(weak, store=tmp_path, **{**BRIEF, "rate": 400})
+    [why] = [
+        result.why
+        for result in found.results
+        if (result.checker, result.verdict) == ("linearizability", "invalid")
+    ]
+    assert ("consistency=" in why) == (consistency is None)
