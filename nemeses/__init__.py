@@ -5,6 +5,7 @@
 | ``port`` | ``FaultPort``: the interface by which faults act on a cluster; each environment implements it |
 | ``fault`` | ``Fault``: one fault of a schedule, as data; ``Trigger``: the event that it waits for |
 | ``schedule`` | generates, loads and saves fault schedules |
+| ``aiming`` | faults that name groups or nodes, such as ``kill:worker`` |
 | ``targets`` | the nodes that a fault hits, chosen when it acts |
 | ``family`` | ``Family``: a fault type, such as partition; ``Shape``: a variant, such as one-way |
 | ``partition``, ``link``, ``kill``, ``power_loss``, ``pause``, ``clock`` | one family of faults in each |

@@ -12,6 +12,7 @@ host performs the effects, in the order given.
 | `tcp/` | a node with TCP links to its peers and a port for clients |
 | `__main__`, `replica` | commands that run a node; `replica` derives its identity from DNS |
 | `raft/`, `gossip/`, `bft/` | the protocols |
+| `promises` | a system's groups of nodes and its guarantees |
 | `description`, `systems` | protocol metadata; the protocol registry |
 | `bugs` | Raft's planted bugs re-exported for plug-ins |
 | `kv` | the replicated state machine |

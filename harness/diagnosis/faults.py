@@ -127,6 +127,8 @@ def _fault(
     )
     if fault.stop or fault.kept:
         seen = _observed(wording, evidence)
+    if isinstance(failed := evidence.get("failed_requests"), int):
+        seen += f"; {prose.count(failed, 'client request')} failed meanwhile"
     if fault.start and fault.kept and not fault.stop and evidence.keys() & {"refused", "altered"}:
         seen += f" in the first {prose.duration(fault.kept.time - fault.start.time)}"  # counting ended then
     # Splitbrain's log updates a marker after each sync. To lose only that update is to lose no write.

@@ -71,7 +71,7 @@ def _problems(skipped: tuple[str, ...], monitors: tuple[str, ...]) -> list[str]:
     }
     return [
         f"{name} never runs on this system, so skipping it has no effect"
-        if name in checkers.names() and name != "bite"
+        if name in checkers.names() and name not in ("bite", "fault-effect")
         else f"{name!r} is not a checker that can be skipped{nearest(str(name), sorted(usual))}"
         for name in skipped
         if name not in usual

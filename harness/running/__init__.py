@@ -10,6 +10,7 @@
 | `leader_routing` | sends clients to the leader if followers reject them |
 | `caller` | one client's calls to nodes: timeouts, retries, errors |
 | `nemesis_driver` | executes the fault schedule |
+| `failed_requests` | failed requests as evidence of a fault's effect |
 | `membership_changes` | adds and removes nodes as an operator would |
 | `history_recorder` | writes the history |
 | `online_checking` | checks operations during the run, and ends it at the first violation |

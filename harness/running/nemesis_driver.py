@@ -8,8 +8,10 @@ from typing import Any, cast
 import msgspec
 
 from checkers.faults import KEPT
+from checkers.history import Op
 from harness.planning.environment import Cluster
 from harness.planning.random_streams import Streams
+from harness.running.failed_requests import failed_during
 from harness.running.online_checking import Watch
 from harness.running.self_checks.ledger import Ledger
 from harness.runtime import Mailbox, Runtime
@@ -156,15 +158,22 @@ class NemesisDriver:
                     **({"permanent": True} if fault.permanent else {}),
                 }
                 begun = self._runtime.now()
-                self._note(fault, value | ({"since": since} if since < begun else {}))
+                start = self._note(fault, value | ({"since": since} if since < begun else {}))
                 await self._watch.sleep_until(self._runtime, self._stop_ns(fault, begun))
+            evidence = self._with_failures(effect.evidence, start)
             phase = KEPT if fault.permanent else "stop"
-            self._note(
-                fault, {"fault": number, "phase": phase, "targets": targets, "evidence": effect.evidence}
-            )
+            self._note(fault, {"fault": number, "phase": phase, "targets": targets, "evidence": evidence})
         finally:
             healed.put(number)
             done.put(number)
+
+    def _with_failures(self, evidence: dict[str, Any], start: Op) -> dict[str, Any]:
+        """Add the failed requests to the evidence of a fault that held its nodes, but saw nothing arrive there."""
+        if "idle" not in evidence or "nodes" not in evidence:
+            return evidence
+        failed = failed_during(self._recorder.ops, self._recorder.faults, start)
+        observed = {name: value for name, value in evidence.items() if name != "idle"}
+        return {**observed, "failed_requests": failed, "bit": True} if failed else evidence
 
     def _stop_ns(self, fault: Fault, begun_ns: int) -> int:
         """Return the time at which to heal a fault. A timed fault that began late still gets its full duration."""
@@ -183,5 +192,5 @@ class NemesisDriver:
             await self._runtime.sleep_until(self._runtime.now() + max(1, trigger.delay_ms * MS))
         return fired is not None
 
-    def _note(self, fault: Fault, value: dict[str, Any]) -> None:
-        self._recorder.nemesis(self._runtime.now(), fault.family, value)
+    def _note(self, fault: Fault, value: dict[str, Any]) -> Op:
+        return self._recorder.nemesis(self._runtime.now(), fault.family, value)

@@ -30,6 +30,7 @@ class Ledger:
     def __init__(self, sink: Sink) -> None:
         self._sink = sink
         self._sums = array("L")
+        self.ops: list[Op] = []
         self.faults: list[Op] = []
         """ops of the nemesis"""
 
@@ -40,6 +41,7 @@ class Ledger:
         op.index = len(self._sums)
         self._sums.append(crc32(encode(op)))
         self._sink.record(op)
+        self.ops.append(op)
         return op
 
     def nemesis(self, time: int, f: str, value: dict[str, Any]) -> Op:

@@ -173,7 +173,8 @@ class Client:
     def open(self, host, port):
         assert port == 8000 and sorted(self.members) == ["api", "db"]
     def invoke(self, op):
-        socket.create_connection(self.members["db"], timeout=1).close()
+        with socket.create_connection(self.members["db"], timeout=5) as db:
+            db.recv(1)
         return {"echo": op["echo"]}
     def close(self):
         pass
@@ -195,3 +196,12 @@ def test_each_group_of_a_client_file_has_its_own_command_and_ports(tmp_path):
     assert (found.directory / "nodes/worker1/data/seen").read_text() == "worker ['db']"
     events = map(json.loads, (found.directory / "trace.jsonl").read_text().splitlines())
     assert {event["node"] for event in events if event["kind"] == "ready"} == {"db"}
+
+
+def test_a_pause_of_the_database_takes_effect_through_failed_requests(tmp_path):
+    (tmp_path / "app.py").write_text(APPLICATION)
+    pause = {"start_ms": 600, "stop_ms": 1500, "family": "pause", "shape": "explicit", "target": ["db"]}
+    timing = {"time_limit": 2, "quiet": 0.2, "rate": 20, "op_timeout": 0.3}
+    found = splitbrain.run(tmp_path / "app.py", workload="echo", faults=[pause], store=tmp_path, **timing)
+    assert [result.coverage["bit"] for result in found.results if result.checker == "bite"] == [1]
+    assert "failed meanwhile" in found.report.read_text()
