@@ -190,7 +190,7 @@ class System(msgspec.Struct, frozen=True):
     monitors: tuple[str, ...] = ()
     """names of the checkers that check the trace of the protocol's nodes"""
     unpromised: tuple[str, ...] = ()
-    """the released form of ``Promises.skip``. A run that names its workload still gets that workload's main check"""
+    """the released form of ``Promises.skip``. It leaves ``monitors`` on, and the checks of a workload that a run names"""
     bears: frozenset[str] = frozenset()
     """the released name of ``tolerates``"""
     bugs: Mapping[str, Bug] = {}

@@ -340,7 +340,17 @@ def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
     return list(found.values())
 
 
-LATER = ("checkers", "histories", "invariants", "liars", "operations", "recovery_s", "spares")
+LATER = (
+    "groups",
+    "promises",
+    "checkers",
+    "histories",
+    "invariants",
+    "liars",
+    "operations",
+    "recovery_s",
+    "spares",
+)
 """Run keys added by later versions. The digest omits empty ones, so that older campaigns can be continued."""
 
 

@@ -56,7 +56,9 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
     for problem in _problems(tuple(promises.skip), sut.monitors):
         raise ValueError(f"promises: skip: {problem}")
     _warn(sut.name, tuple(sut.unpromised), sut.monitors)
-    skipped = {*promises.skip, *sut.unpromised}
+    # The released spelling leaves a monitor that the protocol asks for, and keeps only its workload out of hunts.
+    listed = sut.protocol.monitors if sut.protocol is not None else ()
+    skipped = {*promises.skip, *(name for name in sut.unpromised if name not in listed)}
     monitors = tuple(name for name in sut.monitors if name not in skipped)
     left_out = tuple(name for name in sut.monitors if name in skipped)
     return msgspec.structs.replace(sut, promises=promises, monitors=monitors, skipped_monitors=left_out)
