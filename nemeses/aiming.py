@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from nemeses.family import Family, Series, Shape, Slot
+from nemeses.family import PAIR, Family, Series, Shape, Slot
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
 from nemeses.registry import UnknownNameError, parse
@@ -155,12 +155,12 @@ def needs_leader(shape: Shape) -> bool:
     return shape.succession or all(way in ("leader", "followers") for way, _ in shape.targets)
 
 
-def without_leader(family: Family, fault: Fault) -> Fault:
+def without_leader(family: Family, fault: Fault, nodes: int) -> Fault:
     """Return a planned fault for a system without a leader: if it is aimed at one, it hits random nodes instead."""
     shape = family.shape(fault.shape)
     if fault.target not in LEADERLESS or shape is None:
         return fault
-    target = LEADERLESS[str(fault.target)]
+    target = LEADERLESS[str(fault.target)] if nodes > PAIR else "one"
     if needs_leader(shape):
         alike = (s for s in family.shapes if s.weight and not s.parameters and not s.if_tolerated)
         shape = next((s for s in alike if s.targets[0][0] == target), shape)

@@ -118,8 +118,7 @@ def plan(
     needs more nodes or a leader.
     """
     hold_ms = outlasting_ms(scale_ms) if outlast and led and scale_ms else 0
-    aim_at_leader = aim_at_leader and led
-    succession = aim_at_leader and not (hold_ms and SUCCESSION * (scale_ms or 0) > time_limit_ms)
+    succession = led and not (hold_ms and SUCCESSION * (scale_ms or 0) > time_limit_ms)
     wanted: dict[str, tuple[Family, list[Shape]]] = {}
     named = set()
     for name in nemesis:
@@ -158,14 +157,13 @@ def plan(
         placed = ((rank, together.place(families[rank][0], fault)) for rank, fault in found)
         found = [(rank, fault) for rank, fault in placed if fault is not None]
         found.sort(key=lambda item: (item[1].start_ms, item[0]))
-    return Schedule(
-        faults=[
-            fault
-            if aim_at_leader or (fault.family, fault.shape) in named
-            else without_leader(families[rank][0], fault)
-            for rank, fault in found
-        ]
-    )
+    faults = []
+    for rank, fault in found:
+        if (aim_at_leader and led) or (fault.family, fault.shape) in named:
+            faults.append(fault)
+        elif fault.trigger is None or fault.trigger.kind != "role":  # an election would never be seen
+            faults.append(without_leader(families[rank][0], fault, len(nodes)))
+    return Schedule(faults=faults)
 
 
 def _plannable(name: str, shape: Shape, nodes: int, *, led: bool) -> Shape:

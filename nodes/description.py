@@ -190,7 +190,7 @@ class System(msgspec.Struct, frozen=True):
     monitors: tuple[str, ...] = ()
     """names of the checkers that check the trace of the protocol's nodes"""
     unpromised: tuple[str, ...] = ()
-    """the released form of ``Promises.skip``. It leaves ``monitors`` on, and the checks of a workload that a run names"""
+    """the released form of ``Promises.skip``. It keeps ``monitors``, and the checks of a run's own workload"""
     bears: frozenset[str] = frozenset()
     """the released name of ``tolerates``"""
     bugs: Mapping[str, Bug] = {}

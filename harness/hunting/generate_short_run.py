@@ -367,7 +367,7 @@ class _Schedule:
             nodes = self._liars if family.liars else self._nodes
             series = shape.series(family.name, shape, Slot(begin, length, nodes, draws, self._recovery_ms))
             if not self._system.has_leader:
-                series = [without_leader(family, fault) for fault in series]
+                series = [without_leader(family, fault, len(nodes)) for fault in series]
             yield from (self._tolerated(fault) for fault in series if fault.start_ms < self._limit_ms)
             free[family.name] = 1 + max((fault.end_ms for fault in series), default=begin)
             soon = begin + length + draws.below(1 + self._recovery_ms // 8)
