@@ -26,6 +26,7 @@ BUILT_IN: dict[str, str] = {
     "accountability": "checkers.byzantine.accountability:Accountability",
     "adya-g2": "checkers.consistency.adya_g2:AdyaG2",
     "agreement": "checkers.replicas.agreement:Agreement",
+    "assertions": "checkers.runs.assertions:Assertions",
     "availability": "checkers.liveness.availability:Availability",
     "bank": "checkers.consistency.bank:Bank",
     "bft-agreement": "checkers.byzantine.agreement:BftAgreement",

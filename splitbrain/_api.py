@@ -43,6 +43,7 @@ with own_packages():
     from harness.diagnosis.severity import signs, worst_first
     from harness.errors import FAILED, USAGE, HarnessError, UsageError, nearest, one_line
     from harness.live.cut_off import cut_off_when
+    from harness.planning.functions import PARAMETERS
     from harness.planning.spec import RunSpec
     from harness.report import run_report
     from harness.running.replay import load_spec
@@ -57,6 +58,8 @@ with own_packages():
     from nodes.systems import SYSTEMS
 
 StrPath = str | os.PathLike[str]
+Function = Callable[[Any, Any], object] | str
+"""a driver or a check (docs/drivers.md), or its ``FILE.py:NAME``"""
 
 RUNS = 1_000
 """runs of a hunt for which no limit is given"""
@@ -64,7 +67,7 @@ RUNS_PER_LONG = 100
 """one in so many runs of a simulated hunt is a long one"""
 MESSAGES_S = 1.5
 """CPU seconds that a report may spend on replays for its sequence diagram; a failing test waits for it"""
-HUNT_FIELDS = ("bug", "env", "bin", "hosts", "nodes", "options", "promises", "rate", "recovery_s")
+HUNT_FIELDS = ("bug", "env", "bin", "checks", "hosts", "nodes", "options", "promises", "rate", "recovery_s")
 
 
 class Outcome:
@@ -154,11 +157,15 @@ def run(
     *,
     seed: int | None = None,
     invariants: Iterable[Invariant | str] = (),
+    drivers: Iterable[Function] = (),
+    always: Iterable[Function] = (),
+    eventually: Iterable[Function] = (),
     store: StrPath | None = None,
     **fields: Any,
 ) -> Outcome:
     """Execute one run and check it. ``fields`` are those of a campaign's run. Raises UsageError."""
     with own_packages():
+        fields |= {"drivers": drivers, "always": always, "eventually": eventually}
         planned = test_command.plan_of(spec_of(system, invariants, {**fields, "seed": _seed(seed)}))
         folder = _store(store).new(planned.spec.name, planned.spec.seed, latest=_test() is None)
         _note(folder, store)
@@ -175,6 +182,9 @@ def hunt(
     minutes: float | None = None,
     seed: int | None = None,
     invariants: Iterable[Invariant | str] = (),
+    drivers: Iterable[Function] = (),
+    always: Iterable[Function] = (),
+    eventually: Iterable[Function] = (),
     jobs: int = 1,
     shrink: bool = True,
     store: StrPath | None = None,
@@ -203,6 +213,7 @@ def hunt(
 
         for name in fields.keys() - HUNT_FIELDS:
             raise UsageError(f"hunt: unknown argument {name!r}{nearest(name, HUNT_FIELDS)}")
+        fields |= {"drivers": drivers, "always": always, "eventually": eventually}
         base = spec_of(system, invariants, {**fields, "seed": _seed(seed)}, "hunt")
         if jobs > 1 and not _is_named(base):
             raise UsageError(
@@ -298,10 +309,9 @@ def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: st
         shown = system = os.fspath(system)
     else:
         raise UsageError(f"{command}: --system: expected a System, a name or a path, got {system!r}")
-    if isinstance(invariants, str) or not isinstance(invariants, Iterable):
-        raise UsageError(f"invariants: expected a list of functions, got {invariants!r}")
-    named = list(map(_invariant_reference, invariants))
-    plain = _plain(fields, command)
+    named = _references("invariants", invariants)
+    functions = {kind: _references(kind, fields[kind]) for kind in PARAMETERS if kind in fields}
+    plain = _plain(fields | functions, command)
     if isinstance(plain.get("nemesis"), str):
         plain["nemesis"] = test_command.split_names(plain["nemesis"])
     name = slug(Path(str(plain.get("bin") or shown)).stem)
@@ -323,12 +333,18 @@ def _plain(fields: dict[str, Any], command: str) -> dict[str, Any]:
     return plain
 
 
-def _invariant_reference(invariant: object) -> str:
-    if isinstance(invariant, str):
-        return invariant
-    if not callable(invariant):
-        raise UsageError(one_line(f"invariants: expected a function, got {invariant!r}"))
-    return reference_of(invariant, getattr(invariant, "__name__", "object"))
+def _references(field: str, functions: object) -> list[str]:
+    if isinstance(functions, str) or not isinstance(functions, Iterable):
+        raise UsageError(f"{field}: expected a list of functions, got {functions!r}")
+    return [_reference(field, function) for function in functions]
+
+
+def _reference(field: str, function: object) -> str:
+    if isinstance(function, str):
+        return function
+    if not callable(function):
+        raise UsageError(one_line(f"{field}: expected a function, got {function!r}"))
+    return reference_of(function, getattr(function, "__name__", "object"))
 
 
 def _protocol_reference(system: System) -> str:
@@ -344,7 +360,7 @@ def _protocol_reference(system: System) -> str:
 
 def _is_named(spec: RunSpec) -> bool:
     """Return whether another process can load what the run refers to."""
-    return not any(map(is_local, (spec.system, *spec.invariants)))
+    return not any(map(is_local, (spec.system, *spec.invariants, *spec.functions)))
 
 
 def _has_messages(folder: Path) -> bool:

@@ -12,6 +12,7 @@
 | ``replies`` | turning a node's reply into a completion |
 | ``options`` | options of workloads, with defaults and bounds |
 | ``user_file`` | user-defined workloads, loaded from files |
+| ``drivers`` | calls of a user's own functions |
 | ``registry`` | all workloads by name, also those of other packages |
 """
 

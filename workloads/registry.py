@@ -13,6 +13,7 @@ from workloads import (
     bank,
     broadcast,
     counters,
+    drivers,
     echo,
     g_set,
     kafka,
@@ -82,6 +83,8 @@ def get(name: str) -> Workload:
     """Return the workload of that name or alias. Raises UnknownNameError."""
     if name.endswith(".py"):
         return user_file.from_file(name)
+    if name == drivers.NAME:  # it is not listed, because it needs a user's functions
+        return drivers.WORKLOAD
     found = WORKLOADS.get(ALIASES.get(name, name))
     if found is not None:
         return found

@@ -1,4 +1,4 @@
-"""Sanity checks on the test run itself, rather than on the system under test.
+"""Sanity checks on the test run itself, and the outcomes of the user's own assertions.
 
 | module | what |
 |---|---|
@@ -7,4 +7,6 @@
 | hidden | which faults could show no effect because of another fault? |
 | earlier | did the faults have an effect, in old histories that do not state this? |
 | stats | did enough operations succeed? |
+| assertions | did the assertions in drivers and checks hold? |
+| antithesis | did the assertions inside the nodes hold? |
 """

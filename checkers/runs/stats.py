@@ -121,7 +121,7 @@ def _reason(found: list[Operation]) -> str:
             case Op(error=[int() as code, str() as text]):
                 return f" ({operation.invoke.node}: error {code}, {text})"
             case Op(error=str() as text) if text:
-                return f" ({operation.invoke.node}: {text})"
+                return f" ({operation.invoke.node}: {text})" if operation.invoke.node else f" ({text})"
     return ""
 
 

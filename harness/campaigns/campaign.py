@@ -11,11 +11,13 @@ from typing import Annotated, Any, Literal, get_args
 import msgspec
 
 from checkers import registry as checkers
+from checkers.runs.assertions import ANY_FAILED, SUFFIX
 from harness.campaigns.gate import LIMITS, Gate
 from harness.campaigns.limits import Limits
 from harness.campaigns.matrix_labels import settings
 from harness.campaigns.side_by_side import CLUSTERS_MAX
 from harness.errors import UsageError, nearest
+from harness.planning.functions import with_functions
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
 from harness.planning.system_registry import under_test, with_groups
@@ -290,7 +292,7 @@ def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[st
             found = checkers.create(name).anomalies
         except LookupError as e:
             raise UsageError(f"{at}: {sign!r}: {e}") from e
-        if anomaly not in found:
+        if anomaly not in found and not (ANY_FAILED in found and anomaly.endswith(SUFFIX)):
             raise UsageError(f"{at}: checker {name} has no anomaly type {anomaly!r}{nearest(anomaly, found)}")
     return signs
 
@@ -300,7 +302,7 @@ def _with_groups(spec: RunSpec, stated: Container[str]) -> RunSpec:
         sut = under_test(spec)
     except UsageError:  # it is reported, with its place in the campaign, when the runs are checked
         return spec
-    return with_groups(spec, stated, sut)
+    return with_functions(with_groups(spec, stated, sut), stated, sut)
 
 
 def _signs_of(spec: RunSpec) -> list[str]:
@@ -330,7 +332,7 @@ def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
         if run.expect == "invalid" and spec.bug is None:
             continue
         key = msgspec.json.encode(
-            [spec.system, spec.bin, spec.args, spec.workload, spec.env, spec.nodes]
+            [spec.system, spec.bin, spec.args, spec.workload, spec.env, spec.nodes, spec.functions]
         ).decode()
         if key not in found:
             limit = spec.time_limit if spec.simulated else min(spec.time_limit, 5.0)
@@ -341,15 +343,8 @@ def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
 
 
 LATER = (
-    "groups",
-    "promises",
-    "checkers",
-    "histories",
-    "invariants",
-    "liars",
-    "operations",
-    "recovery_s",
-    "spares",
+    *("checkers", "histories", "invariants", "liars", "operations", "recovery_s", "spares"),
+    *("promises", "groups", "drivers", "always", "eventually", "checks"),
 )
 """Run keys added by later versions. The digest omits empty ones, so that older campaigns can be continued."""
 

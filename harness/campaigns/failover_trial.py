@@ -24,6 +24,7 @@ from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.running import phases, requests
 from harness.running.client_threads import Interpreter
+from harness.running.functions import Functions
 from harness.running.online_checking import Until
 from nemeses import registry as nemeses
 from nemeses.fault import Fault
@@ -106,11 +107,12 @@ class FailoverTrial:
         await requests.set_up(
             planned.workload, cluster, setup_call, absent=set(cluster.nodes) - set(planned.served)
         )
+        workload, served = Functions(planned, cluster, self._service).clients(planned)
         clients = Interpreter(
-            planned.workload,
+            workload,
             cluster,
             self._service,
-            planned.served,
+            served,
             planned.spec.clients(),
             lambda process: caller(process=process),
             planned.streams.stream("generator"),
@@ -128,7 +130,7 @@ class FailoverTrial:
             for fault in planned.schedule.faults:
                 if fault.target == "all":
                     await self._restart(cluster, fault)
-                elif not self.found.waited_s and len(planned.served) > 1:
+                elif not self.found.waited_s and len(served) > 1:
                     await self._fail_over(cluster, fault)
         finally:
             self._over = True

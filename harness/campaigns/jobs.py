@@ -14,6 +14,7 @@ from typing import Any, Protocol, Self
 
 import msgspec
 
+from checkers.runs import antithesis
 from harness.campaigns.campaign import Keep, Planned
 from harness.campaigns.journal_entry import Bite, Entry, convergence_s, recovery_s
 from harness.campaigns.limits import Limits, SpentError, within
@@ -118,6 +119,9 @@ def make(job: Job, folder: Path) -> Entry:
     entry.max_recovery_s = recovery_s(outcome.results)
     entry.max_convergence_s = convergence_s(outcome.results)
     entry.compared = any(r.checker == "convergence" for r in outcome.results)
+    entry.held = next(
+        (r.coverage.get("held", {}) for r in outcome.results if r.checker == antithesis.NAME), {}
+    )
     entry.elapsed_s = round(float(figures.get("elapsed_s", 0.0)), 3)
     if spec.simulated:
         sums = write_sums(folder)

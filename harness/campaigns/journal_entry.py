@@ -9,6 +9,7 @@ from typing import Any, Literal
 import msgspec
 
 from checkers.result import Result, Verdict
+from checkers.runs.antithesis import never_held
 from harness.campaigns.resource_use import Use
 from harness.diagnosis.run_summary import MORE, convergence
 from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
@@ -76,6 +77,8 @@ class Entry(msgspec.Struct, kw_only=True):
     max_convergence_s: float | None = None
     compared: bool = False
     """whether the checker ``convergence`` checked the staleness of reads"""
+    held: dict[str, bool] = {}
+    """for each assertion inside the nodes that should hold at least once, whether it did"""
     elapsed_s: float = 0.0
     use: Use | None = None
     """the CPU time and memory of a run on a real cluster"""
@@ -159,15 +162,17 @@ def figures(entries: Iterable[Entry], started: str = "") -> Figures:
 
 
 def warnings(entries: Iterable[Entry]) -> list[str]:
-    """Summarize the warnings from valid runs, with one line for each reason."""
+    """Summarize the warnings from valid runs, with one line for each reason, and what held in no run."""
     kinds: dict[str, list[Entry]] = {}
+    held: dict[str, bool] = {}
     for entry in entries:
+        held |= {message: holds or held.get(message, False) for message, holds in entry.held.items()}
         if entry.verdict == "valid" and entry.why:
             kinds.setdefault(entry.reason, []).append(entry)
     return [
         f"warning in {count(len(runs), 'valid run')} (first seen in {runs[0].folder}): {runs[0].why}"
         for runs in kinds.values()
-    ]
+    ] + [f"warning: in all runs together, {missed}" for missed in [never_held(held)] if missed]
 
 
 def convergence_s(results: Sequence[Result]) -> float | None:

@@ -21,6 +21,7 @@ from checkers.lost_disks import checked, inputs
 from checkers.rechecks import Checked, settle
 from checkers.record import Checker, Record, TraceEvent
 from checkers.result import Result
+from checkers.runs import antithesis
 from checkers.stepwise import Stepwise
 from checkers.unused import Options
 from harness.cli import guesses, inference, run_folder
@@ -55,6 +56,8 @@ def judge(request: Request) -> Found:
             raise UsageError(f"{path}: {' '.join(str(e).split())}") from e
     checked = time.perf_counter()
     ops, results, trace = found.history, found.results, check.trace
+    if check.of_run and request.model is request.workload is None:
+        results = [*results, *antithesis.check_run(_folder(request.history))]
     if request.report is not None:
         command = command_of(
             request._replace(model=request.model or (None if chosen else found.options.get("model")))
@@ -166,6 +169,8 @@ def choose_checkers(
     if workload is None:
         workload = workload_of(request.history, path, ops)
     names = checkers_of(workload, ops, traced=traced)
+    if request.workload is None and "checks" in run_options(request.history):
+        names = ("assertions", *names)
     is_open = names[:1] == ("linearizability",) and not run_folder.is_run(request.history)
     return inference.model_of(ops) if is_open else None, names
 

@@ -16,7 +16,7 @@ from harness.cli.common import DEFAULT_STORE, STYLES, PromiseOption, StoreOption
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.run import say_known
 from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
-from harness.cli.test import RecoveryOption, default_env, one_of_envs, options, spec_of
+from harness.cli.test import ChecksOption, RecoveryOption, default_env, one_of_envs, options, spec_of
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError
 from harness.storage.store import slug, utc_now
 from nemeses.phrases import count
@@ -109,6 +109,7 @@ def hunt(
     ] = None,
     clusters: ClustersOption = None,
     promise: PromiseOption = None,
+    checks: ChecksOption = None,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     until = time.monotonic() + minutes * 60
@@ -126,7 +127,7 @@ def hunt(
         "options": options(option or []),
         "promises": options(promise or [], "--promise"),
     }
-    fixed = {"nodes": nodes, "recovery_s": recovery_s, "rate": rate}
+    fixed = {"nodes": nodes, "recovery_s": recovery_s, "rate": rate, "checks": checks}
     stated |= {field: value for field, value in fixed.items() if value is not None}
     name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
     base = spec_of({**stated, "name": name}, "hunt")

@@ -49,6 +49,14 @@ RecoveryOption = Annotated[
     ),
 ]
 
+ChecksOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Python file with lists of functions named `drivers`, `always` and `eventually` (docs/drivers.md).",
+        metavar="FILE",
+    ),
+]
+
 
 def register(app: typer.Typer) -> None:
     app.command("test", help="Run one test and check its history.")(one_run)
@@ -141,11 +149,13 @@ def one_run(
         typer.Option(help="Argument to pass to the --bin program; repeatable.", metavar="TEXT"),
     ] = None,
     concurrency: Annotated[
-        str, typer.Option(help="Number of clients; `2n` means two per node.", metavar="N")
-    ] = "2n",
+        str | None,
+        typer.Option(help="Number of clients (default: `2n`, which means two per node).", metavar="N"),
+    ] = None,
     rate: Annotated[
-        float, typer.Option(help="Total operations per second across all clients.", metavar="N")
-    ] = 200.0,
+        float | None,
+        typer.Option(help="Total operations per second across all clients (default: 200).", metavar="N"),
+    ] = None,
     interval: Annotated[
         float | None, typer.Option(help="Mean time in seconds between faults of the same type.", metavar="S")
     ] = None,
@@ -153,7 +163,9 @@ def one_run(
         float,
         typer.Option(help="Seconds between the end of the last fault and the final reads.", metavar="S"),
     ] = 2.0,
-    op_timeout: Annotated[float, typer.Option(help="Client request timeout in seconds.", metavar="S")] = 1.0,
+    op_timeout: Annotated[
+        float | None, typer.Option(help="Client request timeout in seconds (default: 1).", metavar="S")
+    ] = None,
     stop_on_violation: Annotated[
         bool, typer.Option("--stop-on-violation", help="Stop the run at the first violation.")
     ] = False,
@@ -181,6 +193,7 @@ def one_run(
     recovery_s: RecoveryOption = None,
     verbose: VerboseOption = False,
     promise: PromiseOption = None,
+    checks: ChecksOption = None,
 ) -> int:
     """Execute one test run, check its history, and return the exit code for the verdict."""
     env = default_env(system, binary) if env is None else one_of_envs(env, "test: --env")
@@ -193,12 +206,15 @@ def one_run(
             raise UsageError(f"test: {flag} requires {partner}")
     promises = options(promise or [], "--promise")
     usual = defaults_of(system, binary, promises)
-    workload = usual["workload"] if workload is None else workload
+    if workload is None and checks is None:
+        workload = usual["workload"]
     shown = Path(binary).name if binary else system
+    pace = {"concurrency": concurrency, "rate": rate, "interval": interval, "op_timeout": op_timeout}
     fields = {
         "name": slug(name or "-".join(part for part in (shown, bug, workload) if part)),
         "system": system,
-        "workload": workload,
+        **({} if workload is None else {"workload": workload}),
+        "checks": checks,
         "checkers": checker or [],
         "nemesis": split_names(nemesis),
         "heal": heal,
@@ -213,12 +229,9 @@ def one_run(
         "bug": bug,
         "bin": binary,
         "args": arg or [],
-        "concurrency": concurrency,
-        "rate": rate,
-        "interval": interval,
+        **{field: value for field, value in pace.items() if value is not None},
         "recovery_s": recovery_s,
         "quiet": quiet,
-        "op_timeout": op_timeout,
         "stop_on_violation": stop_on_violation,
         "options": options(option or []) | ({} if image is None else {"image": image}),
     }
@@ -342,9 +355,12 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
             _, _, what = str(e).removeprefix(": ").partition(": ")
             got = "" if what.startswith("unknown") else f", got {value!r}"
             raise UsageError(f"{command}: {FLAGS[field]}: {what or e}{got}") from e
-    from harness.planning.system_registry import with_groups  # noqa: PLC0415 (imports every system)
+    from harness.planning.functions import with_functions  # noqa: PLC0415
+    from harness.planning.system_registry import under_test, with_groups  # noqa: PLC0415 (imports every system)
 
-    return with_groups(decode(fields, RunSpec, command, known), fields)
+    spec = decode(fields, RunSpec, command, known)
+    sut = under_test(spec)
+    return with_functions(with_groups(spec, fields, sut), fields, sut)
 
 
 def defaults_of(system: str, binary: str | None, promises: dict[str, Any]) -> Mapping[str, Any]:

@@ -64,7 +64,12 @@ def checker_lines(results: Sequence[Result], printed: Sequence[str] = ()) -> Ite
             text, background = anomaly.explanation, anomaly.explanation.removeprefix(anomaly.summary)
             text = anomaly.summary if anomaly.summary and background in explained else text
             explained.add(background)
-            text = "see above" if text and text.rstrip(".").lower() in above else text
+            parts = (anomaly.summary, anomaly.data["assertion"]) if "assertion" in anomaly.data else (text,)
+            text = (
+                "see above"
+                if text and all(str(part).rstrip(".").lower() in above for part in parts)
+                else text
+            )
             yield f"    {anomaly.type}: {indent(text, '      ').lstrip()}", ""
             for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():
                 yield f"      {frame}", ""

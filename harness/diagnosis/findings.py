@@ -11,7 +11,7 @@ from harness.diagnosis import roles as roles_
 from harness.diagnosis.case import Case
 from harness.diagnosis.fault_effects import FAULTS_MAX, effects
 from harness.diagnosis.faults import Fault
-from harness.diagnosis.incidents import Incident, locate, witnesses
+from harness.diagnosis.incidents import Incident, is_assertion, locate, witnesses
 from harness.diagnosis.lost_writes import from_power_loss
 from harness.diagnosis.outages import SILENCES
 from harness.diagnosis.protocol_violations import first_wrong_step
@@ -93,6 +93,8 @@ def is_first(incidents: Sequence[Incident]) -> bool:
 def _diagnose(incidents: Sequence[Incident], faults: Sequence[Fault], run: Evidence) -> Suspicion:
     """Diagnose the worst anomaly from the trace, or else from the wrong response, or else by a generic rule."""
     worst = incidents[0]
+    if is_assertion(worst.anomaly):
+        return Suspicion(how=str(worst.anomaly.data["assertion"]), decisive=frozenset(worst.ops))
     found = first_wrong_step(worst, run) or from_answer(worst, run) or from_clock(worst, faults, run)
     if found is None and worst.type in _FORGOTTEN and len(worst.marks) > 1:
         found = from_power_loss(min(worst.marks)[0], max(worst.marks)[0], worst.quote, run)

@@ -17,7 +17,7 @@ from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings, is_first
-from harness.diagnosis.incidents import UNDATED, Incident, count_of_type
+from harness.diagnosis.incidents import UNDATED, Incident, count_of_type, is_assertion
 from harness.diagnosis.outages import SILENCES, served_again
 from harness.diagnosis.prose import sentence
 from harness.diagnosis.severity import signs, worst_first
@@ -126,6 +126,8 @@ def _describe_extent(case: Case, result: Result, incident: Incident) -> str:
     if size is not None and (text := size(case, result, incident)):
         return text
     lead = incident.meaning or prose.quote(incident.anomaly) or incident.type
+    if is_assertion(incident.anomaly):
+        return lead
     n = count_of_type(result, incident.type)
     # With several anomalies of this type, use the generic description instead of the first one's details.
     if n > 1:
@@ -240,14 +242,17 @@ def _cause(case: Case, found: Findings) -> str:
             f"{'; '.join(describe_fault(fault, found.roles) for fault in found.blamed)}."
         )
     earlier = [fault for fault in faults if fault.active(0, incident.seen)]
-    if earlier and incident.type in UNDATED and found.suspicion.step is None:
+    is_undated = is_assertion(incident.anomaly) and incident.anomaly.data["undated"]
+    if is_undated and incident.operations and incident.suspects:
+        near, call = incident.suspects[0], incident.operations[0].invoke
+        order = "before" if (near.start or 0) > call.time else "after" if near.gap(call.time) else "when"
+        return f"The call {call.f}({call.value}) began at {prose.seconds(call.time)} s, {order} {descriptions[0]}."
+    if earlier and (is_undated or incident.type in UNDATED) and found.suspicion.step is None:
         families = Counter(fault.family for fault in earlier)
         counts = prose.listing([prose.count(n, f"{family} fault") for family, n in families.items()])
         latest = describe_fault(max(earlier, key=lambda fault: fault.start or 0), found.roles)
-        return (
-            f"Only the final reads show the anomaly, so any of the faults ({counts}) may have caused it. "
-            f"Most recent fault: {latest}."
-        )
+        why = "The time of the damage is unknown" if is_undated else "Only the final reads show the anomaly"
+        return f"{why}, so any of the faults ({counts}) may have caused it. Most recent fault: {latest}."
     if not descriptions:
         when = (
             f"{prose.seconds(incident.damaged)} s"

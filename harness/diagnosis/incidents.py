@@ -98,6 +98,11 @@ class Incident(msgspec.Struct):
         return prose.span(self.start, self.stop, 3)
 
 
+def is_assertion(anomaly: Anomaly) -> bool:
+    """Return whether a user's own assertion failed (checkers/runs/assertions.py)."""
+    return anomaly.data.keys() >= {"assertion", "undated"}
+
+
 def witnesses(results: Sequence[Result]) -> tuple[frozenset[int], frozenset[int]]:
     """Return the history indexes and the trace indexes that the anomalies cite as evidence."""
     anomalies = [anomaly for result in results for anomaly in result.anomalies]
@@ -151,8 +156,12 @@ def _locate(
         fault for fault in faults if fault.start is not None and not named.isdisjoint(fault.indexes)
     ]
     times = _times(anomaly, ordered, traced, cited_faults)
+    if is_assertion(anomaly) and type(anomaly.data.get("seen_ns")) is int:
+        times.append(anomaly.data["seen_ns"])
     start, stop = (min(times), max(times)) if times else (0, case.end)
     damaged, seen = _caused_and_observed(anomaly, ordered, stop)
+    if is_assertion(anomaly) and ordered and anomaly.data["undated"]:
+        damaged = ordered[0].invoke.time
     if (since := silent_since(case.history, anomaly, faults)) is not None:
         damaged = since
     wrong, answered, lacking = _answers(anomaly, ordered)

@@ -142,7 +142,8 @@ def _tried(
     async def finish(planned: Plan, cluster: LiveCluster) -> bool:
         if not is_enough():
             return False
-        if not (base.recovery_s or planned.sut.recovery_s):
+        # Drivers need a new cluster, on which their numbers are unique.
+        if not (base.recovery_s or planned.sut.recovery_s or base.drivers):
             on_step(MEASURING)
             with suppress(UsageError, UserFileError):  # it is then measured on a new cluster
                 measurement = FailoverTrial(trial_plan(planned))

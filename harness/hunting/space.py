@@ -17,6 +17,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test, with_groups
 from nemeses import registry as nemeses
 from nemeses.aiming import needs_leader
+from workloads import drivers
 from workloads import registry as workloads
 
 LIVE_NODES = 3
@@ -68,9 +69,11 @@ def search_space(base: RunSpec) -> SearchSpace:
         or not workloads.get(name).sees  # a combination is only for the system that asks for it
         if unpromised.isdisjoint(workloads.get(name).checkers) and runnable(base, workload=name, nemesis=[])
     ]
-    if not served:
+    if not served or base.workload == drivers.NAME:
         checked(base)
-        raise UsageError(f"hunt: system {base.system!r} supports none of the workloads")
+        if base.workload != drivers.NAME:
+            raise UsageError(f"hunt: system {base.system!r} supports none of the workloads")
+        served = [drivers.NAME]
     one = msgspec.structs.replace(base, workload=served[0])
     return SearchSpace(base, served, _faults(one), None if "may_fail" in system.stated else 0)
 

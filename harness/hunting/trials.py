@@ -37,8 +37,10 @@ from harness.running.online_checking import Watch
 from harness.running.self_checks.ledger import Ledger
 from harness.storage.trace_file import Elections
 from splitbrain_loader import UserFileError
+from workloads import drivers
 
 TRIAL_S = 2.0
+BRIEF_CHECKS = {"eventually_s": TRIAL_S, "settling_s": 0.1}
 SLOW_START_S = 4.0
 """If a cluster takes longer to start, trials continue after a failure, and a hunt does not wait for all of them."""
 
@@ -128,7 +130,7 @@ def _trial(base: RunSpec, workload: str) -> RunSpec:
         quiet=0.5,
         rate=20.0,
         recovery_s=None,
-        options={**base.options, "agree_s": TRIAL_S},
+        options={**base.options, "agree_s": TRIAL_S, **(BRIEF_CHECKS if base.functions else {})},
     )
 
 
@@ -153,5 +155,7 @@ async def _reason_against(planned: Plan, cluster: LiveCluster) -> str:
         return str(e)
     unreadable = [result for result in results if result.reason == UNREADABLE]
     if not unreadable and any(op.type == "ok" for op in recorder.ops):
+        return ""
+    if planned.spec.workload == drivers.NAME and not planned.spec.drivers:  # it has only checks
         return ""
     return why(unreadable or results, merge(unreadable or results)) or "no request succeeded"

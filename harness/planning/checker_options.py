@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from harness.planning.functions import expected_checks
 from harness.planning.plan import Plan
 from harness.planning.promises import EVENTUAL, promised_options
 from harness.planning.subject import role_options
@@ -54,6 +55,7 @@ def derived_options(planned: Plan) -> dict[str, Any]:
         **_rounds_option(planned),
         **promised_options(sut.promises, planned.checkers),
         **({"groups": {group.name: _group_option(group) for group in sut.groups}} if sut.groups else {}),
+        **({"checks": expected_checks(spec)} if spec.functions else {}),
         **({"assumed": assumed} if (assumed := _assumed(planned)) else {}),
     }
 

@@ -14,6 +14,7 @@
 | `retries` | clients: whether they repeat a request at another node | `harness/running/phases.py` |
 | `burst` | clients: how many requests they send at once | `harness/running/requests.py` |
 | `agree_s` | final reads of third-party systems | `harness/running/requests.py` |
+| `eventually_s`, `settling_s`, `check_timeout_s` | a user's checks | `harness/running/functions.py` |
 | `init_timeout_s` | live nodes' start | `harness/live/cluster.py` |
 | `write_back_s` | disks of third-party systems that may lose power | `harness/live/third_party/processes.py` |
 | `base_image` | containers | `harness/live/containers/image.py` |
@@ -33,6 +34,7 @@ from checkers import registry as checkers
 from checkers.linearizability.engines import engine_named
 from checkers.record import Record
 from harness.errors import UsageError, nearest, one_line
+from harness.planning.functions import TIMES
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 from workloads.port import Workload
@@ -71,6 +73,7 @@ SCALARS: dict[str, tuple[str, Callable[[Any], bool]]] = {
         f"0 to {AGREE_S_MAX} seconds",
         lambda value: type(value) in (int, float) and 0 <= value <= AGREE_S_MAX,
     ),
+    **dict.fromkeys(TIMES, (f"more than 0 and at most {INIT_TIMEOUT_S_MAX} seconds", _is_time)),
     "init_timeout_s": (f"more than 0 and at most {INIT_TIMEOUT_S_MAX} seconds", _is_time),
     "write_back_s": (f"more than 0 and at most {INIT_TIMEOUT_S_MAX} seconds", _is_time),
     "base_image": ("an image name", _is_name),

@@ -11,6 +11,7 @@ import msgspec
 from checkers import registry as checkers
 from harness.errors import UsageError, nearest
 from harness.planning.environment import Environment, environment_of
+from harness.planning.functions import check_functions, with_functions, without_requests, workload_for
 from harness.planning.options import check_options
 from harness.planning.promises import check_workload
 from harness.planning.random_streams import Streams
@@ -27,6 +28,7 @@ from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
 from nodes.systems import SYSTEMS
 from splitbrain_loader.references import is_local
+from workloads import drivers
 from workloads import registry as workloads
 from workloads.options import outlasting
 from workloads.port import Workload
@@ -79,6 +81,7 @@ def checked(spec: RunSpec) -> Plan:
     spec = planned.spec
     _check_spares(planned)
     _check_groups(planned)
+    check_functions(spec, planned.sut)
     _check_system(planned)
     check_workload(planned.sut, planned.workload, planned.checkers)
     _check_nemesis(planned)
@@ -97,12 +100,15 @@ def checked(spec: RunSpec) -> Plan:
 
 def looked_up(spec: RunSpec) -> Plan:
     """Resolve the workload, system and environment named in ``spec``. Raises UsageError for an unknown name."""
+    sut = under_test(spec)
+    spec = with_functions(spec, (), sut) if spec.checks else spec
     try:
-        workload = workloads.get(spec.workload)
+        workload = workload_for(spec, workloads.get(spec.workload))
     except ValueError as e:
         raise UsageError(f"workload: {e}") from e
-    sut = under_test(spec)
     spec = with_groups(spec, sut=sut)
+    if spec.workload == drivers.NAME and not spec.drivers:
+        sut = without_requests(sut)
     if sut.membership is not None and not sut.groups:
         spec = _with_spares(spec)
     subject = Subject(
@@ -180,6 +186,8 @@ def _check_system(subject: Subject) -> None:
     asked = subject.workload_options
     spared = {request for request, less in subject.workload.spare.items() if less.items() <= asked.items()}
     missing = sorted(set(subject.workload.requests) - subject.sut.requests - spared)
+    if missing and not subject.sut.requests:
+        raise UsageError(f"system: {spec.system} has no class `Client`; define one, or pass --checks FILE.py")
     if missing:
         raise UsageError(
             f"workload: {spec.workload!r} sends {', '.join(missing)}, which system {spec.system!r} does not "

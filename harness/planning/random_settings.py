@@ -21,6 +21,7 @@ from nemeses.clock import RATE_PPM_MAX
 from nemeses.draws import weighted
 from nemeses.schedule import SUCCESSION, outlasting_ms
 from nodes.description import System, no_tuning
+from workloads import drivers
 
 NODES = ((3, 10), (5, 5), (4, 5), (6, 1), (7, 2), (8, 1), (9, 1))
 """pairs: a number of members, and the weight with which it is drawn. Small clusters are cheap to simulate, and each
@@ -109,6 +110,8 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
             clients["concurrency"] = draws.choice(("2n", "3n", "4n"))
             clients["op_timeout"] = min(clients["op_timeout"], max(PATIENCE_LIVE_S, round(recovery_s / 6, 3)))
         clients["op_timeout"] = max(clients["op_timeout"], answer_s)
+        if spec.workload == drivers.NAME:  # an application keeps its moderate pace
+            clients = {"time_limit": max(spec.time_limit, clients["time_limit"])}
         drawn |= {"recovery_s": recovery_s, **clients}
     return msgspec.structs.replace(
         spec,

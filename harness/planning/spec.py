@@ -49,6 +49,14 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """checkers in addition to those of the workload: names, or paths of files"""
     invariants: list[str] = []
     """functions of the nodes' state, as ``FILE.py:NAME``, in addition to the protocol's own invariants"""
+    drivers: list[str] = []
+    """functions that use the system, as ``FILE.py:NAME``, in place of a workload (docs/drivers.md)"""
+    always: list[str] = []
+    """functions that check the system during the run"""
+    eventually: list[str] = []
+    """functions that must pass after the last fault, and keep passing"""
+    checks: str | None = None
+    """a Python file that lists such functions; planning moves them to the three fields above"""
     histories: dict[str, str] = {}
     """file that a client writes itself -> its checker"""
     nemesis: list[str] = []
@@ -112,6 +120,11 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     def simulated(self) -> bool:
         """Whether the run uses the deterministic simulator rather than a real cluster."""
         return self.env == "sim"
+
+    @property
+    def functions(self) -> list[str]:
+        """The references of all drivers and checks."""
+        return [*self.drivers, *self.always, *self.eventually]
 
     @property
     def short_ns(self) -> int:

@@ -47,7 +47,8 @@ class Subject(msgspec.Struct, kw_only=True):
     @property
     def checkers(self) -> tuple[str, ...]:
         """The names of the history checkers: the workload's that apply, and any in ``spec.checkers``."""
-        return tuple(dict.fromkeys((*applicable(self.sut, self.workload), *self.spec.checkers)))
+        own = ("assertions",) if self.spec.functions else ()
+        return tuple(dict.fromkeys((*own, *applicable(self.sut, self.workload), *self.spec.checkers)))
 
     @property
     def system(self) -> System | None:

@@ -172,9 +172,9 @@ def scene(
     found: Findings,
     epoch: str,
 ) -> Scene | None:
-    """Lay out the diagram of the nodes around ``incident``. Return None if the trace has no node roles."""
+    """Lay out the diagram of the nodes around ``incident``. Return None without node roles or a time."""
     faults, roles, labels, suspicion = found.faults, found.roles, found.labels, found.suspicion
-    if not roles.lanes:
+    if not roles.lanes or incident.anomaly.data.get("undated") is True:
         return None
     moment = incident.damaged
     start, stop = _time_window(incident, faults, roles)

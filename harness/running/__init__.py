@@ -9,6 +9,9 @@
 | `client_threads` | hands a generator's operations to clients, and records them |
 | `leader_routing` | sends clients to the leader if followers reject them |
 | `caller` | one client's calls to nodes: timeouts, retries, errors |
+| `functions` | calls a user's drivers and checks |
+| `stack` | what those functions receive |
+| `failed_assertion` | explains their failed assertions |
 | `nemesis_driver` | executes the fault schedule |
 | `failed_requests` | failed requests as evidence of a fault's effect |
 | `membership_changes` | adds and removes nodes as an operator would |

@@ -133,7 +133,7 @@ class Interpreter:
         thread = op.process % len(self._threads)
         busy.add(thread)
         self._asked += 1
-        if not op.node:
+        if not op.node and self._nodes:  # drivers choose their own nodes
             op.node = self._routing.node(thread) if self._routing else self._nodes[thread % len(self._nodes)]
         self._recorder.record(op)
         self._runtime.spawn(self._perform(op, thread))
@@ -142,7 +142,6 @@ class Interpreter:
     async def _perform(self, op: Op, thread: int) -> None:
         """Make one operation's request and record its completion the moment it is known."""
         assert isinstance(op.process, int)
-        assert op.node is not None
         if thread not in self._clients:
             self._clients[thread] = self._workload.client()
         if op.process not in self._callers:
@@ -152,7 +151,7 @@ class Interpreter:
         completion = Op(-1, 0, op.process, "info", op.f, op.key, op.value, op.node)
         caller = self._callers[op.process]
         try:
-            completion = await self._clients[thread].invoke(op, op.node, caller)
+            completion = await self._clients[thread].invoke(op, op.node or "", caller)
             if completion.type == "ok" and completion.node == op.node:
                 completion.node = caller.answered_by or op.node
         except CallTimeoutError as e:

@@ -20,6 +20,7 @@ from harness.running import requests
 from harness.running.caller import PAUSE_NS, Caller, Wire
 from harness.running.client_threads import POLL_NS, Interpreter
 from harness.running.early_end import EarlyEnd, Simulated, UntilWell, await_backlog
+from harness.running.functions import Functions
 from harness.running.leader_routing import LeaderRouting
 from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
@@ -51,15 +52,17 @@ async def take(
     """Run all phases, from starting the nodes (unless ``start`` is false) to the final reads. Raises HarnessError if
     a harness self-check fails, and UsageError if the setup fails, unless a simulated system has a defect.
     """
-    spec, workload = planned.spec, planned.workload
+    spec = planned.spec
     attempts = Attempts(cluster)
     caller = partial(caller_of(planned, cluster), attempts)
     routing = routing_of(planned, cluster)
+    functions = Functions(planned, cluster, ledger)
+    workload, served = functions.clients(planned)
     interpreter = Interpreter(
         workload,
         cluster,
         Outcomes(ledger, attempts, workload.reads),
-        planned.served,
+        served,
         spec.clients(),
         lambda process: caller(process=process),
         planned.streams.stream("generator"),
@@ -109,6 +112,7 @@ async def take(
             await cluster.sleep_until(cluster.now() + PROGRESS_NS)
 
     cluster.spawn(play())
+    functions.begin()
     if on_progress is not None and not spec.simulated:
         cluster.spawn(progress(on_progress))
     main = requests.main(planned, cluster)
@@ -135,6 +139,9 @@ async def take(
     quiet = cluster.links()
     if spec.operations or workload.final is not None:
         await interpreter.run(requests.final(planned, cluster, gone))
+    elif spec.drivers:
+        await interpreter.run(functions.final_calls())
+    await functions.finish()
     ended.put(True)
     await cluster.refresh()
     raise_on(unhealed(ledger.faults, await cluster.observe(), quiet, cluster.links()))
@@ -193,6 +200,6 @@ def setup_caller(planned: Plan, cluster: Cluster, wire: Wire) -> Caller:
 
 def routing_of(planned: Plan, cluster: Cluster) -> LeaderRouting | None:
     """Return the routing of clients that follow the leader. Other clients stay with their nodes, or retry."""
-    if not planned.sut.is_probed or planned.spec.operations:
+    if not planned.sut.is_probed or planned.spec.operations or planned.spec.drivers:
         return None
     return LeaderRouting(planned.served, cluster.leader)

@@ -24,6 +24,7 @@ from checkers.liveness.storm import Storm
 from checkers.lost_disks import inputs
 from checkers.record import Record
 from checkers.result import Result, Verdict, merge
+from checkers.runs import antithesis
 from checkers.runs.well_formed import WellFormed
 from harness.diagnosis import leader_changes
 from harness.diagnosis.run_summary import convergence
@@ -200,7 +201,7 @@ class Recording:
             raise_on(uncovered(results[:1], input_of(name).history))
         raise_on(self._guard.discrepancy(results))
         if self._folder is not None:
-            results += own_histories(planned.spec, self._folder)
+            results += own_histories(planned.spec, self._folder) + antithesis.check_run(self._folder)
         results = with_assumptions(results, self._options.get("assumed", ()))
         if self._cut_short:
             results = [Result("unknown", "run", why=self._cut_short), *results]

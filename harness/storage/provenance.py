@@ -53,6 +53,7 @@ def own_files(spec: RunSpec) -> list[str]:
         spec.workload,
         *spec.checkers,
         *spec.invariants,
+        *spec.functions,
         *spec.histories.values(),
         *spec.disturbances(),
         *([model] if isinstance(model, str) else []),

@@ -31,6 +31,15 @@ REQUESTS = ("read", "write", "cas")
 CLIENT_METHODS = ("open", "invoke", "close")
 
 
+class _NoClient:
+    """The ``Client`` of a file that only starts the system, which drivers then use."""
+
+    def invoke(self, *_: object) -> None:
+        pass
+
+    open = close = invoke
+
+
 class ClientFileAdapter(Adapter):
     """An adapter built from a user's file that defines a ``Client``. Raises ValueError if a required definition is
     missing.
@@ -38,7 +47,7 @@ class ClientFileAdapter(Adapter):
 
     def __init__(self, path: Path, namespace: Mapping[str, Any]) -> None:
         self.name = path.stem
-        made = namespace["Client"]
+        made = namespace.get("Client", _NoClient)
         missing = [part for part in CLIENT_METHODS if not callable(getattr(made, part, None))]
         if missing:
             raise ValueError(
@@ -54,7 +63,8 @@ class ClientFileAdapter(Adapter):
         check_groups(self.groups)
         port = namespace.get("port")
         if port is None and self.groups and all(group.ports is not None for group in self.groups):
-            port = next(group.ports[0] for group in self.groups if group.serves and group.ports)
+            ports = (group.ports[0] for group in self.groups if group.serves and group.ports)
+            port = next(ports, 0 if made is _NoClient else None)
         if not isinstance(port, int):
             raise ValueError(  # noqa: TRY004  callers catch only ValueError
                 f"port: expected the server's port number for client connections, got {port!r}"
@@ -66,7 +76,7 @@ class ClientFileAdapter(Adapter):
                 "command: expected a list of arguments, or a function command(place) that returns one"
             )
         self.image = str(namespace.get("image", ""))
-        wanted: Iterable[str] = namespace.get("requests", REQUESTS)
+        wanted: Iterable[str] = () if made is _NoClient else namespace.get("requests", REQUESTS)
         self.requests = frozenset(wanted)
         self.programs = tuple(namespace.get("programs", ()))
         self.packages = tuple(namespace.get("packages", ()))
@@ -196,7 +206,7 @@ class ClientFileAdapter(Adapter):
         For a leader, ``leads`` returns either True or the term number.
         """
         del client
-        if place.helper:
+        if place.helper or not ports_of(self, place.name):
             return [Event("ready", {"ready": True})]
         endpoint, events = place.endpoint(ports_of(self, place.name)[0]), []
         if "ready" in self._hooks and not getattr(group_of(self, place.name), "ready", None):
@@ -218,7 +228,8 @@ class ClientFileAdapter(Adapter):
 def adapter_of(file: UserFile) -> Adapter | None:
     """Return the adapter that a user's file defines. Raises ValueError if it is invalid.
 
-    The file may define an ``ADAPTER``, a ``Client`` class or an MCP ``server``. Otherwise the result is None.
+    The file may define an ``ADAPTER``, a ``Client`` class or an MCP ``server``, or only say how nodes start.
+    Otherwise the result is None.
     """
     if "ADAPTER" in file.settings:
         found = file.settings["ADAPTER"]
@@ -227,4 +238,6 @@ def adapter_of(file: UserFile) -> Adapter | None:
         return ClientFileAdapter(file.path, settings_of(file))
     if "server" in file.settings:
         return ClientFileAdapter(file.path, mcp.client_file(settings_of(file)))
+    if not file.settings.keys().isdisjoint(("command", "image", "groups")):
+        return ClientFileAdapter(file.path, settings_of(file))
     return None

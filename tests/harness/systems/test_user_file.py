@@ -50,7 +50,7 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
         ("image", "command = 3\nimage", "command: expected a list"),
         ("image", "__splitbrain__ = {'unsure': 3}\nimage", "unsure: expected exception classes"),
         (
-            "class Client",
+            'image, port = "it", 9000\nclass Client',
             "class Other",
             "`Client`, a splitbrain.adapters.Adapter",
         ),

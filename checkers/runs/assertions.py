@@ -1,0 +1,108 @@
+"""Did the assertions in the user's drivers and checks hold? ("assertions")
+
+The harness calls the functions, and records each conclusion as an annotation in the history (docs/formats.md). This
+checker reads only those. Each function has its own type of anomaly, so that hunts and shrinking tell them apart.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, Literal
+
+import msgspec
+
+from checkers.declarations import TEXTS, Anomalies, AnomalyType, Option
+from checkers.history import NEMESIS, MalformedHistoryError, Op
+from checkers.result import NOT_CHECKED, Anomaly, Result
+from checkers.stepwise import Stepwise
+
+CHECK = "check"
+"""the ``f`` of a conclusion"""
+SUFFIX, NAME_MAX = "-failed", 60
+ANY_FAILED = f"NAME{SUFFIX}"
+
+
+class Failure(msgspec.Struct, omit_defaults=True):
+    """A failed assertion. ``ops`` are the invocations of the calls that it is about."""
+
+    message: str = ""
+    where: str = ""
+    source: str = ""
+    values: dict[str, str] = {}
+    ops: list[int] = []
+
+    @property
+    def details(self) -> str:
+        """Where the assertion is, its source and its values."""
+        values = "; ".join(f"{expression} = {value}" for expression, value in self.values.items())
+        return ", where ".join(filter(None, (": ".join(filter(None, (self.where, self.source))), values)))
+
+
+class Conclusion(msgspec.Struct, omit_defaults=True):
+    """What became of one function. ``why`` says how it failed, or why its outcome is unknown."""
+
+    kind: Literal["driver", "always", "eventually"]
+    name: str
+    outcome: Literal["passed", "failed", "unknown"]
+    passes: int = 0
+    why: str = ""
+    failure: Failure | None = None
+
+
+def failed(name: str, lead: str, failure: Failure, ops: Sequence[int] = (), **data: Any) -> Anomaly:
+    """Return the anomaly of a failed assertion. Its type is safe in paths and source code, whatever the ``name``.
+
+    The diagnosis reads ``data``: ``assertion`` has the details, ``seen_ns`` is when the failure was observed, and
+    ``undated`` says that the damage may be much older.
+    """
+    kind = (re.sub(r"\W+", "-", name).strip("-")[:NAME_MAX] or "assertion") + SUFFIX
+    summary = ": ".join(filter(None, (lead, failure.message or failure.source)))
+    text = ". ".join(filter(None, (summary if failure.message else lead, failure.details)))
+    return Anomaly(
+        kind, list(ops), [], text, {"assertion": failure.details, "undated": True, **data}, summary
+    )
+
+
+class Assertions(Stepwise):
+    name = "assertions"
+    summary = "Did the assertions in your drivers and checks hold?"
+    guarantee = "The assertions in your drivers and checks hold."
+    accepts = (Option("checks", TEXTS, "the checks that must conclude, as `KIND NAME`", (), hidden=True),)
+    anomalies = Anomalies(AnomalyType(ANY_FAILED, "an assertion in the function NAME failed"))
+
+    def __init__(self, options: Mapping[str, Any] | None = None) -> None:
+        super().__init__(options)
+        self._expected = self.option("checks")
+        self._concluded: dict[str, Conclusion] = {}
+        self._failed: list[Anomaly] = []
+        self._has_calls = False
+
+    def observe(self, op: Op) -> None:
+        self._has_calls |= op.type == "ok"
+        if op.process != NEMESIS or op.f != CHECK:
+            return
+        try:
+            found = msgspec.convert(op.value, Conclusion)
+        except msgspec.ValidationError as e:
+            raise MalformedHistoryError(f"op {op.index}: not the conclusion of a check: {e}") from e
+        self._concluded[f"{found.kind} {found.name}"] = found
+        if found.outcome == "failed":
+            failure, role = found.failure or Failure(), "driver" if found.kind == "driver" else "check"
+            lead = f"the {role} {found.name} {found.why or 'failed'}"
+            times = {"seen_ns": op.time, "undated": found.kind == "eventually"}
+            self._failed.append(failed(found.name, lead, failure, [*failure.ops, op.index], **times))
+
+    def violated(self) -> bool:
+        return bool(self._failed)
+
+    def result(self) -> Result:
+        coverage = {"passes": {name: one.passes for name, one in self._concluded.items()}}
+        unknown = [f"{one.name} {one.why}" for one in self._concluded.values() if one.outcome == "unknown"]
+        unknown += [f"{name} did not finish" for name in self._expected if name not in self._concluded]
+        if not (self._concluded or unknown):
+            if not self._has_calls:
+                return Result("unknown", self.name, why="no driver returned, and no check concluded")
+            why = "there were no checks; no driver failed an assertion"
+            return Result("valid", self.name, why=why, reason=NOT_CHECKED)
+        return self._verdict(coverage, "; ".join(unknown), self._failed)

@@ -1,0 +1,127 @@
+"""Plans a run that has drivers and checks (docs/drivers.md): finds the functions, and chooses defaults."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Callable, Container
+from functools import partial
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.errors import UsageError, one_line
+from harness.planning.spec import RunSpec
+from harness.planning.system_under_test import SystemUnderTest
+from splitbrain_loader import UserFileError
+from splitbrain_loader.references import module_of, resolve, split
+from workloads import drivers
+from workloads.port import Workload
+
+PARAMETERS = {"drivers": "stack, n", "always": "stack, calls", "eventually": "stack, calls"}
+"""the fields of a specification that list functions -> the parameters of those functions"""
+DEFAULTS = {"rate": 10.0, "concurrency": 10, "op_timeout": 5.0, "time_limit": 20.0}
+"""for a run with drivers. An application is slower than a database, and so are its timeouts"""
+TIMES = {"eventually_s": 30.0, "settling_s": 10.0, "check_timeout_s": 10.0}
+"""the options of checks, with their defaults"""
+
+
+def with_functions(spec: RunSpec, stated: Container[str], sut: SystemUnderTest) -> RunSpec:
+    """Return ``spec`` with the functions of its ``checks`` file, and with defaults for the fields not ``stated``."""
+    if spec.checks is not None:
+        listed = _listed_in(spec.checks)
+        spec = replace(spec, checks=None, **{kind: [*getattr(spec, kind), *listed[kind]] for kind in listed})
+    if not spec.drivers and (sut.requests or not spec.functions):
+        return spec
+    defaults = {"workload": drivers.NAME, **DEFAULTS}
+    return replace(spec, **{field: value for field, value in defaults.items() if field not in stated})
+
+
+def _listed_in(file: str) -> dict[str, list[str]]:
+    """Return references to the functions in the file's top-level lists. Raises UsageError."""
+    try:
+        defined = vars(module_of(file))
+    except UserFileError as e:
+        raise UsageError(f"checks: {e}") from e
+    listed: dict[str, list[str]] = {}
+    for kind in PARAMETERS:
+        given = defined.get(kind, [])
+        functions = given if isinstance(given, list | tuple) else [None]
+        names = [
+            next((name for name in defined if defined[name] is f and callable(f)), "") for f in functions
+        ]
+        if not all(names):
+            expected = "expected a list of functions that have top-level names in this file"
+            raise UsageError(one_line(f"checks: {file}: {kind}: {expected}, got {given!r}"))
+        listed[kind] = [f"{file}:{name}" for name in names]
+    if not any(listed.values()):
+        raise UsageError(f"checks: {file}: expected a list named `drivers`, `always` or `eventually`")
+    return listed
+
+
+def name_of(reference: str) -> str:
+    """Return the name that a function has in the history."""
+    return re.sub(r"\W+", "_", (split(reference)[1] or reference).strip("<>"))
+
+
+def functions_of(spec: RunSpec, kind: str) -> dict[str, Callable[..., Any]]:
+    """Return the functions in the field ``kind`` by their names. Raises UsageError."""
+    found: dict[str, Callable[..., Any]] = {}
+    for reference in getattr(spec, kind):
+        try:
+            function = resolve(reference)
+        except UserFileError as e:
+            raise UsageError(f"{kind}: {e}") from e
+        name = name_of(reference)
+        if not _is_plain(function):
+            expected = f"expected a plain function {name}({PARAMETERS[kind]}), without `async` or `yield`"
+            raise UsageError(f"{kind}: {reference}: {expected}")
+        if found.setdefault(name, function) is not function:
+            raise UsageError(f"{kind}: two functions are named {name}; rename one")
+    return found
+
+
+def _is_plain(function: Any) -> bool:
+    """Return whether a call with two arguments would run the function's body."""
+    lazy = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
+    try:
+        inspect.signature(function).bind(None, None)
+    except (TypeError, ValueError):
+        return False
+    return not any(test(function) for test in lazy)
+
+
+def check_functions(spec: RunSpec, sut: SystemUnderTest) -> None:
+    """Raise UsageError if the run's functions do not fit its system or workload, or if it lacks some."""
+    for kind in PARAMETERS:
+        if functions_of(spec, kind) and (sut.adapter is None or spec.env == "ssh"):
+            raise UsageError(
+                f"{kind}: functions need a client file or a Compose file that runs on this machine"
+            )
+    if spec.drivers and spec.workload != drivers.NAME:
+        raise UsageError(f"workload: drivers take the place of a workload; leave out {spec.workload!r}")
+    if spec.workload == drivers.NAME and not spec.functions:
+        raise UsageError(f"workload: {drivers.NAME!r} needs functions; pass --checks FILE.py")
+    for number, asked in enumerate(spec.operations if spec.workload == drivers.NAME else ()):
+        if asked.f not in map(name_of, spec.drivers) or type(asked.value) is not int:
+            raise UsageError(f"operations[{number}]: expected a driver's name as `f`, and its n as `value`")
+    for option in TIMES.keys() & spec.options.keys() if not spec.functions else ():
+        raise UsageError(f"options.{option}: it has no effect without drivers or checks")
+
+
+def workload_for(spec: RunSpec, workload: Workload) -> Workload:
+    """Return ``workload``; or if it is that of drivers, the version that calls the run's own."""
+    if workload is not drivers.WORKLOAD:
+        return workload
+    generator = partial(drivers.generator, names=[name_of(reference) for reference in spec.drivers])
+    return replace(workload, generator=generator, checkers=workload.checkers if spec.drivers else ())
+
+
+def without_requests(sut: SystemUnderTest) -> SystemUnderTest:
+    """Return ``sut`` without the monitors that need requests, for a run that has checks but no drivers."""
+    return replace(sut, monitors=tuple(name for name in sut.monitors if name not in ("progress", "takeover")))
+
+
+def expected_checks(spec: RunSpec) -> list[str]:
+    """Return the option ``checks`` of the checker ``assertions``."""
+    return [f"{kind} {name_of(one)}" for kind in ("always", "eventually") for one in getattr(spec, kind)]

@@ -1,0 +1,259 @@
+"""Drivers and checks: their rules on a cluster without nodes, and whole runs of a small shop."""
+
+import asyncio
+import json
+import threading
+from itertools import chain, repeat
+from pathlib import Path
+from subprocess import CalledProcessError
+
+import pytest
+
+import splitbrain
+from checkers.history import Op
+from checkers.record import Record
+from checkers.runs.assertions import Assertions
+from harness.campaigns import campaign
+from harness.errors import UsageError, UserCodeError
+from harness.live.runtime import LiveRuntime
+from harness.planning.plan import make_plan
+from harness.running.failed_assertion import failure_of
+from harness.running.functions import Functions
+from harness.running.history_recorder import Recorder
+from harness.running.stack import Call, Stack
+from splitbrain._api import spec_of
+
+SHOP = str(Path(__file__).with_name("shop") / "shop.py")
+BRIEF = {"time_limit": 1.2, "quiet": 0.1, "rate": 30, "options": {"settling_s": 0.2, "eventually_s": 10}}
+KILL = {"start_ms": 700, "stop_ms": 800, "family": "kill", "shape": "explicit", "target": ["worker"]}
+
+
+class Nodes(LiveRuntime):
+    down = ()
+
+    def serving(self, node):
+        return node not in self.down
+
+    def address(self, node, port):
+        return f"{node}:{port}"
+
+
+def played(calls=0, options=None, **fields):
+    """Call the first driver, and run the checks. Return the checker's result and the completions."""
+    times = {"eventually_s": 0.1, "settling_s": 0.04, "check_timeout_s": 30, **(options or {})}
+    planned = make_plan(spec_of(SHOP, (), {"options": times, **fields}))
+    history, done = Recorder(None, unbuffered=False), []
+
+    async def main():
+        cluster = Nodes(None)
+        functions = Functions(planned, cluster, history)
+        functions.begin()
+        for n in range(calls):
+            op = history.record(Op(-1, 0, n, "invoke", fields["drivers"][0].__name__, value=n))
+            done.append(await functions.invoke(op, None, None))
+        finished = asyncio.ensure_future(functions.finish())
+        await next(asyncio.as_completed([finished, cluster.failed]))
+
+    asyncio.run(main())
+    return Assertions().check(Record(history.ops)), done
+
+
+def scripted(*outcomes):
+    """Return a check that passes (True), fails (False) or raises in this order, and then repeats the last."""
+    remaining = chain(outcomes, repeat(outcomes[-1]))
+
+    def check(_stack, _calls):
+        if isinstance(outcome := next(remaining), Exception):
+            raise outcome
+        assert outcome
+
+    return check
+
+
+@pytest.mark.parametrize(
+    ("kind", "outcomes", "verdict"),
+    [
+        ("eventually", (False, OSError(), True), "valid"),
+        ("eventually", (True, OSError(), True), "valid"),
+        ("eventually", (False,), "invalid"),
+        ("eventually", (True, False, True), "invalid"),
+        ("eventually", (OSError(),), "unknown"),
+        ("eventually", (True, OSError()), "unknown"),
+        ("always", (OSError(), True), "valid"),
+        ("always", (True, False, True), "invalid"),
+        ("always", (OSError(),), "unknown"),
+    ],
+)
+def test_verdicts_of_checks(kind, outcomes, verdict):
+    lists = {"eventually": [scripted(True)], kind: [scripted(*outcomes)]}
+    patient = {"eventually_s": 30} if verdict == "valid" else {}
+    assert played(options=patient, **lists)[0].verdict == verdict
+
+
+def test_a_check_may_fail_by_returning_false_or_with_pytest():
+    result, _ = played(always=[lambda *_: False], eventually=[lambda *_: pytest.fail("lost")])
+    assert len({anomaly.type for anomaly in result.anomalies}) == 2
+
+
+def test_a_check_that_never_concluded_is_unknown():
+    assert Assertions().check(Record([], options={"checks": ["always balanced"]})).verdict == "unknown"
+
+
+def test_blocked_functions_are_abandoned():
+    release = threading.Event()
+
+    def blocked(*_):
+        release.wait()
+
+    result, done = played(
+        1, {"check_timeout_s": 0.01}, drivers=[blocked], eventually=[blocked], op_timeout=0.01
+    )
+    release.set()
+    assert (result.verdict, done[0].type) == ("unknown", "info")
+
+
+def test_checks_receive_the_outcome_of_each_call():
+    seen = []
+
+    def place(stack, n):
+        if n == 1:
+            raise ConnectionError("reset \udc80")
+        return {0: stack["api"].address(80), 2: object()}[n]
+
+    _, done = played(3, drivers=[place], eventually=[lambda _, calls: seen.append(calls)])
+    assert [(call.n, call.ok) for call in seen[0]] == [(0, True), (1, False), (2, True)]
+    assert seen[0][0].result == "api:80"
+    assert isinstance(seen[0][1].error, ConnectionError)
+    assert [op.type for op in done] == ["ok", "info", "ok"]
+    assert done[0].value == [0, "api:80"]
+
+
+def test_an_assertion_in_a_driver_is_a_failure():
+    def pay(_stack, n):
+        assert n < 1, "paid twice \udc80"
+
+    (anomaly,) = played(3, drivers=[pay])[0].anomalies
+    assert anomaly.type.startswith("pay")
+    assert "paid twice" in anomaly.summary
+
+
+@pytest.mark.parametrize("body", ["nowhere", "stack['apj']", "n + ''", "n.missing", "exit()"])
+def test_a_bug_in_a_driver_ends_the_run(tmp_path, body):
+    (tmp_path / "broken.py").write_text(f"def order(stack, n):\n    {body}\n")
+    planned = make_plan(spec_of(SHOP, (), {"drivers": [f"{tmp_path}/broken.py:order"]}))
+
+    async def main():
+        await Functions(planned, Nodes(None), None).invoke(
+            Op(0, 0, 0, "invoke", "order", value=0), None, None
+        )
+
+    with pytest.raises(UserCodeError, match=r"broken\.py, line 2"):
+        asyncio.run(main())
+
+
+def failure(tmp_path, *lines):
+    """Run a check that pytest has not rewritten."""
+    path, scope = tmp_path / "checks.py", {}
+    path.write_text("def check(calls, log):\n" + "".join(f"    {line}\n" for line in lines))
+    exec(compile(path.read_text(), path, "exec"), scope)
+    log = [1, 2]
+    try:
+        scope["check"]([Call(n, "order", 0.0, ok=True, index=10 + n) for n in range(3)], log)
+    except AssertionError as e:
+        return failure_of(e), log
+    raise NotImplementedError
+
+
+def test_a_plain_assert_shows_its_line_its_values_and_its_call(tmp_path):
+    found, _ = failure(tmp_path, "for call in calls:", "    assert [0, 1, 1].count(", "        call.n) == 1")
+    assert found.where == "checks.py:3"
+    assert found.values == {"[0, 1, 1].count(call.n)": "2", "call.n": "1"}
+    assert found.ops == [11]
+
+
+def test_explaining_an_assertion_repeats_no_side_effect(tmp_path):
+    found, log = failure(tmp_path, "rows = iter([1])", "assert log.pop() == sum(rows), 'differs'")
+    assert (log, found.message) == ([1], "differs")
+    assert "sum(rows)" not in found.values
+
+
+def test_an_assert_inside_a_library_is_an_ordinary_error(tmp_path):
+    assert failure(tmp_path, "import threading", "threading.Thread(group=1)")[0] is None
+
+
+def test_a_group_stands_for_a_running_node():
+    nodes = Nodes.__new__(Nodes)
+    nodes.down = ("w0",)
+    stacks = [Stack({"w": ("w0", "w1", "w2"), "w0": ("w0",)}, nodes, turn) for turn in range(4)]
+    assert {stack["w"].address(1) for stack in stacks} == {"w1:1", "w2:1"}
+    assert [node.address(1) for node in stacks[0]["w"].nodes] == ["w0:1", "w1:1", "w2:1"]
+
+
+async def asynchronous(_stack, _n):
+    pass
+
+
+@pytest.mark.parametrize(
+    ("system", "fields", "word"),
+    [
+        (SHOP, {}, "--checks"),
+        (SHOP, {"drivers": [asynchronous]}, "async"),
+        (SHOP, {"drivers": [lambda _: None]}, "stack, n"),
+        (SHOP, {"drivers": asynchronous}, "list"),
+        (SHOP, {"checks": SHOP, "workload": "bank"}, "workload"),
+        (SHOP, {"checks": __file__}, "expected a list"),
+        (SHOP, {"checks": SHOP, "options": {"settling_s": 0}}, "settling_s"),
+        ("raft", {"checks": SHOP}, "client file"),
+    ],
+)
+def test_mistakes_are_rejected_before_the_run(system, fields, word):
+    with pytest.raises(UsageError, match=word):
+        make_plan(spec_of(system, (), fields))
+
+
+def test_a_campaign_reads_a_file_of_checks():
+    defaults = {"system": SHOP, "env": "process", "checks": SHOP, "time_limit": 3}
+    content = campaign.Campaign(
+        name="shop", defaults=defaults, vary=True, expect="invalid", signs=["assertions:charged_once-failed"]
+    )
+    (run,) = campaign.plan(content, campaign.Overrides(), "shop.yaml")
+    assert (run.spec.workload, run.spec.rate, run.spec.time_limit) == ("drivers", 10, 3)
+    assert run.spec.eventually == [f"{SHOP}:charged_once"]
+
+
+def reaches_nodes(stack, _calls):
+    assert stack["worker"].exec("sh", "-c", "echo $SPLITBRAIN_NODE") == "worker\n"
+    with pytest.raises(CalledProcessError):
+        stack["api"].exec("false")
+
+
+def test_a_correct_shop_is_valid(tmp_path):
+    found = splitbrain.run(SHOP, checks=SHOP, eventually=[reaches_nodes], store=tmp_path, **BRIEF)
+    found.assert_valid()
+    ops = list(map(json.loads, (found.directory / "history.jsonl").read_text().splitlines()))
+    numbers = [op["value"] for op in ops if op["type"] == "invoke"]
+    assert numbers == list(range(len(numbers)))
+    assert splitbrain.check(found.directory).verdict == "valid"
+
+
+@pytest.mark.nightly
+def test_a_double_charge_is_the_headline_and_a_hunt_finds_it(tmp_path, monkeypatch):
+    monkeypatch.setenv("BUG", "forgets")
+    times = {"time_limit": 3, "options": {"settling_s": 2, "eventually_s": 2}}
+    late = {**KILL, "start_ms": 2000, "stop_ms": 2100}
+    found = splitbrain.run(SHOP, checks=SHOP, faults=[late], store=tmp_path, **BRIEF | times)
+    assert found.signs == splitbrain.check(found.directory).signs == ["assertions:charged_once-failed"]
+    assert "rows.count(str(call.n)) = 2" in found.diagnosis
+    assert "charged_once" in found.report.read_text().partition("<h1>")[2].partition("</h1>")[0]
+    assert splitbrain.hunt(SHOP, checks=SHOP, runs=6, shrink=False, store=tmp_path).signs[:1] == found.signs
+
+
+@pytest.mark.nightly
+def test_drivers_that_keep_failing_after_the_faults_are_invalid(tmp_path):
+    def order(_stack, n):
+        if n > 10:
+            raise ConnectionError
+
+    times = {"time_limit": 3, "options": {"eventually_s": 1}}
+    found = splitbrain.run(SHOP, drivers=[order], faults=[KILL], store=tmp_path, **BRIEF | times)
+    assert found.signs == ["progress:no-progress-after-heal"]
