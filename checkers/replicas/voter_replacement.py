@@ -106,9 +106,9 @@ class VoterReplacement(Stepwise):
         """node -> the voters and learners that it reported last"""
         self._removals: list[_Change] = []
         self._uncommitted: dict[str, deque[tuple[int, int]]] = {}
-        """leader -> the first index and the time of each of its appends that it has not committed"""
+        """leader -> the first index of each of its uncommitted appends, and since when it has waited for that one"""
         self._stalled_removals: list[tuple[_Change, int]] = []
-        """removals, each with the time of the leader's oldest uncommitted append"""
+        """removals, each with the time since which the leader had waited in vain for a commit"""
         self._additions: list[_Change] = []
         self._tenures: list[_Tenure] = []
         self._open: dict[str, _Tenure] = {}
@@ -134,6 +134,8 @@ class VoterReplacement(Stepwise):
             waiting, index = self._uncommitted[node], integer(event, "index")
             while waiting and waiting[0][0] <= index:
                 waiting.popleft()
+                if waiting:  # a slow quorum is still a quorum
+                    waiting[0] = waiting[0][0], event.time
         elif kind == "role":
             self._uncommitted[node] = deque()
             self._lead(event, leads=data.get("role") == "leader")
@@ -299,8 +301,8 @@ class VoterReplacement(Stepwise):
             is_misled = any(c.leader in f.targets and overlaps(f, since, c.time + 1) for f in of_time)
             if c.time - since > limit and not is_misled:
                 text = (
-                    f"{c.leader} removed the voter {c.node} at {seconds(c.time)}, although an entry from "
-                    f"{seconds(since)} was still uncommitted. The other voters could not commit the removal, and "
+                    f"{c.leader} removed the voter {c.node} at {seconds(c.time)}, although it had waited for a "
+                    f"commit since {seconds(since)}. The other voters could not commit the removal, and "
                     f"{c.node} could no longer help"
                 )
                 yield Anomaly(self.anomalies[3], [], [c.event], text, {"member": c.node, "leader": c.leader})

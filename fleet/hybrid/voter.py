@@ -181,12 +181,14 @@ class Voter(Member):
         """Return whether a majority of the other voters has just stored a no-op, and append one if necessary.
 
         A removal applies before it commits (thesis 4.1), so the removed voter cannot help if it returns. In an idle
-        cluster, only a write shows that a disk hangs.
+        cluster, only a write shows that a disk hangs. Slow disks get as much time for the no-op as a learner gets.
         """
         index, sent_ns = self._probe
         if not self._has_quorum_without(members, voter, index):
             return False
-        if self.now_ns - sent_ns <= self._timeout_ns + self.config.heartbeat_ms * MS:
+        idle_ns = self.now_ns - max(sent_ns, self.followers.committed_ns)
+        is_recent = idle_ns <= self._timeout_ns + self.config.heartbeat_ms * MS
+        if is_recent and self.now_ns - sent_ns <= changes.PATIENCE * self._timeout_ns:
             return True
         self._append_own()
         self._probe = self.log.last_index, self.now_ns

@@ -573,6 +573,7 @@ class Raft:
         matches.sort(reverse=True)
         index = matches[self.quorum - 1]
         if index > self.commit and self._may_commit(index):
+            followers.committed_ns = self.now_ns
             self._commit_to(index)
 
     # --- 3.5 log replication: the follower ------------------------------------------------------------------
@@ -868,7 +869,7 @@ class Raft:
         elif self.successor:
             return
         elif change.joins not in members.learners:
-            if self._has_quorum_without(members, change.leaves):
+            if self._has_quorum_without(members, change.leaves, at):
                 self._propose(changes.remove(members, change))
         elif (caught_up := self._has_caught_up(at, change.joins)) is not None:
             self._propose((changes.promote if caught_up else changes.drop_learner)(members, change))
@@ -915,10 +916,15 @@ class Raft:
     def _has_quorum_without(self, members: Configuration, leaves: str, index: int = 0) -> bool:
         """Return whether a majority of the voters other than ``leaves`` responds, needs no snapshot, does not lag,
         and has stored the entry ``index``.
+
+        While commits go on, a voter that has every committed entry does not lag, however slow its disk is.
         """
+        due = self.followers.due
+        if self.now_ns - self.followers.committed_ns <= self._timeout_ns:
+            due = min(due, self.commit)
         rest = [name for name in members.voters if name != leaves]
         able = [name for name in rest if name == self.id or self._can_take_over(name)]
-        return 2 * sum(self._has_stored(name, max(index, self.followers.due)) for name in able) > len(rest)
+        return 2 * sum(self._has_stored(name, max(index, due)) for name in able) > len(rest)
 
     def _has_stored(self, voter: str, index: int) -> bool:
         """Return whether a voter has the log up to ``index`` on disk. Heartbeats do not show a disk that hangs."""

@@ -87,7 +87,7 @@ class Progress:
 class Followers(dict[str, Progress]):
     """The progress of each node that has been a leader's peer in its current term."""
 
-    __slots__ = ("_marked", "_marked_ns", "due", "last_at_tick", "since_ns")
+    __slots__ = ("_marked", "_marked_ns", "committed_ns", "due", "last_at_tick", "since_ns")
 
     def __init__(self, peers: Iterable[str] = (), next_index: int = 1, now_ns: int = 0) -> None:
         super().__init__((peer, Progress(next_index)) for peer in peers)
@@ -97,6 +97,8 @@ class Followers(dict[str, Progress]):
         """the end of the leader's log at its last heartbeat tick"""
         self.due = 0
         """an entry that is at least an election timeout old. A voter that has not stored it lags"""
+        self.committed_ns = LONG_AGO
+        """when the leader last committed an entry"""
         self._marked, self._marked_ns = 0, now_ns
 
     def tick(self, last_index: int, now_ns: int, timeout_ns: int) -> None:

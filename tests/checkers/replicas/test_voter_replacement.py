@@ -71,3 +71,15 @@ def test_only_its_own_pause_excuses_a_leader_that_removes_without_a_quorum(pause
     removal: Event = ("n0", "members", {"index": 5, "voters": ["n0", "n1"]}, 3500)
     result = down_until(3600, ("n0", "append", {"index": 4}, 2000), removal, run=run)
     assert types(result) == ["removal-without-quorum"] * found
+
+
+@pytest.mark.parametrize(("committed_ms", "found"), [(3400, False), (2200, True)])
+def test_a_leader_that_commits_slowly_has_a_quorum(committed_ms: int, found: bool) -> None:
+    result = down_until(
+        3600,
+        ("n0", "append", {"index": 3}, 2000),
+        ("n0", "append", {"index": 4}, 2100),
+        ("n0", "commit", {"index": 3}, committed_ms),
+        ("n0", "members", {"index": 5, "voters": ["n0", "n1"]}, 3500),
+    )
+    assert ("removal-without-quorum" in types(result)) == found

@@ -58,6 +58,7 @@ class Net:
         self.now, self.heap, self.numbers, self.timers = 0, [], count(1), {}
         self.draws, self.apart = Draws(1), set()
         self.bug, self.hung = None, set()  # the writes of hung nodes never complete
+        self.slow = {}  # node -> the additional ms that each of its writes takes
         self.events, self.replies, self.sent = [], {}, []
 
     def found(self, *names):
@@ -84,19 +85,21 @@ class Net:
             del self.cores[name]
 
     def feed(self, name, event):
-        core = self.cores[name]
+        core, slow = self.cores[name], self.slow.get(name, 0) * MS
         for effect in core.handle(event, Now(self.now, self.now)):
             match effect:
                 case Persist() | Send(after=int()) if name in self.hung:
                     pass
                 case Persist():
                     self.disks[name].write(effect)
-                    self.push(MS, name, core, Stored(effect.token))
+                    self.push(MS + slow, name, core, Stored(effect.token))
                 case Send(to):
                     self.sent.append((name, to, effect.message))
                     address = core.address(to) or self.books[name].get(to)
                     if address == self.books[to][to] and (name in self.apart) == (to in self.apart):
-                        self.push(2 * MS, to, None, Receive(name, effect.message))
+                        self.push(
+                            2 * MS + (slow if effect.after else 0), to, None, Receive(name, effect.message)
+                        )
                 case Reply():
                     self.replies[effect.client, effect.msg_id] = effect.body
                 case SetTimer():

@@ -119,6 +119,30 @@ def test_a_dead_voter_is_replaced_once_the_disk_of_another_works_again():
     assert dead not in net.run(4000).voters("d")
 
 
+@pytest.mark.parametrize("busy", [True, False])
+@pytest.mark.parametrize("slow", ["follower", "leader"])
+def test_a_dead_voter_is_replaced_although_each_write_of_another_outlasts_an_election_timeout(slow, busy):
+    net = Net().found(*"abcd")
+    leader, dead = net.leader("d"), follower(net)
+    net.slow = dict.fromkeys({leader} if slow == "leader" else {*"abc"} - {leader, dead}, 600)
+    net.kill(dead)
+    for n in range(80):
+        if busy:
+            net.send(leader, {"type": "add", "name": f"t{n}"})
+        net.run(100)
+    assert net.voters("d") == sorted({*"abcd"} - {dead})
+
+
+def test_a_no_op_that_took_very_long_does_not_vouch_for_the_other_disks():
+    net = Net().found(*"abcd")
+    leader, dead = net.leader("d"), follower(net)
+    [other] = net.hung = {*"abc"} - {leader, dead}
+    net.kill(dead)
+    net.run(6000).hung = {leader}
+    net.start(other)
+    assert not net.run(2000).traced("replacing")
+
+
 def test_two_dead_voters_of_five_are_replaced_one_change_at_a_time():
     net = Net(voters=5).found(*"abcdefg")
     leader = net.leader("g")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nodes.kernel import Send, Start
+from nodes.raft.messages import Appended
 from tests.nodes.raft.paper.members import Cluster, Timed
 from tests.text import mentions
 
@@ -285,6 +286,40 @@ def test_4_2_a_removal_is_rejected_while_the_disk_of_a_remaining_voter_hangs(wor
     cluster.script("request n0 c1:1 remove_member member=n2", "settle")
     cluster.script("request n0 c1:2 remove_member member=n2", "settle")
     assert cluster.answers("c1") == [11, "remove_member_ok"]
+
+
+@pytest.mark.parametrize(("dead", "answer"), [(True, "remove_member_ok"), (False, 11)])
+def test_4_2_a_voter_that_always_lags_prevents_only_the_removal_of_a_faster_one(dead, answer):
+    cluster = Timed(3).boot()
+    if dead:
+        cluster.do("kill n2")
+    acknowledgements = []
+    for n in range(20):  # those of n1 take 700 ms
+        cluster.advance(50)
+        cluster.script(f"request n0 c2:{n + 1} write key=x value=1", "deliver *>*")
+        cluster.script(*(f"stored {name}" for name in ("n0", "n1", "n2") if cluster.core(name)))
+        late = [sent for sent in cluster.flight if sent[0] == "n1" and type(sent[2]) is Appended]
+        acknowledgements.append(late)
+        cluster.flight[:] = [sent for sent in cluster.flight if sent not in late]
+        for sent in acknowledgements[n - 14] if n >= 14 else ():
+            cluster.arrive(*sent)
+    cluster.script("request n0 c1:1 remove_member member=n2", "settle")
+    assert cluster.answers("c1") == [answer]
+
+
+def test_4_2_a_replacement_keeps_the_old_member_until_the_new_one_has_stored_its_promotion():
+    cluster = Timed(2).boot()
+    cluster.script("spare n2", "request n0 c1:1 replace_member member=n1 by=n2")
+    while "n2" not in cluster.core("n0").members.voters:
+        cluster.hop()
+    for n in range(8):  # the disk of n2 hangs
+        cluster.advance(50)
+        cluster.script("deliver *>*", "stored n0", "stored n1", "deliver *>*")
+        if n == 4:
+            cluster.do("request n0 c2:1 write key=x value=2")
+    assert (cluster.answers("c1"), cluster.answers("c2")) == ([], ["write_ok"])
+    cluster.run(200)
+    assert cluster.answers("c1") == ["replace_member_ok"]
 
 
 def test_4_2_a_replacement_keeps_the_old_member_while_the_quorum_needs_it():
