@@ -19,7 +19,8 @@ guarantees, it is named after the one listed last in the table, so that reads ar
 
 By transitivity, an op needs constraints only with its session's most recent read and writes. The order is updated
 incrementally (checkers/kernels/ordering.py), in about constant time per op if versions are read roughly in the order
-they were written.
+they were written. If neither reads nor writes must be monotonic, an op needs constraints with everything since its
+session last read a write of its own, which takes quadratic time if it never does.
 
 Written values must be non-nil and unique per key. A key is no longer checked once it is deleted or a value may have
 been written to it twice. A transaction counts as its reads and writes, in order.
@@ -28,7 +29,8 @@ been written to it twice. A transaction counts as its reads and writes, in order
 from __future__ import annotations
 
 from array import array
-from collections.abc import Hashable, Sequence
+from collections import defaultdict
+from collections.abc import Container, Hashable, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -138,6 +140,11 @@ class _Sessions:
         read, index, time, write, at, when, _ = self._last[7 * session : 7 * session + 7]
         return (read, index, time), (write, at, when)
 
+    def reads(self, session: int) -> list[Access]:
+        """Return the reads that the session's next write must follow."""
+        read = self.last(session)[0]
+        return [] if read[0] == NONE else [read]
+
     def writes(self, session: int) -> list[Access]:
         """Return the writes of a session since its last read, and its last write before that read."""
         version, index, time, before = self._last[7 * session + 3 : 7 * session + 7]
@@ -162,6 +169,48 @@ class _Sessions:
             self._earlier.append(tuple(last[at : at + 4]))
         last[at], last[at + 1], last[at + 2] = it
         last[at + 3] = before
+
+
+class _NonMonotonicSessions(_Sessions):
+    """Sessions whose reads may go back in time, so that the last read cannot stand for what came before it.
+
+    An access is kept, by version, until the ``demanded`` guarantees order it before another one that is kept.
+    """
+
+    def __init__(self, demanded: Container[int]) -> None:
+        super().__init__()
+        self._writes_ordered = MONOTONIC_WRITES in demanded
+        self._keeps_reads = FOLLOW_READS in demanded
+        self._keeps_writes = READ_WRITES in demanded and not self._writes_ordered
+        self._reads: defaultdict[int, dict[int, Access]] = defaultdict(dict)
+        self._writes: defaultdict[int, dict[int, Access]] = defaultdict(dict)
+
+    def forget(self, session: int) -> None:
+        super().forget(session)
+        self._reads.pop(session, None)
+        self._writes.pop(session, None)
+
+    def reads(self, session: int) -> list[Access]:
+        return list(self._reads[session].values())
+
+    def writes(self, session: int) -> list[Access]:
+        return list(self._writes[session].values()) if self._keeps_writes else super().writes(session)
+
+    def read(self, session: int, it: Access) -> None:
+        super().read(session, it)
+        if own := self._writes[session].get(it[0]):
+            # This version is now ordered after the session's other writes, and the reads before it was written.
+            self._writes[session] = {own[0]: own}
+            self._reads[session] = {read[0]: read for read in self.reads(session) if read[1] >= own[1]}
+        if self._keeps_reads:
+            self._reads[session][it[0]] = it
+
+    def wrote(self, session: int, it: Access) -> None:
+        super().wrote(session, it)
+        if self._writes_ordered:
+            self._reads.pop(session, None)
+        else:
+            self._writes[session][it[0]] = it
 
 
 class Sessions(Running):
@@ -208,7 +257,8 @@ class Sessions(Running):
         self._order = Order()
         self._constraints: list[Constraint] = []
         """the origin of each constraint in ``_order``, for explanations"""
-        self._sessions = _Sessions()
+        monotonic = MONOTONIC_READS in self._demanded
+        self._sessions = _Sessions() if monotonic else _NonMonotonicSessions(self._demanded)
         self._counts = dict.fromkeys(("reads", "writes", "demands", "unexplained_reads"), 0)
 
     # --- versions -------------------------------------------------------------------------------------------
@@ -302,11 +352,11 @@ class Sessions(Running):
     def _write(self, key: _Key, version: int, op: Op) -> None:
         self._counts["writes"] += 1
         session = self._sessions.number(key, op.process)
-        read, write = self._sessions.last(session)
+        write = self._sessions.last(session)[1]
         it = version, op.index, op.time
         if write[0] != NONE:
             self._constrain(key, MONOTONIC_WRITES, session, write, it)
-        if read[0] != NONE:
+        for read in self._sessions.reads(session):
             self._constrain(key, FOLLOW_READS, session, read, it)
         self._sessions.wrote(session, it)
 

@@ -98,25 +98,43 @@ def test_sessions_against_every_order_of_the_versions() -> None:
     shares(verdicts)
 
 
-@pytest.mark.parametrize("guarantee", GUARANTEES)
-def test_each_guarantee_alone_against_every_order_of_the_versions(guarantee: str) -> None:
+@pytest.mark.parametrize(
+    "demanded", [some for n in (1, 2, 3) for some in combinations(GUARANTEES, n)], ids="+".join
+)
+def test_some_guarantees_against_every_order_of_the_versions(demanded: tuple[str, ...]) -> None:
     """In an unknown version order, only some guarantees can be violated alone, so this also orders them by value."""
     verdicts = []
-    for seed in range(700):
+    for seed in range(sized(500 if len(demanded) == 1 else 80, 3000)):
         ops = small_registers(seed)
-        if judge("sessions", ops, guarantees=[guarantee]).verdict == "invalid":
-            assert not explained(ops, {guarantee}), ops
+        result = judge("sessions", ops, guarantees=list(demanded))
+        assert (result.verdict == "invalid") != explained(ops, set(demanded)), ops
         ops = [replace(op, value=op.value and op.value * (1 + seed % 6) % 7) for op in ops]
-        result = judge("sessions", ops, guarantees=[guarantee], version_order="value")
-        if result.verdict == "invalid":
-            assert {a.type for a in result.anomalies} == {guarantee}
-            assert not explained(ops, {guarantee}, by_value=True), ops
-        elif result.verdict == "valid" and not explained(ops, {guarantee}, by_value=True):
-            # The checker looks back only to a session's last read, which is exact if reads are monotonic.
-            assert guarantee != "monotonic-reads", ops
-            assert not explained(ops, {"monotonic-reads"}, by_value=True), ops
+        result = judge("sessions", ops, guarantees=list(demanded), version_order="value")
+        assert (result.verdict == "invalid") != explained(ops, set(demanded), by_value=True), ops
+        assert {a.type for a in result.anomalies} <= set(demanded)
         verdicts.append(result.verdict)
     shares(verdicts)
+
+
+@pytest.mark.parametrize(
+    ("guarantee", "order", "steps", "verdict"),
+    [
+        ("read-your-writes", "unknown", "0w1 0w2 0r1 0r2", "invalid"),
+        ("read-your-writes", "unknown", "0w1 0w2 0r1 0r1", "valid"),
+        ("writes-follow-reads", "value", "1w1 1w3 0r3 0r1 0w2", "invalid"),
+        ("writes-follow-reads", "value", "1w1 1w3 0r3 0r1 0w4", "valid"),
+    ],
+)
+def test_a_guarantee_alone_looks_back_beyond_the_last_read(
+    guarantee: str, order: str, steps: str, verdict: str
+) -> None:
+    ops: list[Op] = []
+    for process, f, value in map(tuple, steps.split()):
+        for kind in ("invoke", "ok"):
+            ops.append(
+                Op(len(ops), len(ops), int(process), kind, {"r": "read", "w": "write"}[f], "x", int(value))
+            )
+    assert judge("sessions", ops, guarantees=[guarantee], version_order=order).verdict == verdict
 
 
 # --- causality ------------------------------------------------------------------------------------------------
