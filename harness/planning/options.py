@@ -91,7 +91,7 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
     """Raise UsageError for an unknown option or an invalid option value."""
     for name, value in spec.options.items():
         if name not in MAPPINGS and name not in SCALARS:
-            raise UsageError(f"options: unknown option {name!r}{nearest(name, (*MAPPINGS, *SCALARS))}")
+            raise UsageError(f"options: unknown option {name!r}{_meant(name, spec, workload)}")
         if name in MAPPINGS and not isinstance(value, dict):
             raise UsageError(f"options.{name}: expected a mapping, got {value!r}")
         if name in SCALARS and not SCALARS[name][1](value):
@@ -120,6 +120,18 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
         raise UsageError(
             f"bug: {spec.bug!r} can be enabled only in the built-in systems, not in the program {spec.bin}"
         )
+
+
+def _meant(name: str, spec: RunSpec, workload: Workload) -> str:
+    """Return a hint for an unknown option: the mapping that it belongs in, or else the nearest name."""
+    mapping, _, inner = name.rpartition(".")
+    if not mapping and inner in {option.name for option in workload.options}:
+        mapping = "workload"
+    elif not mapping and inner in of_checkers.declared((*checkers.BUILT_IN, *spec.checkers)):
+        mapping = "checker"
+    if mapping in MAPPINGS:
+        return f"; set it as `{mapping}={{{inner}: VALUE}}`, or under `{mapping}:` in a file"
+    return nearest(name, (*MAPPINGS, *SCALARS))
 
 
 def check_read(runs: Iterable[Subject], besides: Container[str] = ()) -> None:

@@ -15,6 +15,8 @@ from tests.harness.live.clusters import ECHO, script
 
 OPTIONS: list[tuple[str, str, list[str]]] = [
     ("sim", "latncy={}", ["options", "'latncy'", "'latency'"]),
+    ("sim", "budget_s=3", ["options", "checker={budget_s"]),
+    ("sim", "config.reads=lease", ["options", "config={reads"]),
     ("sim", "latency={mean: 3}", ["options.latency", "'mean'", "'mean_us'"]),
     ("sim", "latency={dist: normal}", ["options.latency", "normal", "exponential"]),
     ("sim", "latency={mean_us: 100, min_us: 200}", ["options.latency", "min_us <= mean_us"]),
