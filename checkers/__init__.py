@@ -54,6 +54,9 @@ from checkers.record import Checker, Record, TraceEvent
 from checkers.registry import UnknownCheckerError, create, names, with_declarations
 from checkers.result import Anomaly, Result, merge
 from checkers.unused import Options
+from splitbrain_loader import old_imports
+
+old_imports.install()
 
 __all__ = [
     "Anomaly",

@@ -23,6 +23,7 @@ EXECUTION = "motion"
 MESSAGES, TIMELY_MESSAGES = "messages", "timely messages"
 CLOCK = "the clock"
 HONESTY = "honesty"
+PERHAPS_LIFE, MOTION = STABILITY, EXECUTION  # released names
 
 
 class Fault(msgspec.Struct):

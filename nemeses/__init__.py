@@ -19,3 +19,7 @@
 | ``phrases`` | helpers that phrase faults for a report |
 | ``draws`` | the interface of the random stream that faults draw from |
 """
+
+from splitbrain_loader import old_imports
+
+old_imports.install()

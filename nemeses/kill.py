@@ -18,6 +18,8 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     return Phrase(whose, were(targets), "killed")
 
 
+applied = crashing(lambda port, node: port.kill(node))
+
 FAMILY = Family(
     "kill",
     "processes are killed and restarted",
@@ -40,7 +42,7 @@ FAMILY = Family(
         ),
         Shape(NEVER_STARTS, "the named nodes never start; requires `permanent: true` and `start_ms: 0`", 0),
     ),
-    crashing(lambda port, node: port.kill(node)),
+    applied,
     takes=(LIFE,),
     needs=NEEDS,
     words=Words(_phrase, observed, rank=50),

@@ -33,5 +33,9 @@ host performs the effects, in the order given.
 
 from pkgutil import extend_path
 
+from splitbrain_loader import old_imports
+
 # A user's directory of this name without an __init__.py would be hidden by this package, so it is searched too.
 __path__ = extend_path(__path__, __name__)
+
+old_imports.install()

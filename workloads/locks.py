@@ -123,7 +123,8 @@ def final(names: RequestNames, options: dict[str, Any]) -> Gen:
     return on_private_keys(partial(holder, o["use_percent"]))
 
 
-def workload(names: RequestNames, checker_options: dict[str, Any], doc: str, protocol: str) -> Workload:
+def workload(names: RequestNames, judging: dict[str, Any], doc: str = "", protocol: str = "") -> Workload:
+    """Build a lock-like workload. ``judging`` is the released name for its checker options."""
     return Workload(
         name=names.name,
         doc=doc,
@@ -134,7 +135,7 @@ def workload(names: RequestNames, checker_options: dict[str, Any], doc: str, pro
         reads=frozenset(),
         checkers=("lock", "stats", "availability", "progress"),
         requests=(names.acquire, names.release, names.use),
-        checker_options=checker_options,
+        checker_options=judging,
         options=names.options,
         spare={names.use: {"use_percent": 0}},
     )

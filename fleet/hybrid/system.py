@@ -88,3 +88,4 @@ SYSTEM = System(
     discovers=lambda _: True,
     logged=frozenset({"replacing", "promoting", "voters", "contact"}),
 )
+USUAL = DEFAULTS  # released name

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 
@@ -19,7 +19,16 @@ LIMITS = ("max_convergence_s", "max_recovery_s", "min_ok_fraction")
 """Gate thresholds that are also passed to the checkers of every run that is expected to be valid."""
 
 
-class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class _AcceptsMinBite(msgspec.StructMeta):
+    """Lets the constructor take ``min_effective`` by its released name, without a second field in files."""
+
+    def __call__(self, **fields: Any) -> Any:
+        if "min_bite" in fields:
+            return super().__call__(min_effective=fields.pop("min_bite"), **fields)
+        return super().__call__(**fields)
+
+
+class Gate(msgspec.Struct, metaclass=_AcceptsMinBite, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The pass criteria of a campaign.
 
     - ``min_ok_fraction``: fraction of client operations that must succeed.
@@ -38,6 +47,8 @@ class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     min_effective: Share | dict[str, Share] = {}
     min_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
     max_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
+
+    min_bite = property(lambda self: self.min_effective)  # released name
 
 
 class Judgement(msgspec.Struct):

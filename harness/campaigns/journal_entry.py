@@ -25,6 +25,9 @@ class Bite(msgspec.Struct):
     ineffective: int = msgspec.field(default=0, name="did_not_bite")
     unfired: int = 0
 
+    bit = property(lambda self: self.effective)  # released names
+    did_not_bite = property(lambda self: self.ineffective)
+
 
 class Entry(msgspec.Struct, kw_only=True):
     """The record of one run in a campaign's journal.

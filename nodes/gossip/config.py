@@ -171,3 +171,6 @@ def checker_options(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
     """
     mult = config.get("suspicion_mult", GossipConfig().suspicion_mult)  # a subclass may have more settings
     return {"standstill_nodes": mult if mult > 2 else n + 1}
+
+
+judging = checker_options  # released name

@@ -8,11 +8,15 @@ import shutil
 import subprocess
 import sys
 from importlib import import_module
+from operator import attrgetter
 from pathlib import Path
 
 import pytest
 
-from harness.old_imports import MOVED
+from harness.campaigns.gate import Gate
+from harness.campaigns.journal_entry import Bite
+from splitbrain_loader.old_imports import MOVED
+from workloads import locks
 
 ROOT = Path(__file__).parents[2]
 
@@ -109,3 +113,33 @@ def test_an_old_name_can_be_run():
         [sys.executable, "-m", "harness.demo", "--help"], capture_output=True, text=True, check=True
     )
     assert "--seed" in done.stdout
+
+
+@pytest.mark.parametrize("package", ["checkers", "nemeses", "nodes", "workloads"])
+def test_old_names_work_without_the_harness(package):
+    modules = [name for name in MOVED if name.startswith(f"{package}.")]
+    program = f"import sys, {', '.join(modules)}; assert 'harness' not in sys.modules"
+    subprocess.run([sys.executable, "-c", program], check=True)
+
+
+@pytest.mark.parametrize(
+    ("module", "old", "new"),
+    [
+        ("checkers.faults", "MOTION", "EXECUTION"),
+        ("checkers.faults", "PERHAPS_LIFE", "STABILITY"),
+        ("fleet.hybrid.config", "judging", "checker_options"),
+        ("fleet.hybrid.system", "USUAL", "DEFAULTS"),
+        ("fleet.keeper", "Keeper", "LeaseRenewer"),
+        ("nemeses.kill", "applied", "FAMILY.applied"),
+        ("nodes.gossip.config", "judging", "checker_options"),
+    ],
+)
+def test_a_released_attribute_is_the_present_one(module, old, new):
+    assert attrgetter(old)(import_module(module)) is attrgetter(new)(import_module(module))
+
+
+def test_released_fields_and_arguments_work():
+    assert Gate(min_bite=0.5, unknown=1) == Gate(min_effective=0.5, unknown=1)
+    assert Gate(min_effective=0.5).min_bite == 0.5
+    assert (Bite(3, 4).bit, Bite(3, 4).did_not_bite) == (3, 4)
+    assert locks.workload(locks.LOCK, judging={"leases": True}).checker_options == {"leases": True}
