@@ -57,7 +57,10 @@ SAMPLE_MAX = 1000
 def unused(
     history: History, checkers: Sequence[Checker], model: str | None, options: Options, *, guessed: bool
 ) -> list[Unused]:
-    """Describe the values that built-in ``checkers`` and ``model`` do not use. Tries others only if ``guessed``."""
+    """Describe the values that the built-in ``checkers`` and ``model`` do not use.
+
+    ``guessed`` is false if the user chose them. Then no other model is put in their place.
+    """
     values = _Values(history, pair(history))
     users = {*(checker.name for checker in checkers), *([model] if model else [])}
     read = set(CHECKED_BY_MODEL.get(model, ()))

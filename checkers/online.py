@@ -10,7 +10,10 @@ from checkers.result import Result, Verdict
 
 
 class Online(Protocol):
-    """Consumes all ops in order, the nemesis's too. ``verdict`` always equals that of the batch checker ``name``."""
+    """An online checker: it consumes the ops of a run in order, including those of the nemesis.
+
+    At any point, ``verdict`` equals what the batch checker called ``name`` would return for the ops so far.
+    """
 
     name: str
 

@@ -374,7 +374,10 @@ class AsyncFleet:
         return await self._send_hybrid("status")
 
     async def present(self, agent: str, *, ttl_s: float = LEASE_S) -> bool:
-        """List an agent on this machine for ``ttl_s`` (0 removes it). False unless the fleet is hybrid."""
+        """List an agent as running on this machine for ``ttl_s`` seconds; 0 removes it.
+
+        Return False if the fleet is not hybrid, and so does not track idle agents.
+        """
         return await self._send_hybrid("present", agent=agent, ttl_ms=int(ttl_s * 1000)) is not None
 
     async def done(self, claim: Claim, result: Any = None) -> int:

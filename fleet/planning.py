@@ -101,7 +101,10 @@ def postpone(graph: Graph, request: requests.Postpone) -> Body:
 
 
 def cancel(graph: Graph, request: requests.Cancel) -> tuple[list[str], int]:
-    """Cancel a task, but not its claim. Return all names cancelled, and how many stay blocked beyond ``limit``."""
+    """Cancel a task. Return the names of all that this cancelled, and how many ``limit`` left over.
+
+    Those cannot run meanwhile, as they wait for a cancelled task. The caller removes the task's claim.
+    """
     if (task := graph.get(request.name)).state == "done":
         raise _wrong_state(request.name, task, "it can no longer be cancelled")
     names, seen = [request.name], {request.name}

@@ -85,7 +85,10 @@ class Release(Request, frozen=True):
 
 
 class Add(Request, frozen=True):
-    """Adds a task that is ready once ``after`` are done. A failed one is retried, with a new ``what`` if given."""
+    """A request to add a task, which becomes ready once all tasks in ``after`` are done.
+
+    Adding a failed task again retries it; a non-empty ``what`` then replaces its description.
+    """
 
     name: Name
     what: str = ""

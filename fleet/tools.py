@@ -1,4 +1,7 @@
-"""The schemas and argument checks of ``splitbrain-mcp``'s tools: at most twelve, in 4 kB of each agent's context."""
+"""The tools that ``splitbrain-mcp`` offers: their schemas, and the check of a call's arguments.
+
+Every agent has these descriptions in its context, so there are at most twelve tools, in at most 4 kB.
+"""
 
 from __future__ import annotations
 

@@ -158,7 +158,10 @@ class Worker:
     def _wait_and_renew(
         self, process: subprocess.Popen[bytes], task: Claim, errors: IO[bytes], deadline: float
     ) -> int | str:
-        """Renew the lease and relay ``errors``. Return the exit status, or why lease or ``deadline`` killed it."""
+        """Wait for ``process`` while renewing the task's lease and passing on ``errors``. Return the exit status.
+
+        If the lease is lost or the ``deadline`` passes, terminate the process and return why.
+        """
         shown, renewed, why = 0, time.monotonic(), ""
         while not why:
             with suppress(subprocess.TimeoutExpired):

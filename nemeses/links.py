@@ -58,7 +58,10 @@ OTHERS = "others"
 
 
 def named(side: Iterable[str], parameters: Mapping[str, int | str]) -> Between:
-    """Return the links between ``side`` and the ``others``, in the ``direction`` ``in``, ``out`` or ``both``."""
+    """Return the links between the nodes in ``side`` and the nodes in ``parameters["others"]``.
+
+    ``parameters["direction"]`` is ``in`` (towards ``side``), ``out`` (away from it) or ``both``.
+    """
     others, direction = str(parameters[OTHERS]).split(), parameters["direction"]
     return Between(side, others, into=direction != "out", out=direction != "in")
 

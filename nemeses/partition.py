@@ -99,7 +99,10 @@ def _between(_nodes: Sequence[str], side: Sequence[str], fault: Fault, _stream: 
 
 
 def _ring(nodes: Sequence[str], _side: Sequence[str], _fault: Fault, stream: Draws) -> Cut:
-    """Arrange a random ring in which each node reaches just a majority of neighbours, each a different one."""
+    """Arrange the nodes in a random ring, where each can reach just enough neighbours to form a majority.
+
+    Every node sees a different majority.
+    """
     ring = stream.shuffle(nodes)
     reach = (len(ring) // 2 + 1) // 2
     return Distant(ring, reach), {"ring": ring, "reach": reach}

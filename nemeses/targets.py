@@ -1,4 +1,8 @@
-"""Resolves symbolic targets at injection. Random ones are members, preferably up: a dead one tests nothing."""
+"""Resolves a fault's symbolic target to concrete nodes at injection time.
+
+Random choices include only current cluster members and prefer running ones, since a fault on a dead node tests
+nothing.
+"""
 
 from __future__ import annotations
 

@@ -14,7 +14,10 @@ MILLION = 1_000_000
 
 
 class Clock:
-    """A node's wall and monotonic clocks in ns, with an injectable offset. Both run ``rate_ppm`` faster than real."""
+    """A node's wall and monotonic clocks in integer ns, with injectable offset and drift.
+
+    ``rate_ppm``: how much faster than real time both run, in parts per million.
+    """
 
     __slots__ = ("_mono_at", "_real_at", "offset_ns", "rate_ppm")
 

@@ -60,7 +60,10 @@ class Receive(msgspec.Struct, frozen=True, gc=False):
 
 
 class Request(msgspec.Struct, frozen=True, gc=False):
-    """A client's request with a Maelstrom ``body``. A retry, at any node, repeats ``(client, msg_id)``."""
+    """A client's request. ``(client, msg_id)`` identifies it: a retry repeats both, at any node.
+
+    ``body`` is the body of Maelstrom's protocol: a dict with ``type`` and that type's fields.
+    """
 
     client: str
     msg_id: int

@@ -274,7 +274,10 @@ def _improvise(liar: Liar, word: Word) -> list[Effect]:
 
 
 def censors(liar: Liar, client: str) -> bool:
-    """Return whether this client is censored, as every second new one is, and count that in ``liar.lies``."""
+    """Return whether the Byzantine node censors this client, and if so increment ``liar.lies``.
+
+    Every second client is censored, in order of first appearance.
+    """
     censored: bool = liar.memory.setdefault(client, len(liar.memory) % 2 == 0)
     liar.lies += censored
     return censored

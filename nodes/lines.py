@@ -16,7 +16,10 @@ class LineParser:
         self._skipping = False
 
     def feed(self, data: bytes) -> Sequence[bytes | None]:
-        """Return the lines that ``data`` completes, without newlines. An overlong one gives one None, at once."""
+        """Return the lines that ``data`` completes, without newlines.
+
+        A line longer than the limit yields one None as soon as that is known, and the rest of it is skipped.
+        """
         if self._skipping:
             _, newline, data = data.partition(b"\n")
             self._skipping = not newline

@@ -16,7 +16,10 @@ LASTS_MS = 3_600_000
 
 
 class Sessions(Table[str, tuple[int, dict[str, Any], int]]):
-    """Each client's last (msg_id, reply, time in ms), oldest first. ``now``: the last applied entry's timestamp."""
+    """A map from each client to its last executed request: (msg_id, reply, time in ms), least recent first.
+
+    ``now`` is the timestamp of the last applied log entry.
+    """
 
     __slots__ = ("_lasts_ms", "_swept", "now")
 

@@ -20,7 +20,10 @@ _decode = msgspec.msgpack.Decoder(list[tuple[int, Items]]).decode
 
 
 class Table(dict[K, V], Generic[K, V]):
-    """A dict with copy-on-write snapshots. Use only assignment, ``remove`` and ``put``; never mutate a value."""
+    """A dict with copy-on-write snapshots.
+
+    Modify it only through ``table[key] = value``, ``remove`` and ``put``, and never mutate a value in place.
+    """
 
     __slots__ = ("_readers",)
 

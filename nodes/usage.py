@@ -1,4 +1,7 @@
-"""Measures memory, log and network use for ``usage`` events: once a second, less often as state and uptime grow."""
+"""Measures a node's memory, log and network use for the ``usage`` trace event (docs/formats.md).
+
+The event is emitted about once a second, and less often as the node's state and uptime grow.
+"""
 
 from __future__ import annotations
 

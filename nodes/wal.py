@@ -263,7 +263,11 @@ class Wal:
             self._first_is_empty = True
 
     def _empty_first(self) -> None:
-        """Truncate the first segment to its header, which stops older releases from starting with an empty log."""
+        """Truncate the first log segment to its header.
+
+        The header makes older Splitbrain releases refuse to start. Without the file, they would start with an empty
+        log.
+        """
         name = self._name + ".tmp"
         self._files.append(name, header(VERSION, SECTOR | FOLLOWED).ljust(SECTOR, b"\0"))
         self._files.fdatasync(name)

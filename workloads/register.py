@@ -29,7 +29,10 @@ OPTIONS = (
 
 
 class Mix(msgspec.Struct, frozen=True):
-    """Generates reads, writes and cas. ``seen``: each key's last observed value or None; ``fresh``: a new one."""
+    """The generator of reads, writes and compare-and-sets.
+
+    ``seen[i]`` is the last value observed for ``keys.keys[i]``, or None. ``fresh`` is the next unused value.
+    """
 
     keys: Keys
     seen: tuple[Any, ...]

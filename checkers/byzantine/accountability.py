@@ -154,7 +154,10 @@ class Accountability(HonestChecker):
         return result
 
     def _authentic(self, chain: Chain, height: int, heard: Heard) -> list[Statement]:
-        """Return the statements in ``heard`` with a valid signature or in their signer's trace; report the rest."""
+        """Return the authentic statements in ``heard``, and report the others as forged.
+
+        A statement is authentic if its signature is valid or it appears in its signer's own trace.
+        """
         sound = []
         for stmt, by in heard.items():
             if (stmt.by in by and stmt.by in chain.keys) or chain.signed(stmt):
@@ -182,7 +185,11 @@ class Accountability(HonestChecker):
         )
 
     def _check_valid_rounds(self, height: int, heard: Heard, least: int) -> None:
-        """Report prevotes that claim an earlier quorum for their value, which fewer than ``least`` prevoted."""
+        """Report prevotes that rely on a quorum that never existed.
+
+        Such a prevote claims that a quorum prevoted the same value in an earlier round, but fewer than ``least``
+        members really did.
+        """
         for stmt, by in heard.items():
             if stmt.kind != "prevote" or stmt.valid_round < 0 or stmt.by not in by:
                 continue

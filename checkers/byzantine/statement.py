@@ -28,7 +28,11 @@ Offence = Literal["equivocation", "amnesia"]
 
 
 class Statement(msgspec.Struct, frozen=True, gc=False):
-    """A signed statement: ``value`` is a batch's hash (None: nil), ``valid_round`` its earlier quorum's or -1."""
+    """A signed statement of the member ``by``.
+
+    ``value`` is the hash of a batch of requests, or None for nil. ``valid_round`` is the earlier round in which a
+    quorum prevoted the value, or -1.
+    """
 
     by: str
     kind: Kind

@@ -65,7 +65,10 @@ class _Read(msgspec.Struct, eq=False):
 
 
 class Sums(msgspec.Struct, frozen=True):
-    """All subset sums of some additions. Bit i of ``bits`` means ``low + i``; 0 (range too wide) allows every sum."""
+    """The sums of all subsets of some additions. Bit i of ``bits`` stands for the sum ``low + i``.
+
+    ``bits`` is 0 if the range was too wide; then every number in the range counts as possible.
+    """
 
     low: int = 0
     high: int = 0

@@ -190,7 +190,10 @@ class Kafka(Running):
                     self._report_aborted_read(log, send, seen)
 
     def _defer_indeterminate_sends(self, invoke: Op, op: Op) -> None:
-        """Remember an indeterminate operation's sends with known offsets. Polling one makes all successful."""
+        """Remember the sends of an operation with an unknown outcome, if their offsets are known.
+
+        They are treated as successful once any message of that operation is polled.
+        """
         sent = indeterminate_sends(invoke, op)
         if not sent:
             return

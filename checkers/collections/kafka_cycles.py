@@ -72,7 +72,11 @@ class Cycle(NamedTuple):
 
 
 class Precedence:
-    """A graph in which a poll depends on its messages' sends and, with ``ww``, a send on its log's previous one."""
+    """The dependency graph of send and poll operations.
+
+    A poll depends on the send of each message that it returns. If ``ww`` is true, a send also depends on the send of
+    the previous message in the same log.
+    """
 
     def __init__(self, *, ww: bool) -> None:
         self._ww = ww

@@ -250,7 +250,10 @@ class TotalQueue(Queue):
         self._crashed_take = self.option("crashed_take")
 
     def _missing(self, queue: _Queue) -> tuple[list[_Value], Op | None]:
-        """Return the lost values (none if indeterminate dequeues explain all), and the op that found none left."""
+        """Return the lost values, and the operation that found the queue empty.
+
+        Nothing counts as lost if dequeues with an unknown outcome could account for all missing values.
+        """
         if self._at_end:
             until, empty = self.position, None
         elif queue.empty is None or not self._drained:

@@ -161,7 +161,9 @@ class Sets:
         return found
 
     def lacking(self, known: Int64) -> Int64:
-        """Count, for each element, the nodes whose final read lacks it although it began after ``known``."""
+        """Count, for each element, the nodes whose final read lacks it although it was added before that read
+        began.
+        """
         lacking = np.zeros(len(self.key), np.int64)
         by_key = np.argsort(self.key, kind="stable")
         bounds = np.searchsorted(self.key[by_key], np.arange(len(self.names) + 1))

@@ -53,7 +53,11 @@ class _Lease(msgspec.Struct, gc=False):
 
 
 class _Binding(msgspec.Struct, eq=False):
-    """A value that expires with ``lease``. ``done``: its write's success (at position ``end``), else invocation."""
+    """A written value that expires together with ``lease``.
+
+    ``done`` is the write's completion, or its invocation until the write succeeds. ``end`` is the completion's
+    position in the history.
+    """
 
     value: Hashable
     lease: _Lease

@@ -169,7 +169,10 @@ class Plan:
         return found
 
     def may_stop(self, name: Hashable, *, by_reuse: bool = True) -> bool:
-        """Return whether a task or dependency is cancelled, hits a limit or (``by_reuse``) may share its name."""
+        """Return whether a task may never get a result, because it or a dependency is cancelled or hits a limit.
+
+        With ``by_reuse``, a name that may stand for two tasks counts too.
+        """
         todo, seen = [name], {name}
         while todo:
             task = self[name := todo.pop()]

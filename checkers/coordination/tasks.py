@@ -65,7 +65,11 @@ BACKOFF_GROWTH = 64
 
 
 class _Claim(msgspec.Struct, eq=False):
-    """A claim that succeeded at position ``end``. ``begin`` and ``lease`` (ns) are those of its latest renewal."""
+    """A successful claim of a task.
+
+    ``end`` is the history position of its completion. ``begin`` is the time of the claim or its latest renewal, and
+    ``lease`` the duration requested then, both in ns.
+    """
 
     token: int
     invoke: Op

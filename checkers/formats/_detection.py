@@ -40,7 +40,11 @@ def _etcd(head: bytes) -> bool:
 
 
 def _elle_json(head: bytes) -> bool:
-    """Recognise elle-cli's JSON: an array of objects, a multi-line object, or an op without a standard field."""
+    """Return whether the file looks like elle-cli's JSON.
+
+    Such a file starts with an array of objects, a multi-line object, or an op that lacks one of the fields ``index``,
+    ``time``, ``process`` and ``f``.
+    """
     if _LIST.match(head):
         return True
     line = head.lstrip().split(b"\n", 1)[0]

@@ -131,7 +131,10 @@ class Fields:
                 self.passed[name] = []
 
     def is_marker(self, form: Any, *, is_first: bool) -> bool:
-        """Count and recognize markers such as ``{"stage": "repair"}``. A non-Jepsen one sets ``is_foreign``."""
+        """Return whether a record is a marker between ops, such as ``{"stage": "repair"}``, and count it.
+
+        Sets ``is_foreign`` if it shows that the file is not in Jepsen's layout.
+        """
         if not isinstance(form, dict):
             return False
         found = {self.named.get(name, name): item for name, item in form.items()}

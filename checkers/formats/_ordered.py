@@ -66,7 +66,11 @@ def _has_usable_times(history: History) -> bool:
 
 
 def _check_processes(history: History, path: Path) -> None:
-    """Raise MalformedHistoryError if a process's time jumps back too far for a clock step: two clients share it."""
+    """Raise MalformedHistoryError if a process's timestamps jump far back, which suggests that two clients share its
+    id.
+
+    Small backward steps are accepted as clock adjustments.
+    """
     order = np.argsort(history.process, kind="stable")
     process, time = history.process[order], history.time[order]
     elapsed = time - history.time.min()

@@ -100,7 +100,10 @@ class Allowance:
         self._explored = 0
 
     def look(self, explored: int, held: int) -> int:
-        """Charge total states and bytes. Return the states allowed until next time, or raise BudgetExceededError."""
+        """Charge the budget for a search that has visited ``explored`` states in total and uses ``held`` bytes.
+
+        Returns how many more states it may visit before calling again. Raises BudgetExceededError.
+        """
         budget = self._budget
         if self.search is not None:
             key = self.search.current

@@ -14,7 +14,10 @@ EFFORT = 3_000_000
 
 
 def first_impossible(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> int:
-    """Return the first completion's position that breaks linearizability, or the best bound up to ``position``."""
+    """Return the position of the earliest completion at which the history stops being linearizable.
+
+    ``position`` is a known upper bound. If the budget runs out, the best bound so far is returned.
+    """
     if engine.exact:
         return position
     ends = np.sort(objects.end[objects.end != CRASHED])

@@ -54,7 +54,12 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 
 
 def states_before(objects: Objects, model: Model, position: int, budget: Budget) -> list[Any]:
-    """Return a key's possible states before its first violation, if at ``position``. Raises BudgetExceededError."""
+    """Return the states that a single key may have had just before its first linearizability violation.
+
+    Returns [] if that violation is not at ``position``.
+
+    Raises BudgetExceededError.
+    """
     found, steps, kinds = _loaded(objects, model, budget)
     count = int(np.searchsorted(objects.begin, position))
     found.reads = view(steps.reads(model))

@@ -13,7 +13,10 @@ NAMES = ("register", "cas-register", "kv")
 
 
 def prefilled(model: Model) -> Model:
-    """Return a register model whose initial values, or absence, are fixed by first use. Else raises ModelError."""
+    """Return a copy of a model of registers in which each register begins with some value, or with none.
+
+    The first operation that depends on the value fixes it. Raises ModelError for any other model.
+    """
     roles = model.roles
     if model.name not in NAMES or roles is None:
         raise ModelError(

@@ -9,13 +9,18 @@ from typing import Any
 from checkers.models.model import INCONSISTENT, Model, ModelError, freeze
 
 PREVIOUS, NEW, SUCCESS, IGNORED = MEANINGS = ("previous", "new", "success", "ignored")
-"""What an update may return. ``success`` (a boolean, 1 or 0): a cas found its value, or another update any value."""
+"""What an update may return. ``success`` is true or false (1 or 0): whether a cas found the value that it expected,
+or whether another update found any value.
+"""
 
 _TRUTHS = {freeze(True): True, freeze(False): False, 1: True, 0: False}
 
 
 def returning(model: Model, returns: Mapping[str, str]) -> Model:
-    """Return ``model``, also checking results by ``returns`` (update -> ``MEANINGS``). Raises ModelError."""
+    """Return a copy of ``model`` that also checks what updates return. ``returns`` maps functions to ``MEANINGS``.
+
+    Raises ModelError for a function that is not an update of the model.
+    """
     checked = {f: meaning for f, meaning in returns.items() if meaning != IGNORED}
     for f in checked:
         if f in model.reads or (model.functions and f not in model.functions):

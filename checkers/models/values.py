@@ -271,7 +271,10 @@ COUNTER = tabled(
 
 
 def _changes(completed: Any, invoked: Any, change: bool) -> bool:
-    """Return whether an add's or remove's result, if a boolean and no echo, agrees with the set's ``change``."""
+    """Return whether the result of an add or remove agrees with ``change``, which says whether the set changed.
+
+    Only a boolean result that is not an echo of the argument is checked.
+    """
     says = isinstance(completed, tuple) and completed[:1] == ("bool",) and completed != invoked
     return not says or completed[1] == change
 

@@ -52,7 +52,10 @@ def _stalled(state: State, detail: State) -> bool:  # noqa: ARG001  all predicat
 
 
 def _clock_moved(state: State, detail: State) -> bool:
-    """Return whether the offset or rate changed by a thousandth of the requested change (at all, if unrecorded)."""
+    """Return whether the clock's offset or rate changed by at least a thousandth of the requested change.
+
+    If no requested change is recorded, any change counts.
+    """
     for reading in ("offset_ns", "rate_ppm"):
         after, before = state.get(reading), state.get(f"{reading}_before")
         if type(after) is not int or type(before) is not int or after == before:
@@ -66,7 +69,9 @@ def _clock_moved(state: State, detail: State) -> bool:
 
 
 def _disk_failed(state: State, detail: State) -> bool:
-    """Return whether a node restarted on damaged data, an access failed, or syncs took half the requested delay."""
+    """Return whether a disk fault had an effect: the node restarted on damaged data, a disk access was rejected, or
+    syncs slowed down by at least half of the requested delay.
+    """
     if "damaged" in state:
         before, after = state.get("incarnation_before"), state.get("incarnation_after")
         return (

@@ -1,4 +1,8 @@
-"""The checker ``well-formed``: rules that all others rely on. A breach blames no system, so it gives unknown."""
+"""Is this a well-formed history? ("well-formed")
+
+All other checkers rely on these rules. A history that breaks one says nothing about the system that made it, so the
+verdict is unknown, never invalid.
+"""
 
 from __future__ import annotations
 
@@ -65,7 +69,9 @@ def _violations(history: Sequence[Op], *, whole: bool) -> Iterator[Anomaly]:
 
 
 class _Clients:
-    """Validates client ops. ``open``: pending invocations by process; ``retired``: barred by an unknown outcome."""
+    """A validator of client ops. ``open`` maps each process to its pending invocation; ``retired`` holds the
+    processes that had an unknown outcome and must not invoke again.
+    """
 
     def __init__(self) -> None:
         self.open: dict[int | str, Op] = {}

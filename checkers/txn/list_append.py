@@ -183,7 +183,11 @@ class NonCycleAnomalies:
             self.out.report("future-read", [self._txn(m)], sentence, key)
 
     def _contradicted(self) -> dict[int, int]:
-        """Return {append: read} for reads that contradict earlier steps and show their own later append."""
+        """Find reads that contradict their transaction's earlier steps and also contain an element that it appends
+        later.
+
+        Returns {append: read}, both as micro-operation indexes.
+        """
         micro, found = self.micro, self.found
         early: dict[int, int] = {}
         reads = np.flatnonzero((found.base == CONTRADICTS) & (found.ambiguous[micro.key] < 0))

@@ -158,7 +158,10 @@ def versions(micro: Micro, *, contradictions: bool = False, dirty: bool = False)
 def _observed(
     micro: Micro, places: Int64, words: Int64, elements: Int64
 ) -> tuple[Int32, Int8, Int32, Int8, Int32, Int32]:
-    """Check reads against their transactions' earlier steps, and find each key's longest, for ``Lists``."""
+    """Check each read against the earlier steps of its own transaction, and find the longest read of each key.
+
+    Returns the ``Lists`` fields (base, later, updates, updated, previous, top).
+    """
     m = len(micro.f)
     base, updates, previous = np.empty(m, np.int32), np.empty(m, np.int32), np.empty(m, np.int32)
     later, updated, top = np.zeros(m, np.uint8), np.zeros(m, np.uint8), scratch(micro.keys)
@@ -172,7 +175,10 @@ def _observed(
 def _ordered(
     micro: Micro, places: Int64, words: Int64, elements: Int64, top: Int32
 ) -> tuple[Int32, Int32, Int64, Int32, Int64]:
-    """Order each key's appends as in its longest read, ``top[key]``. Return the fields of ``Lists``."""
+    """Order each key's appends as they appear in its longest read, ``top[key]``.
+
+    Returns the ``Lists`` fields (table, ambiguous, offsets, writers, position).
+    """
     hashed, ambiguous = table(int(np.count_nonzero(micro.f == APPEND))), scratch(micro.keys)
     aborted = (micro.outcome == FAIL).astype(np.uint8)
     kernel.index(*map(view, (micro.txn, micro.f, micro.key, words, aborted, hashed, ambiguous)))

@@ -144,7 +144,10 @@ class Past(NamedTuple):
 
 
 def pairs(find: Callable[[Int32, Int64], int]) -> tuple[Int32, Int64]:
-    """Return two arrays filled by ``find(writers, reads)``, first called with empty ones to return their size."""
+    """Allocate two arrays, have ``find(writers, reads)`` fill them, and return them.
+
+    ``find`` must return the number of entries that it needs. It is first called with empty arrays to get that number.
+    """
     count = find(np.empty(0, np.int32), np.empty(0, np.int64))
     writer, read = np.empty(count, np.int32), np.empty(count, np.int64)
     find(writer, read)

@@ -35,7 +35,9 @@ WORK_MAX = 1_000_000
 MISSED_MAX = 100_000
 """the search gives up once it has added more edges than this"""
 NAMES = ("G2-item", "G-single")
-"""The anomaly gets the first name that the model forbids. Every version order has such a cycle, or implies one."""
+"""The anomaly gets the first of these names that the model forbids. Every order of the versions has a cycle of that
+kind, or of one that implies it.
+"""
 
 
 class Read(NamedTuple):

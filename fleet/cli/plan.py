@@ -38,7 +38,10 @@ def read_plan(command: str, paths: list[Path], after: list[str], settings: Setti
 
 
 def add_plan(fleet: Fleet, plan: list[Task], *, update: bool, dry_run: bool) -> None:
-    """Add a plan's new tasks at once, then ``update`` the rest. Raises UsageError with all mistakes beforehand."""
+    """Add the new tasks of a plan in one step and, with ``update``, then edit those that differ.
+
+    Raises UsageError with all mistakes of the plan before it changes anything.
+    """
     malformed = [mistake for task in plan for mistake in _malformed(task)]
     if not (malformed or update or dry_run):
         try:

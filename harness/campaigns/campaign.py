@@ -311,7 +311,9 @@ def _signs_of(spec: RunSpec) -> list[str]:
 
 
 def _with_thresholds(gate: Gate, spec: RunSpec) -> RunSpec:
-    """Add the campaign's thresholds (``gate``) to the run's checker options, which take precedence."""
+    """Add the campaign's pass thresholds (``gate``) to the run's checker options. Options set on the run take
+    precedence.
+    """
     limits = {name: limit for name in LIMITS if (limit := getattr(gate, name)) is not None}
     own = spec.options.get("checker", {})
     if not limits or not isinstance(own, dict):

@@ -20,7 +20,10 @@ def odds(runs: Iterable[Entry]) -> str:
 
 
 def said(failed: int, judged: int) -> str:
-    """Format ``0 of 500 failed: below 0.6 % with 95 % confidence``; after failures, only up to ``USEFUL_BOUND``."""
+    """Format a failure count and rate bound, e.g. ``0 of 500 failed: below 0.6 % with 95 % confidence``.
+
+    The bound is omitted if there were failures and it exceeds ``USEFUL_BOUND``.
+    """
     if not judged:
         return ""
     counted, most = f"{failed:,} of {judged:,} failed", bound(failed, judged)

@@ -119,7 +119,11 @@ def _list(v: Any) -> list[Any]:
 
 
 def _expected(run: dict[str, Any], caught: AbstractSet[Any]) -> bool:
-    """Return whether the verdict was expected, as any is in a ``caught`` cell, where some seed found the bug."""
+    """Return whether a run had the expected verdict.
+
+    ``caught`` holds the cells (configurations run with several seeds) in which some seed detected the planted bug.
+    All runs of such a cell count as expected.
+    """
     if run.get("failed"):
         return False
     return run.get("cell") in caught if run.get("expect") == "invalid" else run.get("verdict") == "valid"
@@ -223,7 +227,10 @@ def _cells(
 def _failures(
     runs: Sequence[dict[str, Any]], folder: Path, caught: AbstractSet[Any], short: dict[str, int]
 ) -> list[dict[str, str]]:
-    """Return a row per anomaly type of unexpected failures. ``runs`` has only a few of the ``short`` failed runs."""
+    """Group unexpected failures by anomaly type, and return a table row for each group.
+
+    ``short`` counts the failed short runs, of which ``runs`` has only the first few.
+    """
     kinds: dict[str, list[dict[str, Any]]] = {}
     for run in runs:
         if run.get("verdict") == "invalid" and not _expected(run, caught):

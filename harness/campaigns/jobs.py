@@ -255,7 +255,10 @@ class Place(Protocol):
         """Submit a job to a worker."""
 
     def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
-        """Return a job's outcome, with files in ``job.folder``. Raises DiedError (worker) or UsageError (pool)."""
+        """Return the outcome of a finished job, making sure that its files are in ``job.folder``.
+
+        Raises DiedError if the worker died, and UsageError if the pool has become unusable.
+        """
 
 
 class Nearest:

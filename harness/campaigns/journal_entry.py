@@ -185,7 +185,10 @@ def convergence_s(results: Sequence[Result]) -> float | None:
 
 
 def recovery_s(results: Sequence[Result]) -> float | None:
-    """Return the longest time from a fault's end to the next success, ignoring spans that overlap other faults."""
+    """Return the longest time, in seconds, from the end of a fault to the next successful operation.
+
+    Intervals that overlap another fault are ignored.
+    """
     found = next((r for r in results if r.checker == "availability"), None)
     rows: list[dict[str, Any]] = found.coverage.get("faults", []) if found else []
     worst: float | None = None

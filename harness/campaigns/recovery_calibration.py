@@ -33,7 +33,8 @@ RATE = 30.0
 CALM_MS = 3_000
 MOMENT_MS = 200
 LEAST_S = 0.5
-"""The shortest recovery time to plan with: real members would not serve again before a shorter fault ends."""
+"""The shortest recovery time to plan with. Real members need this long to start again, and a shorter fault would end
+before they serve."""
 
 Key = tuple[str, str | None, str, int, bytes]
 
@@ -144,7 +145,10 @@ def in_words(found: Recovery) -> list[str]:
 
 
 def _simulated_s(subject: Subject) -> float | None:
-    """Return the longest simulated outage (s) after a leader's kill, its isolation and a full restart, or None."""
+    """Return the longest outage in a simulated run, in seconds; None on failure.
+
+    The run kills the leader (or a random node), then isolates the leader, then restarts all nodes at once.
+    """
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     able = environment_of(subject).faults(subject)

@@ -1,4 +1,7 @@
-"""Diagnose a missed write by its fate, if it was never safe. The node read is innocent: the write was gone."""
+"""Diagnose a read that missed a write by what happened to the write, if the record shows that it was never safe.
+
+The node that served such a read is innocent: the write was gone before the read began.
+"""
 
 from __future__ import annotations
 

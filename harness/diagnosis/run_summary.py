@@ -16,7 +16,10 @@ MORE = " \u2026"
 
 
 def why(results: Sequence[Result], verdict: Verdict) -> str:
-    """Explain a verdict by the worst anomaly or a checker's reason. If valid, warn only of no leader change."""
+    """Explain a run's verdict briefly: by its worst anomaly, or else by the reason that a checker gave.
+
+    For a valid run, return either "" or a warning that the run tested no leader change.
+    """
     if verdict == "invalid" and (found := worst_first(results)):
         result, worst = found[0]
         damage = declared.meaning(declared.anomaly_type(result, worst.type), worst)

@@ -46,7 +46,9 @@ class Entry(msgspec.Struct, array_like=True, gc=False):
     start: Start
     runs: int = 1
     used: bool = False
-    """whether ``start`` has had its turn, and yields to any run that gets here, not only a much shorter one"""
+    """whether ``start`` has had its turn, and so gives way to the next run that reaches the situation. It
+    always gives way to a much shorter one.
+    """
 
 
 class Table:

@@ -32,7 +32,9 @@ READ_PERCENT = "read_percent"
 SLOWER = (4, 8)
 """how many times slower than the timeouts assume the network may be, if the protocol's timeouts grow"""
 LATE_RECOVERY_S, LATE_NODES, LATE_PAUSE = 2.0, 4, 10
-"""a run of late messages: the longest recovery time that keeps it cheap, its nodes, recovery times per request"""
+"""a run in which every message is late: the longest recovery time that keeps it cheap, its nodes, and the recovery
+times between two requests
+"""
 ROUNDS = 3
 """Clients of such a protocol wait this many recovery times, as a request may need several rounds that time out."""
 OPERATOR = ("request:hand-over", "step:shutdown")

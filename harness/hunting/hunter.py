@@ -80,7 +80,10 @@ class Bounds(msgspec.Struct, frozen=True):
 
 
 class Hunter(CampaignRunner):
-    """Runs random runs with consecutive seeds from ``seed``, except for the settings that the user ``stated``."""
+    """A campaign runner that generates random runs with consecutive seeds, starting at ``seed``.
+
+    ``stated`` names the settings that the user fixed, which are not randomized.
+    """
 
     def __init__(
         self,

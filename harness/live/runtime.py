@@ -138,7 +138,9 @@ class LiveRuntime:
                 asked.reply.set_result(dict(body))
 
     def in_progress(self, node: str, client: str, msg_id: int) -> bool:
-        """Return whether a pending request can still get a reply after its node has exited."""
+        """Return whether a pending request can still get a reply after its node has exited. False unless
+        overridden.
+        """
         del node, client, msg_id
         return False
 

@@ -48,7 +48,10 @@ def opened(root: Path, path: Path) -> BinaryIO | None:
 
 
 def is_ours(root: Path, folder: Path) -> bool:
-    """Return whether the harness made this run or campaign folder. None that a tested system can write counts."""
+    """Return whether ``folder`` is a run or campaign folder created by the harness.
+
+    Folders that the system under test or its clients can write to are untrusted and never qualify.
+    """
     if not any((folder / name).is_file() for name in (RUN_FILE, CAMPAIGN_FILE)):
         return False
     return {"nodes", "histories"}.isdisjoint(folder.relative_to(root.resolve()).parts[2:])

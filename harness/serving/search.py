@@ -83,7 +83,11 @@ def _fits(row: Row, query: Query) -> bool:
 
 
 def _closest(there: Sequence[Row], rows: Sequence[Row], wanted: Sequence[str]) -> list[Row]:
-    """Return the rows that best match ``wanted``, by the words' rarity in ``there``. Words in over half count 0."""
+    """Return the rows that best match the search words in ``wanted``.
+
+    Words are weighted by their rarity in ``there``, the list of all rows. Words found in over half of them are
+    ignored.
+    """
     counts = {word: sum(word in row.text for row in there) for word in wanted}
     weights = {word: 1 / count for word, count in counts.items() if 0 < count <= len(there) / 2}
     scores = [sum(weight for word, weight in weights.items() if word in row.text) for row in rows]

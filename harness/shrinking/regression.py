@@ -24,7 +24,10 @@ def test_{name}() -> None:
 
 
 def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
-    """Return a pytest module that asserts ``spec`` shows no ``sign`` in ``repeats`` runs: real ones may not fail."""
+    """Return the source of a pytest module that runs ``spec`` and asserts that the anomaly ``sign`` does not occur.
+
+    The test runs it ``repeats`` times, because a real cluster may not fail every time.
+    """
     defaults = msgspec.to_builtins(RunSpec())
     given = {name: value for name, value in msgspec.to_builtins(spec).items() if value != defaults[name]}
     given.pop("name", None)

@@ -89,7 +89,10 @@ def never() -> bool:
 
 
 class Search:
-    """Runs candidates, ``jobs`` at a time, and returns the first that fails; None after ``tries`` or ``ends()``."""
+    """A callable that executes candidate runs, ``jobs`` at a time, and returns the first that fails.
+
+    It always returns None after ``tries`` runs in total, or once ``ends()`` returns true.
+    """
 
     def __init__(
         self,

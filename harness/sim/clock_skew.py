@@ -37,7 +37,11 @@ class SimClock:
         self.offset_ns, self.rate_ppm = offset_ns, rate_ppm
 
     def to_world(self, duration_ns: int) -> int:
-        """Convert a duration to simulation time. A positive one stays positive, or a timer could spin forever."""
+        """Convert a duration on this drifting clock to simulation time.
+
+        A positive duration never rounds down to 0. Otherwise a timer with 1 ns left could be rescheduled forever
+        without time advancing.
+        """
         if not self.rate_ppm or not duration_ns:
             return duration_ns
         return max(1, duration_ns * MILLION // (MILLION + self.rate_ppm))

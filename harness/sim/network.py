@@ -129,7 +129,11 @@ class ActiveFaults:
 
 
 class SimLink:
-    """A directed link to ``deliver(src, message)``, with its ``sender``'s shared counters and a ``stream`` name."""
+    """A directed link.
+
+    ``deliver(src, message)`` hands a frame to the receiving node. ``sender`` holds the counters shared by all
+    links of the sending node. ``stream`` names the link's random streams.
+    """
 
     __slots__ = (
         "_exponential",

@@ -1,4 +1,7 @@
-"""A PySyncObj member that serves its dict as JSON lines over TCP. Run as a file, where only PySyncObj may exist."""
+"""A member of a PySyncObj cluster: serves its replicated dict as JSON lines over TCP. Run as a file.
+
+It imports nothing of the project, as its interpreter has PySyncObj and may have nothing else.
+"""
 
 from __future__ import annotations
 

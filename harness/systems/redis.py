@@ -84,7 +84,10 @@ class RedisClient:
         return str(found[0].decode())
 
     async def speed_up_discovery(self) -> None:
-        """Poll for replicas every second, not ten (Redis 7), lest a failover begin without them and abort."""
+        """Have the sentinel ask servers for their replicas every second instead of every ten (Redis 7).
+
+        Otherwise a sentinel may begin a failover before it knows the replicas, and has to abort it.
+        """
         if not self._discovery_sped_up:
             with suppress(RespError):  # Redis 6 and earlier lack this command
                 await self.sentinel.command("SENTINEL", "DEBUG", "INFO-PERIOD", INFO_MS)
@@ -207,7 +210,10 @@ class Redis(Adapter):
                 raise ValueError(f"{key}: expected a number of milliseconds, got {value!r}")
 
     def command(self, place: Place) -> list[str]:
-        """Return the command for server and sentinel in one group. Both rewrite their configs, so write them once."""
+        """Return the command that starts server and sentinel in one process group.
+
+        Both programs rewrite their configuration files while they run, so only the first start writes these files.
+        """
         first = next(iter(place.addresses.values()))
         server, sentinel = place.folder / "server.conf", place.folder / "sentinel.conf"
         replicaof = "" if place.first else f"replicaof {first} {PORT}"

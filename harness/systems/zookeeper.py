@@ -158,7 +158,11 @@ class ZooClient:
         return {}
 
     async def _put(self, session: Session, key: str, data: bytes) -> None:
-        """Write or create a znode in up to three requests, each sent only if the one before had no effect."""
+        """Write a znode, or create it if it does not exist.
+
+        This takes up to three requests. Each of them is sent only if the one before had no effect, so nothing is
+        written twice.
+        """
         try:
             await session.set(key, data, -1)
         except ZooError as e:

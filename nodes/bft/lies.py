@@ -34,7 +34,10 @@ PERSISTS = 4
 
 
 def other(batch: Batch) -> Batch:
-    """Return another valid batch to equivocate with, less its last request: adding needs a client's signature."""
+    """Return a different valid batch to equivocate with, by dropping the last request.
+
+    Adding a request instead would need a client's signature.
+    """
     return batch[:-1]
 
 

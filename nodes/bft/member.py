@@ -42,7 +42,9 @@ UNWRITABLE = (TypeError, ValueError, OverflowError, RecursionError)
 
 
 class Member:
-    """Verifies ``core``'s incoming messages and signs its outgoing ones. A Byzantine ``core`` is a ``Liar``."""
+    """A wrapper around ``core`` that verifies incoming signatures and signs outgoing messages. To make the member
+    Byzantine, the harness wraps ``core`` in a ``Liar``.
+    """
 
     protocol = Tendermint
     vote_log = VoteLog

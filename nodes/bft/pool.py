@@ -43,7 +43,10 @@ _encode = msgspec.json.Encoder().encode
 
 
 def is_admissible(command: Command) -> bool:
-    """Return whether a host would pass this request to its core. Others failed definitely, so must never execute."""
+    """Return whether a host would have passed this request to its core.
+
+    Hosts answer any other with a definite error, so a Byzantine node must not get it executed by passing it on.
+    """
     body = command.body
     sent = {**body, "signature": command.signature.removeprefix(REFUSAL)}
     return "msg_id" not in body and "signature" not in body and rejection(command.client, sent) is None

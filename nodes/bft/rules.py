@@ -65,7 +65,9 @@ class Rules:
         self.backlog = Backlog()
         self.token = 0
         self.carried = 0
-        """rounds lost at earlier heights while the oldest request waited; they lengthen propose and prevote"""
+        """the rounds that timed out here at earlier heights, while the oldest waiting request was not decided;
+        the propose and prevote timeouts grow by them
+        """
         self.role = ""
         self._out: list[Effect] = []
         self._reset()
@@ -120,7 +122,10 @@ class Rules:
         return any(s.by == new.by for s in self.tally.said(new.round, new.kind))
 
     def _shares_locks(self) -> bool:
-        """Return whether to send peers the lock's quorum, which they need to accept it. False only in a bug."""
+        """Return whether to send peers the prevote quorum that justifies this member's lock.
+
+        Always true, except in a planted bug: peers need that quorum to accept a new proposal of the locked value.
+        """
         return True
 
     # --- consensus rules: each returns whether it fired ---------------------------------------------------
@@ -318,7 +323,9 @@ class Rules:
         return self.round == 0 or (self.height + self.round) % 2 == 0
 
     def _has_work(self) -> bool:
-        """Return whether a request is pending, or f+1 members are active at this height."""
+        """Return whether there is something to decide: a request is pending, or f+1 members are active at this
+        height.
+        """
         return len(self.speakers) > self.liars_max or len(self.pool) > 0
 
     def _waiting_max(self) -> int:

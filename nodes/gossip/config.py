@@ -48,7 +48,9 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     reap_after_s: Annotated[int, msgspec.Meta(ge=1)] = 86_400
     """a member that has been dead for this long counts as removed; Serf's default"""
     clock_off_max_ms: Millis = 500
-    """a member whose clock is further than this from most others' stamps with their time; CockroachDB's default"""
+    """a member whose clock differs from most others' by more than this orders its writes by their time instead;
+    CockroachDB's default
+    """
     message_bytes_max: Bytes = 1 << 14
     """the most bytes of gossip in one message; above memberlist's 1400, as it need not fit a UDP datagram"""
     early_updates_max: Limit = 1000
@@ -68,7 +70,9 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     tags: dict[str, str] = {}
     """name -> text: facts about this member that it tells all others"""
     discover: bool = False
-    """whether to accept nodes outside the address book and spread addresses, so that a new node needs only one"""
+    """whether to accept nodes that are not in the address book, and to spread addresses, so that a new node needs
+    that of only one other
+    """
 
     def __post_init__(self) -> None:
         if self.probe_timeout_ms >= self.probe_interval_ms:

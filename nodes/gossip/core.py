@@ -194,7 +194,10 @@ class Gossip:
         self.replica.begin(born.origin, syncing=born.syncing)
 
     def _tick(self, timer: str, interval_ns: int, *, first: bool = False) -> None:
-        """Set ``timer`` to ``interval_ns``: a random part if ``first``, the next multiple if ``config.aligned``."""
+        """Set ``timer`` to fire after ``interval_ns`` or, if ``first``, at a random time within that interval.
+
+        With ``config.aligned``, all members' timers fire at multiples of the interval instead.
+        """
         if self.config.aligned:
             self.out.timer(timer, interval_ns - self._now.monotonic_ns % interval_ns)
         else:

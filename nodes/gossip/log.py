@@ -311,7 +311,9 @@ class Log:
 
     @property
     def collectable(self) -> bool:
-        """Whether the log has a tombstone that is not its writer's latest update. Only those are collected."""
+        """Whether the log has a tombstone that is not its writer's latest update. Only such tombstones are ever
+        garbage-collected.
+        """
         return any(seq < self.have[origin] for origin, seq in self._tombstones)
 
     def is_tombstone(self, dot: Dot) -> bool:
@@ -471,7 +473,10 @@ class Log:
         )
 
     def whole(self, updates: Iterable[Update]) -> list[Update]:
-        """Return these updates and their atomic groups by id, in current copies: collection may change metadata."""
+        """Return these updates plus all that must be sent atomically with them, sorted by id.
+
+        The log's current copies are returned, because garbage collection may have changed their metadata.
+        """
         found: dict[Dot, Update] = {}
         for origin, seq in [update.dot for update in updates]:
             kept = self._kept[origin]

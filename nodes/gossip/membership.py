@@ -25,7 +25,10 @@ SUSPICION = "suspicion"
 
 
 class Membership:
-    """SWIM's claims of alive, suspect, dead or left. ``given_up`` runs after refuting either of the last two."""
+    """The SWIM membership logic, which handles claims that a member is alive, suspect, dead or has left.
+
+    The callback ``given_up`` runs after this member refutes a claim that it is dead or has left.
+    """
 
     __slots__ = (
         "_config",

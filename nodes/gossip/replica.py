@@ -137,7 +137,11 @@ class Replica:
         return Log(self._config)
 
     def _stamp(self, time_ns: int, seen: Sequence[Update]) -> int:
-        """Return a stamp from ``time_ns`` on, after ``seen`` only, so that a future stamp affects just its key."""
+        """Return a new update's timestamp: at least ``time_ns``, and later than every update it overwrites
+        (``seen``).
+
+        Other updates are ignored, so a timestamp in the far future affects only its own key.
+        """
         return max([time_ns, *(update.stamp + 1 for update in seen)])
 
     def _replaced(self, spans: Iterable[Span]) -> list[Update]:

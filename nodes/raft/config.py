@@ -22,7 +22,10 @@ SLOW_MS = 100
 
 
 class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A member's parameters, in ms. Broadcast time << election timeout << time between failures (Raft paper 5.6)."""
+    """The parameters of a member. Times are in ms.
+
+    Raft requires broadcast time << election timeout << time between failures (Raft paper 5.6).
+    """
 
     election_ms_min: Millis = 150
     election_ms_max: Millis = 300

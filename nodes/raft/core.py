@@ -1328,7 +1328,10 @@ class Raft:
         return self.now_ns - self.rounds.contact_ns > self._timeout_ns
 
     def _fail_clients(self) -> None:
-        """Fail pending requests after a leader change: reads definitely, the rest as unknown, as they may apply."""
+        """Fail all pending client requests after a leader change.
+
+        Reads get a definite error. All others get an "outcome unknown" error, since they may take effect.
+        """
         unknown = kernel.error(
             kernel.TIMEOUT, f"{self.leader} is no longer the leader; the outcome is unknown"
         )

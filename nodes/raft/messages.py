@@ -94,7 +94,10 @@ class Appended(Message, frozen=True, tag="append_entries_ok", gc=False, omit_def
 
 
 class Snapshot(Record, frozen=True, tag="snapshot", gc=False):
-    """Chunk ``number`` (from 1) of the state and sessions at ``index``; 0 is the legacy whole snapshot as text."""
+    """One chunk of a snapshot of the state machine and client sessions at log ``index``.
+
+    Chunks are numbered from 1. A ``number`` of 0 marks the legacy format: a whole snapshot in one text record.
+    """
 
     index: int
     term: int

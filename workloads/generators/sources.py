@@ -25,7 +25,10 @@ class Nothing(msgspec.Struct, frozen=True):
 
 
 class Fn(msgspec.Struct, frozen=True):
-    """Calls ``function(ctx)`` for each operation until None. It must not count calls: operations may be discarded."""
+    """Calls ``function(ctx)`` for each operation, until it returns None.
+
+    Some operations may be discarded, so the function must not count its calls.
+    """
 
     function: Callable[[Context], Spec | None]
 

@@ -283,7 +283,10 @@ class Machine:
     # --- in the run -----------------------------------------------------------------------------------------
 
     def start(self, node: str, incarnation: int, arguments: list[str], before: Process | None) -> Process:
-        """Start the node once per ``incarnation``, first killing ``before``, which may have outlived a lost link."""
+        """Start the node's process. Idempotent for a given ``incarnation`` (start count).
+
+        First kills ``before``, the previous process, which may have survived while the host was unreachable.
+        """
         place = f"{self.run}/{node}"
         end = "" if before is None else f"end {before.pid} {before.start} || exit 1\n"
         supervisor = self.supervisor("start", place, incarnation, *arguments)
@@ -366,7 +369,9 @@ class Machine:
         checked(self.station, f"{LIVING}\nrun={quote(run)}\n{CLEAN}", repeatable=True)
 
     def _clear_filters(self) -> None:
-        """Remove the harness's packet filters, ignoring errors: who cannot remove rules cannot have added any."""
+        """Remove the harness's packet filters, ignoring errors: a user who cannot remove rules cannot have added
+        any.
+        """
         self._as_root.run(f"{PATH}; {CLEAR}", repeatable=True)
 
 

@@ -15,7 +15,11 @@ CHUNK = 1 << 16
 
 
 def tunnel(dial: Callable[[], Channel]) -> socket.socket:
-    """Return a socket at once; threads ``dial`` and copy both ways until either end closes. RemoteError gives EOF."""
+    """Return a socket immediately; background threads call ``dial`` and copy bytes both ways until either side
+    closes.
+
+    If ``dial`` raises RemoteError, the socket reads EOF.
+    """
     ours, theirs = socket.socketpair()
     threading.Thread(target=_carry, args=(dial, theirs), daemon=True, name="splitbrain-tunnel").start()
     return ours

@@ -94,7 +94,10 @@ def last_line(path: Path) -> str:
 
 
 def last_error(path: Path, since: int = 0) -> str:
-    """Return the last line after offset ``since`` that names an error (shutdown messages follow), else the last."""
+    """Return the last log line after byte offset ``since`` that mentions an error, or else the log's last line.
+
+    Servers often log shutdown messages after the actual cause of their exit.
+    """
     try:
         with path.open("rb") as log:
             log.seek(max(since, path.stat().st_size - ERRORS_BYTES))

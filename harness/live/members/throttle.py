@@ -1,4 +1,7 @@
-"""CPU throttling without cgroups: stops a process for part of each period, even an idle one, unlike a quota."""
+"""Throttles a process's CPU without cgroups, by stopping it for part of every period.
+
+Unlike a kernel quota, this also delays a process that is mostly idle.
+"""
 
 from __future__ import annotations
 

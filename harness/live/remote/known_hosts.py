@@ -19,7 +19,11 @@ HASHED = "|1|"
 
 
 def keys_of(path: Path, host: str, port: int) -> list[paramiko.PKey]:
-    """Return a machine's keys, skipping revoked ones, unsupported authorities and bad lines. Raises OSError."""
+    """Return the keys of that machine, without revoked ones. Raises OSError.
+
+    Keys of certificate authorities are left out, as certificates are not supported. Unreadable lines are ignored, as
+    by ssh(1).
+    """
     entries = list(_entries(path))
     revoked = {key.asbytes() for marker, _, key in entries if marker == REVOKED}
     names = [host] if port == PORT else [f"[{host}]:{port}", host]
