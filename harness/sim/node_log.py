@@ -108,6 +108,8 @@ class Storage:
         """Abandon the fsync in progress because the node has died. The files are left unchanged."""
         self._openings += 1
         self.files.abandon_syncs()
+        # A hung fsync still shows that the disk was slow.
+        self._syncs, self._sync_ns = self.syncs, self.sync_ns
         self._syncing = False
 
     def hinder(self, trouble: DiskTrouble) -> None:

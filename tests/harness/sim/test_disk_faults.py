@@ -37,6 +37,21 @@ def test_a_slow_disk_holds_back_what_depends_on_it_and_the_syncs_tell():
     assert again < 10 * MS
 
 
+def test_a_sync_that_hangs_until_the_node_is_killed_is_still_counted():
+    stage = Stage()
+
+    async def scene(cluster):
+        await cluster.set_disk("n0", DiskTrouble(delay_us=10_000_000))
+        cluster.spawn(_ask(stage, [], text="a"))
+        await stage.sleep(50)
+        await cluster.kill("n0")
+        state = (await cluster.observe())["n0"]
+        assert state.syncs == 1
+        assert state.sync_ns > 40 * MS
+
+    stage.play(scene)
+
+
 @pytest.mark.parametrize("refuses", REFUSING)
 def test_a_node_that_cannot_store_stops_and_answers_nothing(refuses):
     stage = Stage()
