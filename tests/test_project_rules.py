@@ -229,7 +229,7 @@ def test_modules_say_what_may_live_in_them() -> None:
 
 
 PHRASE = re.compile(r"(?:(?<![\w=-])[A-Za-z][a-z']*[,:;.]? ){4}[A-Za-z][a-z']*")
-STILL_QUOTING = ("tests/checkers/liveness", "tests/checkers/replicas", "tests/fleet")
+STILL_QUOTING = ("tests/checkers/liveness", "tests/checkers/replicas/test_catch_up.py")
 
 
 def expectations(node: ast.AST) -> list[ast.expr]:

@@ -16,6 +16,7 @@ from checkers.replicas.replica_logs import FORGET_EVERY
 from tests.checkers.histories import types
 from tests.checkers.traces import Event, judge, trace
 from tests.sample_size import sized
+from tests.text import mentions
 
 NODES = ["n0", "n1", "n2"]
 
@@ -124,7 +125,8 @@ def test_a_traitor_is_not_listened_to_and_cannot_be_the_second_witness() -> None
     events = [decide("n0", 1, "a"), decide("n1", 1, "b")]
     assert types(judge(Agreement(), *events)) == ["disagreement"]
     result = judge(Agreement(), *events, byzantine=["n1"])
-    assert (result.verdict, result.why) == ("unknown", "no two correct nodes decided the same index")
+    assert result.verdict == "unknown"
+    assert mentions(result.why, "two", "index")
     assert result.coverage["byzantine"] == ["n1"]
 
 
@@ -206,9 +208,9 @@ def test_a_repeated_value_is_noticed_for_as_long_as_is_said(monkeypatch: pytest.
 @pytest.mark.parametrize(
     ("event", "words"),
     [
-        (("n0", "decide", {"index": 1}), "trace event 0: the decide event of n0 has no value"),
-        (("n0", "decide", {"value": 1}), "`height` in the decide event of n0 must be an integer, got None"),
-        (("n0", "append", {"index": 1, "entries": [3]}), "each entry in the append event of n0"),
+        (("n0", "decide", {"index": 1}), "event 0.*n0.*value"),
+        (("n0", "decide", {"value": 1}), "height.*n0.*integer"),
+        (("n0", "append", {"index": 1, "entries": [3]}), "entry.*append.*n0"),
     ],
 )
 def test_an_event_that_is_none_is_told(event: Event, words: str) -> None:

@@ -8,6 +8,7 @@ from checkers.history import Op
 from checkers.replicas.convergence import Convergence
 from checkers.result import Result
 from tests.checkers.histories import History, excused, types
+from tests.text import mentions
 
 
 def final(*reads: tuple[int, Any], key: Any = None) -> History:
@@ -51,7 +52,7 @@ def test_all_answers_of_the_last_round_count() -> None:
 
     settling = (0, "n0", [1]), (1, "n1", [1, 2]), (2, "n0", [1, 2, 3]), (3, "n1", [1, 2, 3])
     (anomaly,) = judged(*settling).anomalies
-    assert anomaly.explanation.startswith("in the final phase, n0, n1 returned 3 elements")
+    assert mentions(anomaly.explanation, "n0, n1", "3 elements")
     assert judged(*settling, (0, "n0", [1, 2, 3]), (1, "n1", [1, 2, 3])).verdict == "valid"
 
 
@@ -84,18 +85,13 @@ def test_without_a_final_phase_unknown() -> None:
 
 def test_the_explanation_names_nodes_and_elements() -> None:
     (anomaly,) = final((0, [1, 2]), (1, [1, 2]), (2, [1])).judge(Convergence()).anomalies
-    assert anomaly.explanation == (
-        "in the final phase, n0, n1 returned 2 elements (0.005000 s); n2 returned 1 element (without 2) "
-        "(0.009000 s)"
-    )
+    assert mentions(anomaly.explanation, "n0, n1", "2 elements", "n2", "without 2")
     assert anomaly.data["groups"] == [["n0", "n1"], ["n2"]]
 
 
 def test_a_missing_key_differs_from_an_empty_set_if_asked() -> None:
     (anomaly,) = final((0, None), (1, []), (2, [])).judge(Convergence(), null_is_empty=False).anomalies
-    assert anomaly.explanation.endswith(
-        "n0 reported that the key does not exist, but n1, n2 returned an empty list"
-    )
+    assert mentions(anomaly.explanation, "n0", "not exist", "n1, n2", "empty")
     assert final((0, None), (1, None)).judge(Convergence(), null_is_empty=False).verdict == "valid"
     assert final((0, []), (1, [])).judge(Convergence(), null_is_empty=False).verdict == "valid"
 
@@ -174,11 +170,7 @@ def test_too_late_is_told_with_the_elements() -> None:
     h = added()
     read(h, "n1", [], 2000)
     (anomaly,) = closed(h).judge(Convergence(), max_convergence_s=1).anomalies
-    assert anomaly.explanation == (
-        "n1 did not return 1, 2 in a read that process 1 at n1 invoked at 2.000000 s, although the first "
-        "of these was acknowledged at 0.001000 s and no fault had been active since 0.000000 s; the limit "
-        "is 1.000000 s"
-    )
+    assert mentions(anomaly.explanation, "n1", "1, 2", "2.000000 s", "0.001000 s", "1.000000 s")
     assert anomaly.data == {"node": "n1", "missing": 2}
 
 

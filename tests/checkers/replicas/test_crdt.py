@@ -14,6 +14,7 @@ from checkers.replicas.crdt import Crdt
 from checkers.result import Anomaly
 from tests.checkers.histories import History, excused, types
 from tests.checkers.traces import Event, trace
+from tests.text import mentions
 
 NODES = 3
 
@@ -216,11 +217,7 @@ def test_the_trace_tells_who_brought_a_removed_element_back() -> None:
         back,
         ("n2", "learned", {"id": "n0:1", "from": "n1"}, 950),
     )
-    assert early.explanation.endswith(
-        "How the element reappeared: it was removed on n2 (0.005000 s). At 0.900000 s n0 sent the element "
-        "back to n1. n0 had not yet learned of the remove, and n1 had dropped its tombstone at 0.300000 s, "
-        "so it treated the element as new"
-    )
+    assert mentions(early.explanation, "reappeared", "n2", "0.900000 s", "tombstone", "0.300000 s")
     assert early.trace_indexes == [0, 3, 5, 6]
     # an add that comes after its remove is no news to anybody who remembers that
     assert "How the element reappeared" not in came_back(knows, back).explanation
@@ -229,14 +226,11 @@ def test_the_trace_tells_who_brought_a_removed_element_back() -> None:
 def test_the_trace_tells_who_was_never_told_of_a_remove() -> None:
     knows = ("n1", "learned", {"id": "n2:1", "from": "n2"}, 6)
     never = came_back(("n2", "forgot", {"id": "n2:1"}, 300))
-    assert never.explanation.endswith(
-        "Why the element is still present: it was removed on n2 (0.005000 s), and n1 never learned of the "
-        "remove. n2 had received the remove, but started to discard tombstones at 0.300000 s, before the "
-        "remove had reached every node"
-    )
+    assert mentions(never.explanation, "still present", "n1", "never", "tombstones", "0.300000 s")
     assert never.trace_indexes == [3, 4]
-    assert came_back().explanation.endswith("and n1 never learned of the remove")
-    assert "Why the element is still present" not in came_back(knows).explanation
+    assert mentions(came_back().explanation, "n1", "never")
+    assert "tombstones" not in came_back().explanation
+    assert "still present" not in came_back(knows).explanation
 
 
 def test_the_last_write_wins_by_timestamp() -> None:
@@ -312,9 +306,9 @@ def test_the_functions_tell_the_type() -> None:
 def test_what_cannot_be_judged_is_unknown() -> None:
     h = History()
     h.done(0, "add", 1)
-    assert h.judge(Crdt(), crdt="g-set").why == "the history has no final phase"
+    assert "no final phase" in h.judge(Crdt(), crdt="g-set").why
     h.phase("final")
-    assert h.judge(Crdt(), crdt="g-set").why == "no node responded to a read in the final phase"
+    assert "no node" in h.judge(Crdt(), crdt="g-set").why
     h.done(0, "read", result=[1])
     assert h.judge(Crdt(), crdt="g-set").verdict == "valid"
     assert (
@@ -326,7 +320,7 @@ def test_what_cannot_be_judged_is_unknown() -> None:
 @pytest.mark.parametrize(
     ("kind", "updates", "words"),
     [
-        ("pn-counter", [("increment", "x")], "expected an integer argument for increment"),
+        ("pn-counter", [("increment", "x")], "integer.*increment"),
         (
             "lww-register",
             [("write", n, "ok", {"timestamp": t}) for n, t in ((1, 1), (2, "x"))],
@@ -335,7 +329,7 @@ def test_what_cannot_be_judged_is_unknown() -> None:
         (
             "mv-register",
             [("write", n, "ok", {"clock": {"n0": "x"}}) for n in (1, 2)],
-            "the clock to be a map",
+            "clock.*map",
         ),
     ],
 )

@@ -172,9 +172,9 @@ def test_a_pause_must_be_tolerated_only_while_the_cluster_is_large_enough(change
 
 
 def test_what_cannot_be_judged_is_unknown() -> None:
-    assert "does not record the nodes' membership views" in judge(Membership(), *STARTED, ops=ops()).why
+    assert "views" in judge(Membership(), *STARTED, ops=ops()).why
     late = ops(("kill", ["n1"], 1000, 55_000))
-    assert "less than 10.000000 s after the last fault" in judge(Membership(), *STARTED, *HERE, ops=late).why
+    assert "10.000000 s" in judge(Membership(), *STARTED, *HERE, ops=late).why
 
 
 @pytest.mark.parametrize(

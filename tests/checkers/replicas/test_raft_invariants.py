@@ -11,6 +11,7 @@ from checkers.record import Record, TraceEvent
 from checkers.replicas.raft_invariants import RaftInvariants
 from checkers.requests import named, ordinal, resolved
 from checkers.stepwise import KEPT_MAX
+from tests.text import mentions
 
 NODES = ("n0", "n1", "n2")
 
@@ -323,10 +324,7 @@ def test_keeps_few_of_a_type_and_counts_all() -> None:
 
 def test_explanation_names_node_term_and_times() -> None:
     (anomaly,) = judge(*BASE, lead("n2", 1)).result().anomalies
-    assert anomaly.explanation == (
-        "n2 became leader of term 1 at 0.006000 s, but n0 had already become leader of that term at "
-        "0.005000 s, so there were two leaders in one term"
-    )
+    assert mentions(anomaly.explanation, "n2", "n0", "term 1", "0.006000 s", "0.005000 s")
     assert anomaly.trace_indexes == [5, 6]
 
 
@@ -408,10 +406,7 @@ def test_with_the_history_the_lost_entry_is_an_operation() -> None:
     history = [*others, *reads(1, 1), *write]
     (anomaly,) = resolved(monitor.result(), history).anomalies
     assert (anomaly.op_indexes, anomaly.data["key"]) == ([90, 91], 3)
-    assert anomaly.explanation.endswith(
-        "committed by n0 at 0.009000 s. Request c1:2 is the write of 17 to key 3: process 1 sent it to n0 at "
-        "0.007000 s and was told at 0.009000 s that it succeeded"
-    )
+    assert mentions(anomaly.explanation, "c1:2", "17", "key 3", "process 1", "0.007000 s")
     assert resolved(monitor.result(), history) == resolved(monitor.result(), history)
     # were it that process' 1st operation, the entry would be none that the history knows
     (unknown,) = resolved(monitor.result(), [*others, *write]).anomalies
@@ -449,10 +444,7 @@ def test_several_lost_entries_are_told_by_the_first_that_a_client_asked_for() ->
     assert anomaly.data["entries"] == ["c1:1", "c1:2"]
     events = [*BASE, append("n0", 1, empty), append("n1", 1, empty), commit("n0", 1, 1, 1)]
     (nameless,) = judge(*events, lead("n2", 2)).result().anomalies
-    assert (
-        "without entry 1 of term 1 (an empty entry), which had been committed in an earlier term by n0"
-        in nameless.explanation
-    )
+    assert mentions(nameless.explanation, "entry 1", "empty", "n0")
 
 
 @pytest.mark.parametrize("name", PAIRS)

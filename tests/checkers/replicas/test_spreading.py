@@ -10,6 +10,7 @@ from checkers.replicas.spreading import Spreading
 from checkers.result import Result
 from tests.checkers.histories import History, excused
 from tests.checkers.traces import Event, judge
+from tests.text import mentions
 
 NODES = ("n0", "n1", "n2")
 
@@ -56,20 +57,17 @@ def test_time_under_faults_does_not_count() -> None:
     prompt = judged(events[0], learned("n2", 1, 1010), events[1], faults=split, max_convergence_s=1)
     assert (prompt.verdict, excused(prompt)) == ("valid", [(1, 2)])
     late = judged(*events, faults=split, max_convergence_s=0.9)
-    assert late.anomalies[0].explanation == (
-        "an update accepted at 1.000000 s did not reach n1 until 9.000000 s. No fault was active for 1.000000 "
-        "s of that time; the limit is 0.900000 s"
-    )
+    assert mentions(late.anomalies[0].explanation, "n1", "9.000000 s", "1.000000 s", "0.900000 s")
 
 
 def test_a_run_without_updates_has_nothing_to_spread() -> None:
     assert judged().why == "no operations were invoked"
-    assert judged(update(1, 0)).why == "no update reached a second node"
+    assert "second node" in judged(update(1, 0)).why
     h = History()
     h.done(0, "read", result=[])
     assert judge(Spreading(), ops=h.ops, nodes=NODES).verdict == "valid"
     h.done(0, "add", 1)
-    assert "the trace has no update events" in judge(Spreading(), ops=h.ops, nodes=NODES).why
+    assert "update events" in judge(Spreading(), ops=h.ops, nodes=NODES).why
 
 
 @pytest.mark.parametrize(("away", "verdict"), [("n0", "valid"), ("n1", "valid"), ("n2", "invalid")])

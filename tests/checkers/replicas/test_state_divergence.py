@@ -12,6 +12,7 @@ from checkers.replicas.replica_logs import FORGET_EVERY
 from checkers.replicas.state_divergence import StateDivergence
 from tests.checkers.histories import types
 from tests.checkers.traces import Event, judge, trace
+from tests.text import mentions
 
 NODES = ["n0", "n1", "n2"]
 
@@ -39,11 +40,7 @@ def test_the_first_index_the_nodes_and_the_entries_are_named() -> None:
     ]
     told = [apply("n0", 2, 7), apply("n1", 2, 7), apply("n0", 3, 8), apply("n1", 3, 9), apply("n1", 4, 9)]
     (anomaly,) = judge(StateDivergence(), *logs, *told, apply("n0", 4, 10), ops=ops).anomalies[:1]
-    assert anomaly.explanation.startswith(
-        "after applying index 3, the state of n1 was 9 (reported at 0.005000 s), but the state of n0 was 8 "
-        "(reported at 0.004000 s). The states last agreed at index 2; both applied entry 3 (request c2:1). "
-        "Request c2:1 is the write of 5 to key"
-    )
+    assert mentions(anomaly.explanation, "index 3", "n1 was 9", "n0 was 8", "index 2", "c2:1")
     assert (anomaly.trace_indexes, anomaly.op_indexes) == ([4, 5], [0, 1])
     assert (anomaly.data["index"], anomaly.data["nodes"]) == (3, ["n0", "n1"])
 
@@ -60,7 +57,7 @@ def test_a_node_that_replays_its_log_must_come_to_its_own_state() -> None:
     again: Event = ("n0", "started", {"last_index": 2, "last_term": 1})
     assert types(judge(StateDivergence(), apply("n0", 2, 1), again, apply("n0", 2, 1))) == []
     (anomaly,) = judge(StateDivergence(), apply("n0", 2, 1), again, apply("n0", 2, 3)).anomalies
-    assert "its own state before a restart was 1" in anomaly.explanation
+    assert mentions(anomaly.explanation, "restart", "was 1")
 
 
 def test_a_node_is_accused_once_a_life() -> None:
