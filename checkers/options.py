@@ -16,6 +16,16 @@ COUNTS = OptionType(
     "a number of nodes, or a list with one number for each cluster size",
     lambda value: all(type(n) is int and n >= 0 for n in (value if LIST.fits(value) and value else [value])),
 )
+GROUP_TABLE = OptionType(
+    "a map from names to groups, each with `nodes` and `may_fail`",
+    lambda value: (
+        isinstance(value, Mapping)
+        and all(
+            isinstance(g, Mapping) and TEXTS.fits(g.get("nodes")) and type(g.get("may_fail")) is int
+            for g in value.values()
+        )
+    ),
+)
 
 MODEL = Option("model", TEXT, "what the history must satisfy")
 INITIAL = Option("initial", ANYTHING, "the value of a key before its first write; by default, null")
@@ -56,6 +66,8 @@ ONE_CLOCK = Option(
 ANSWERS = Option(
     "answers", BOOLEAN, "whether a response shows that the addressed node works", True, hidden=True
 )
+GROUPS = Option("groups", GROUP_TABLE, "name -> a group's `nodes`, `may_fail` and `serves`", hidden=True)
+ASSUMED = Option("assumed", TEXTS, "the declarations that the system left at their defaults", hidden=True)
 
 QUORUM = (
     Option("may_fail", COUNTS, "how many voters a healthy quorum may lack; a list starts at size 0", 0),
@@ -63,9 +75,16 @@ QUORUM = (
     Option(
         "half_connected", BOOLEAN, "whether a quorum must work beside half-connected or degraded nodes", False
     ),
-    *(NODES, BYZANTINE, LEADER, EPOCH, SIMULATED),
+    *(NODES, BYZANTINE, LEADER, EPOCH, SIMULATED, GROUPS),
 )
 """the options that say what a healthy quorum is (checkers/liveness/quorums.py)"""
+RULE = (
+    Option("retries", BOOLEAN, "whether clients resend requests that got no response", True),
+    Option("asks_all", BOOLEAN, "whether clients send each request to all nodes", False, hidden=True),
+    Option("eventual", BOOLEAN, "whether the system is only eventually consistent", False, hidden=True),
+    *(ANSWERS, ASSUMED, *QUORUM),
+)
+"""the options of the liveness rule (checkers/liveness/outages.py)"""
 
 BUDGET_S = Option("budget_s", NUMBER, "the search's time limit, after which the verdict is unknown", 60.0)
 BUDGET_MB = Option("budget_mb", NUMBER, "the search's limit on estimated memory", 1000.0)

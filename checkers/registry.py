@@ -42,7 +42,7 @@ BUILT_IN: dict[str, str] = {
     "elections": "checkers.liveness.elections:Elections",
     "fault-effect": "checkers.runs.fault_effect:FaultEffect",
     "invariants": "checkers.replicas.invariants:Invariants",
-    "leadership": "checkers.liveness.leadership:Leadership",
+    "leadership": "checkers.replicas.leadership:Leadership",
     "leases": "checkers.coordination.leases:Leases",
     "kafka": "checkers.collections.kafka:Kafka",
     "linearizability": "checkers.linearizability.checker:Linearizability",

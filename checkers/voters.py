@@ -32,6 +32,8 @@ class Voters:
         """configurations that a majority of their voters used, each with the time from which on it did"""
         self._reports: dict[str, list[tuple[int, Configuration]]] = {}
         """node -> each configuration that it used, with the time from which on it did"""
+        self._committed: list[tuple[int, Configuration]] = []
+        """configurations that a node committed, each with the time at which the first one did"""
 
     @property
     def known(self) -> bool:
@@ -51,6 +53,21 @@ class Voters:
             return
         if 2 * sum(self._held.get(name) == new for name in voters) > len(voters):
             self._agreed.append((event.time, new))
+
+    def commit(self, event: TraceEvent) -> bool:
+        """Process a ``commit`` trace event. Return whether it is the first to cover its node's configuration."""
+        held, index = self._held.get(event.node), event.data.get("index")
+        if held is None or (self._committed and held.index <= self._committed[-1][1].index):
+            return False
+        if is_covered := type(index) is int and held.index <= index and bool(held.voters):
+            self._committed.append((event.time, held))
+        return is_covered
+
+    def committed(self, first: int, last: int) -> list[frozenset[str]]:
+        """Return the committed sets of voters between the two times, without repeats. This needs ``commit``."""
+        before = [c for time, c in self._committed if time <= first][-1:]
+        later = (c for time, c in self._committed if first < time < last)
+        return list(dict.fromkeys(c.voters for c in (*before, *later))) if before else []
 
     def _reconsider(self, time: int) -> None:
         """Go back to the configuration before, if a majority has lost the latest one before it was durable."""

@@ -20,6 +20,7 @@ MOVED = {
     "checkers.formats._beginnings": "checkers.formats._detection",
     "checkers.formats._begun": "checkers.formats._missing_invocations",
     "checkers.linearizability.tell": "checkers.linearizability.descriptions",
+    "checkers.liveness.leadership": "checkers.replicas.leadership",
     "checkers.models.own": "checkers.models.user_file",
     "checkers.own": "checkers.user_file",
     "checkers.runs.bite": "checkers.runs.fault_effect",

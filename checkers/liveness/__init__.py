@@ -1,15 +1,14 @@
-"""Checkers of liveness: something good must eventually happen after faults are healed or nodes are started.
+"""Checkers of liveness: something good must happen once nodes are healthy (docs/liveness.md).
 
 | module | what |
 |---|---|
-| progress, pace | operations succeed again after a heal, and as fast as before |
-| outages, quorums | intervals in which a healthy quorum did not serve |
-| positions, timeline | indexes of the nodes' progress and of the faults |
-| contention | recognises requests rejected because of lock or lease contention |
+| outages | the rule: nodes that have been healthy for the allowance must serve |
+| streaks, contention | which requests failed, and which only met a conflict |
+| quorums, positions, timeline | which nodes were healthy, ready and caught up |
+| progress, pace | the rule for the cluster, each node and each key; throughput |
+| takeover, held | the rule after the leader fails; whether a run tested that |
 | elections | elections settle |
-| leadership | one leader at a time, which nobody disturbs |
-| takeover | another member takes the lead after the leader is gone |
 | startup | a started node begins to work |
-| rest, storm | members send little while there are no requests |
+| rest, storm | nodes send little while there are no requests |
 | availability | rates and recovery times; never invalid |
 """

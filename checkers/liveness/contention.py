@@ -3,8 +3,10 @@
 User-supplied clients report all refusals with the same error code, so only the history can distinguish contention
 from an outage. Two kinds of refusal are not evidence of an outage:
 
-- a refused ``acquire`` or ``grant`` while the key may be held, even through a request whose reply was lost;
-- a refused request from a holder, whose lock, lease or task may have expired.
+- ``HELD``: a refused ``acquire`` or ``grant`` while the key may be held, even through a request whose reply was lost.
+  This is a conflict, and counts as service.
+- ``CONTENDED``: a refusal while a rival's request is pending, or of a holder whose lock, lease or task may have
+  expired. This shows neither service nor an outage.
 """
 
 from __future__ import annotations
@@ -15,10 +17,11 @@ from typing import NamedTuple
 
 from checkers.formatting import identity
 from checkers.history import Op
-from checkers.runs.stats import answers, refused
+from checkers.runs.stats import refused
 from checkers.stepwise import MS
 
 TAKES = frozenset({"acquire", "grant"})
+HELD, CONTENDED = "held", "a lock may have been taken or have expired"
 
 
 class _Hold(NamedTuple):
@@ -43,21 +46,20 @@ class Contention:
         """Record when a fault was healed, because a new leader may then restart every lease's TTL."""
         self._healed = time
 
-    def explains(self, invoke: Op, op: Op, pending: Iterable[tuple[Op, int]]) -> bool:
-        """Return whether lock contention or an expired lease could explain why ``op`` was rejected.
-
-        ``pending`` holds the invocations still in progress.
-        """
-        if op.type != "fail" or answers(op) or not refused(op.error):
-            return False
+    def explain(self, invoke: Op, op: Op, pending: Iterable[tuple[Op, int]]) -> str:
+        """Return ``HELD``, ``CONTENDED`` or "" for an op that was not served. ``pending``: the open invocations."""
+        if op.type != "fail" or not refused(op.error):
+            return ""
         if invoke.f in TAKES:
             holds = self._holds.get(identity(invoke.key), {}).values()
-            rivals = (other for other, _ in pending if other.process != op.process and other.f in TAKES)
-            if any(other.key == invoke.key for other in rivals):
-                return True
-            return any(invoke.time <= max(h.since, self._healed) + h.ttl + self._grace for h in holds)
+            if any(invoke.time <= max(h.since, self._healed) + h.ttl + self._grace for h in holds):
+                return HELD
+            return CONTENDED if any(o.f in TAKES and o.key == invoke.key for o, _ in pending) else ""
         value = invoke.value
-        return invoke.f == "release" or (isinstance(value, dict) and ("token" in value or "lease" in value))
+        is_holder = invoke.f == "release" or (
+            isinstance(value, dict) and ("token" in value or "lease" in value)
+        )
+        return CONTENDED if is_holder else ""
 
     def ended(self, invoke: Op, op: Op) -> None:
         """Add a completed operation."""

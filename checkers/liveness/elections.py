@@ -1,12 +1,7 @@
 """Do elections settle while no fault is active? ("elections")
 
-Leadership should be stable from ``settle_s`` after the last heal (or after the start) until the next fault.
-
-| anomaly | what was seen in that interval |
-|---|---|
-| unsettled | the leader changed more than ``leader_changes_max`` times |
-| leaderless-terms | more than ``terms_max`` terms in a row had no leader |
-| no-leader | at the end there had been no leader for ``settle_s``, and for at least 2 s |
+Leadership should be stable from ``settle_s`` after the last heal (or after the start) until the next fault. The same
+holds in a quorum that permanent faults have left, if the other nodes are down or cut off completely.
 
 Leaders are identified by ``role {role, term}`` trace events. A ``killed``, ``power_lost``, ``panic`` or ``started``
 event ends a node's leadership. Memory grows with the number of elections.
@@ -23,19 +18,15 @@ from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
 from checkers.formatting import listing, plural, seconds
 from checkers.history import Op
-from checkers.liveness.quorums import allowance_ns
+from checkers.liveness.quorums import ENDS, LIVES, Health, allowance_ns
+from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names
 
 SETTLE_S = 2.0
-LEADER_CHANGES_MAX = 2
-TERMS_MAX = 20
 SHOWN_MAX = 12
 """how many events an anomaly lists"""
-
-ENDS = frozenset({"killed", "power_lost", "panic", "started"})
-"""kinds of events after which a node no longer leads"""
 
 
 class _Term(msgspec.Struct, gc=False):
@@ -56,17 +47,12 @@ class Elections(Stepwise):
     severity = Severity.LIVENESS
     accepts = (
         shared.SETTLE_S.using("how soon after a heal leadership must be stable", SETTLE_S),
-        Option(
-            "leader_changes_max", NUMBER, "how many leader changes to tolerate after that", LEADER_CHANGES_MAX
-        ),
-        Option("terms_max", NUMBER, "how many terms in a row may have no leader", TERMS_MAX),
+        Option("leader_changes_max", NUMBER, "how many leader changes to tolerate after that", 2),
+        Option("terms_max", NUMBER, "how many terms in a row may have no leader", 20),
         shared.ALLOWANCE_S.using(
             "in simulation, replaces the 2 s that `no-leader` waits at least", shared.ALLOWANCE_S.default
         ),
-        shared.LEADER,
-        shared.EPOCH,
-        shared.BYZANTINE,
-        shared.SIMULATED,
+        *shared.QUORUM,
     )
     anomalies = Anomalies(
         AnomalyType("unsettled", "the leader kept changing although no fault was active"),
@@ -86,6 +72,7 @@ class Elections(Stepwise):
         self._least = allowance_ns(self.options) if simulated else int(SETTLE_S * SECOND)
         self._least = min(self._least, int(SETTLE_S * SECOND))
         self._nemesis = Disturbances()
+        self._health = Health({**self.options, "half_connected": False})
         self._terms: list[_Term] = []  # in order; a term that got a leader has two entries
         self._high = -1
         self._leading: dict[str, int] = {}
@@ -101,9 +88,11 @@ class Elections(Stepwise):
         self._end = max(self._end, event.time)
         if event.node in self._liars:
             return
+        if event.kind in LIVES:
+            self._health.observe(event)
         if event.kind == "role":
             self._role(event)
-        elif event.kind in ENDS:
+        elif event.kind in ENDS or event.kind == "started":
             self._step_down(event)
 
     def _role(self, event: TraceEvent) -> None:
@@ -123,7 +112,7 @@ class Elections(Stepwise):
             self._lost_at, self._lost_event = event.time, event.index
 
     def violated(self) -> bool:
-        return bool(self._instability())
+        return bool(self._instability(self._calm(), self._terms))
 
     def result(self) -> Result:
         calm = self._calm()
@@ -136,6 +125,10 @@ class Elections(Stepwise):
             "leading": sorted(self._leading),
         }
         why = ""
+        found = [*self._instability(calm, self._terms), *self._no_leader(calm)]
+        if survivors := self._survivors():
+            calm.append(survivors[0])
+            found += self._instability(calm[-1:], [t for t in self._terms if t.node in survivors[1]])
         if not self._events:
             why = "the trace has no `role` events"
         elif not calm:
@@ -143,20 +136,12 @@ class Elections(Stepwise):
             permanent = any(fault.permanent for fault in self._nemesis.faults())
             if permanent or (self._leading and self.options.get("simulated")):
                 # "progress" checks that a quorum serves; a short simulated run ends as soon as it does.
-                return Result(
-                    "valid",
-                    self.name,
-                    why=f"stability was not checked: {why}",
-                    coverage=coverage,
-                    reason=NOT_CHECKED,
-                )
-        found = [*self._instability(), *self._no_leader(calm)]
+                why = f"stability was not checked: {why}"
+                return Result("valid", self.name, why=why, coverage=coverage, reason=NOT_CHECKED)
         return self._verdict(coverage, why, found)
 
     def _calm(self) -> list[tuple[int, int]]:
-        """Return the fault-free intervals, each without its first ``settle_s``. The leader must be stable in
-        these.
-        """
+        """Return the fault-free intervals, each without its first ``settle_s``."""
         found = []
         begin = 0
         for first, last in [*self._nemesis.spans(self._end), (self._end + 1, self._end + 1)]:
@@ -165,11 +150,22 @@ class Elections(Stepwise):
             begin = last
         return found
 
-    def _instability(self) -> list[Anomaly]:
+    def _survivors(self) -> tuple[tuple[int, int], frozenset[str]] | None:
+        """Return the interval in which a quorum must be stable beside the permanent faults, and its members."""
+        if not any(fault.permanent for fault in self._nemesis.faults()):
+            return None
+        faults = Timeline(self._nemesis.faults())
+        first, last = faults.calm + self._settle, self._end + 1
+        if first >= last:
+            return None
+        quorums = (self._health.ready(q, first, last) for q in self._health.quorums(faults, first, self._end))
+        return next((((first, last), quorum.members) for quorum in quorums if quorum), None)
+
+    def _instability(self, calm: list[tuple[int, int]], terms: list[_Term]) -> list[Anomaly]:
         found = []
-        for first, last in self._calm():
-            inside = [t for t in self._terms if first <= t.time < last]
-            before = [t for t in self._terms if t.time < first and t.led]
+        for first, last in calm:
+            inside = [t for t in terms if first <= t.time < last]
+            before = [t for t in terms if t.time < first and t.led]
             led = [t for t in inside if t.led]
             changes = led if before else led[1:]
             if len(changes) > self._changes_max:
@@ -185,7 +181,7 @@ class Elections(Stepwise):
     def _unsettled(self, changes: list[_Term], first: int, last: int) -> Anomaly:
         summary = listing([f"{t.node} (term {t.number}, {seconds(t.time)})" for t in changes], 6)
         text = (
-            f"the leader changed {len(changes)} times in the fault-free period from {seconds(first)} to "
+            f"the leader changed {len(changes)} times among fault-free nodes from {seconds(first)} to "
             f"{seconds(last)}: {summary}. At most {self._changes_max:g} changes are allowed"
         )
         return Anomaly(
@@ -195,7 +191,7 @@ class Elections(Stepwise):
     def _leaderless(self, row: list[_Term], first: int) -> Anomaly:
         text = (
             f"terms {row[0].number} to {row[-1].number} began between {seconds(row[0].time)} and "
-            f"{seconds(row[-1].time)} and none of them elected a leader, although no fault had been active "
+            f"{seconds(row[-1].time)} and none of them elected a leader, although the nodes had been fault-free "
             f"since {seconds(first)}"
         )
         return Anomaly("leaderless-terms", [], [t.event for t in row[:SHOWN_MAX]], text, {"terms": len(row)})

@@ -1,286 +1,217 @@
-"""Finds times in which a healthy quorum (quorums.py) did not serve, for the "progress" checker.
+"""The liveness rule: nodes that have been healthy for the allowance must serve the requests that need them.
 
-Reads and writes are followed separately, for the whole cluster and for each node. A *streak* is a series of failed
-requests of one kind with no success in between. It is an outage if
-
-- a quorum had been healthy, and nothing of that kind had succeeded, for the allowance;
-- ``ASKED_MIN`` requests that were sent to its nodes after that failed, while it stayed healthy;
-- not all failed requests of the streak were concurrent, and they span the allowance (in simulation a quarter of it),
-  so that a short hiccup after an idle time is no outage;
-- no node of the quorum was still catching up.
-
-A node that rejects requests while others serve may be a backup, so that counts only in a system without leaders. For
-the same reason, rejections by all nodes count only if each node of the quorum was asked after the allowance. They
-also need a majority, because a node without data may wait for one. If no node of the quorum has shown that it has
-data, an eventually consistent system may also wait for a majority of its initial members. A timeout counts only if
-the client waited long enough.
-
-A system that sheds load serves part of a burst and rejects the rest, which may by chance include every read or every
-write. A rejection with its ``overload_error`` is therefore excused if a request that needs a quorum was served within
-a quarter of the allowance before or after it. Nothing is excused once ``SHED_MAX`` requests were shed and as many
-others were served, because that is no longer chance.
-
-Randomized elections can fail by chance, so the allowance is tripled if several new terms begin before it expires.
+A failed request of a streak (streaks.py) is *overdue* if, for the whole allowance before it was sent, the streak had
+lasted and its node had belonged to a quorum (quorums.py). ``OVERDUE_MIN`` overdue requests prove an outage.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-import msgspec
-
-from checkers.faults import Fault
+from checkers.exemptions import Exemption
 from checkers.formatting import listing, plural, seconds
-from checkers.history import Op
-from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, timed_out
-from checkers.liveness.quorums import KINDS, RECOVERIES, STEPS, Health, Quorum, allowance_ns
+from checkers.liveness.quorums import Health, Quorum
+from checkers.liveness.streaks import SHED, UNCODED, Failure, Streak, error_text
 from checkers.liveness.timeline import Timeline
-from checkers.record import TraceEvent
-from checkers.result import Anomaly
-from checkers.runs.stats import refused, shows_life
-from checkers.stepwise import KEPT_MAX, names
+from checkers.runs.stats import refused
+from checkers.stepwise import SECOND, names
 
-UNAVAILABLE, UNSERVED = "quorum-unavailable", "node-unavailable"
-READS, WRITES = "reads", "writes"
-REQUESTS = (READS, WRITES, f"local {READS}", f"local {WRITES}")
-SHED_MAX = 100
-"""load shedding that hits the same kind of request, or the same key, this many times in a row is not chance"""
+OVERDUE_MIN = 3
+SHOWN_MAX = 5
+"""how many failed requests an anomaly lists"""
+UNREADY, ELECTING = "a node that they needed was not ready", "elections kept failing"
 
 
-class _Failure(NamedTuple):
-    """A failed request: when it was sent and when it ended, its node, its index in the history, and its error."""
+class Outage(NamedTuple):
+    """A streak whose ``overdue`` requests failed although ``quorum`` had been healthy since ``healthy``."""
 
-    sent: int
-    ended: int
-    node: str
-    op: int
-    error: Any
+    streak: Streak
+    quorum: Quorum
+    healthy: int
+    overdue: list[Failure]
+
+    @property
+    def failed(self) -> list[Failure]:
+        """The streak's failures since the quorum became healthy, at its nodes."""
+        nodes = self.quorum.nodes.union(failure.node for failure in self.overdue)
+        return [f for f in self.streak.failures if f.ended > self.healthy and f.node in nodes]
+
+    @property
+    def witnesses(self) -> list[int]:
+        return sorted(f.op for f in self.failed if f.sent >= self.overdue[0].sent)[:SHOWN_MAX]
+
+    def facts(self) -> dict[str, Any]:
+        """Return the ``data`` of an anomaly."""
+        failed = self.failed
+        return {
+            "requests": self.streak.kind,
+            "failed": len(failed),
+            "quorum": sorted(self.quorum.voters),
+            "healthy_since_ns": self.healthy,
+            "since_ns": min(failure.sent for failure in failed),
+            "until_ns": max(failure.ended for failure in failed),
+            "allowance_ns": self.overdue[0].sent - self.healthy,
+            "error": error_text(self.overdue[-1].error),
+            **({"groups": list(self.streak.needs)} if self.streak.needs else {}),
+        }
 
 
-class _Streak(msgspec.Struct):
-    """The failures of one ``kind`` of request, at ``node`` or (None) anywhere, after the success at ``since``."""
+class Rule:
+    """The rule, applied to the streaks of one run. It remembers which overdue requests it has excused."""
 
-    kind: str
-    node: str | None
-    since: int
-    failures: list[_Failure] = []
-    busy: list[int] = []
-    """if the system sheds load: when requests were served at this place, from just before the first failure on"""
-
-
-class Outages:
-    """Collects streaks of failed requests, and decides which of them are outages."""
-
-    def __init__(self, options: Mapping[str, Any]) -> None:
+    def __init__(self, options: Mapping[str, Any], allowance: int, health: Health, faults: Timeline) -> None:
         self.options = options
-        self._allowance = allowance_ns(options)
-        simulated = bool(options.get("simulated"))
-        self._span = self._allowance // RECOVERIES if simulated else self._allowance
-        self._patient = min(SILENT_NS, self._span // 2) if simulated else SILENT_NS
-        self._reads = frozenset(
-            names(options, "read_operations") if "read_operations" in options else ("read",)
-        )
-        self._local = frozenset(names(options, "local_operations"))
-        self._overload = self.options.get("overload_error") or None
-        self._asks_one = not options.get("asks_all")
-        self.fails_over = not options.get("answers", True) and options.get("retries", True)
-        """whether clients resend unanswered requests"""
-        self._leaderless = options.get("leader") == ""
-        self._open: dict[tuple[str, str | None], _Streak] = {}
-        self._closed: list[_Streak] = []
-        self._served: dict[tuple[str, str | None], int] = {}
-        """(kind, node or None) -> when a request was last served"""
-        self._first_read: dict[str, int] = {}
-        """node -> when it first served a read"""
-        self._asked: set[str] = set()
+        self._allowance, self._health, self._faults = allowance, health, faults
+        self._asks_all = bool(options.get("asks_all"))
+        self._fails_over = not options.get("answers", True) and options.get("retries", True)
+        groups = options.get("groups") or {}
+        self._internal = {node for g in groups.values() if not g.get("serves", True) for node in g["nodes"]}
+        self._changes = sorted([*health.changes, *faults.changes])
+        self._known: dict[tuple[int, int, tuple[str, ...]], list[Quorum]] = {}
+        self._excused: dict[int, str] = {}
+        """index of a request -> why it was excused"""
+        self._gaps: list[tuple[int, int, str]] = []
+        """(from, until, why) of the times in which the whole cluster was excused from a kind of request"""
 
-    def ended(self, invoke: Op, op: Op, *, served: bool) -> None:
-        """Add a completed request."""
-        node = invoke.node
-        if node is None:
-            return
-        self._asked.add(node)
-        kind = READS if invoke.f in self._reads else WRITES
-        if invoke.f in self._local:  # its success does not show that a quorum works
-            kind = f"local {kind}"
-        if served:
-            if kind == READS:
-                self._first_read.setdefault(op.node or node, op.time)
-            for place in dict.fromkeys((None, node, op.node)):
-                if self._overload and invoke.f not in self._local:
-                    for failing in filter(None, (self._open.get((k, place)) for k in REQUESTS)):
-                        failing.busy.append(op.time)
-                self._served[kind, place] = op.time
-                if self._open and (streak := self._open.pop((kind, place), None)) and self._is_long(streak):
-                    self._closed.append(streak)
-        elif not timed_out(op.error) or op.time - invoke.time >= self._patient:
-            failure = _Failure(invoke.time, op.time, node, invoke.index, op.error)
-            for place in (None, node) if self._asks_one else (None,):
-                if (kind, place) not in self._open:
-                    busy = sorted(
-                        self._served[k, place] for k in (READS, WRITES) if (k, place) in self._served
-                    )
-                    self._open[kind, place] = _Streak(
-                        kind, place, self._served.get((kind, place), 0), [], busy
-                    )
-                self._open[kind, place].failures.append(failure)
+    def quorums(self, first: int, last: int, needs: tuple[str, ...] = ()) -> list[Quorum]:
+        """Return the quorums of an interval, which are the same as long as it covers the same changes."""
+        covered = bisect_right(self._changes, first), bisect_left(self._changes, last), needs
+        if covered not in self._known:
+            self._known[covered] = self._health.quorums(self._faults, first, last, needs)
+        return self._known[covered]
 
-    def is_shed(self, error: Any) -> bool:
-        """Return whether ``error`` is the one with which the system sheds load."""
-        return self._overload is not None and self._overload in _text(error)
+    def outage(self, streak: Streak, begin: int, *, idle: bool = False, total: bool = False) -> Outage | None:
+        """Return the outage in a streak after the time ``begin``, if it has one.
 
-    def _unexcused(self, streak: _Streak) -> list[_Failure]:
-        """Return the streak's failures, without those that load shedding explains."""
-        near, busy = self._allowance // RECOVERIES, streak.busy
-        kept = [
-            f
-            for f in streak.failures
-            if not self.is_shed(f.error)
-            or bisect_left(busy, f.ended - near) == bisect_right(busy, f.ended + near)
-        ]
-        return streak.failures if min(len(streak.failures) - len(kept), len(busy)) >= SHED_MAX else kept
-
-    def _is_long(self, streak: _Streak) -> bool:
-        return (
-            len(streak.failures) >= ASKED_MIN and streak.failures[-1].ended > streak.since + self._allowance
-        )
-
-    def anomalies(self, faults: Sequence[Fault], trace: Iterable[TraceEvent], begin: int) -> list[Anomaly]:
-        """Return the outages of a run whose main phase started at ``begin``. The trace is read only if needed."""
-        streaks = [*self._closed, *filter(self._is_long, self._open.values())]
-        if not streaks:
-            return []
-        health, timeline = self.health(trace), Timeline(faults)
-        streaks.sort(key=lambda streak: (streak.failures[0].sent, streak.kind))
-        for of_cluster in (True, False):
-            chosen = (streak for streak in streaks if (streak.node is None) == of_cluster)
-            found = [
-                a for streak in chosen if (a := self._outage(streak, health, timeline, begin)) is not None
-            ]
-            if found:
-                return found[:KEPT_MAX]
-        return []
-
-    def health(self, trace: Iterable[TraceEvent]) -> Health:
-        """Read the trace."""
-        health = Health(self.options, self._allowance // STEPS)
-        for event in trace:
-            if event.kind in KINDS:
-                health.observe(event)
-        return health
-
-    def _outage(self, streak: _Streak, health: Health, faults: Timeline, begin: int) -> Anomaly | None:
-        failures = sorted(self._unexcused(streak), key=lambda failure: failure.op)
-        if streak.node is not None and not self._leaderless:
-            # A rejection shows that the node lives.
-            alive = max(
-                (failure.ended for failure in streak.failures if shows_life(failure.error)), default=0
-            )
-            begin = max(begin, alive)
+        ``idle``: the streak lasts from the last success, not from the first failure. ``total``: nothing else was
+        served either, so one overdue request at any node is proof.
+        """
+        failures = sorted(streak.failures, key=lambda failure: failure.op)
+        if streak.is_open and streak.since <= self._faults.calm:  # no conflict lasts for ever
+            failures = [f._replace(excuse="") if f.excuse == UNCODED else f for f in failures]
         begin = max(begin, streak.since)
-        for start in self._starts(failures, begin):
-            due = start + self._allowance
-            first = health.extended(start, due)
-            if first < begin:
+        unexcused = next((f.sent for f in failures if not f.excuse), failures[-1].ended)
+        start, counted = (begin, begin) if idle else (max(begin, failures[0].sent), max(begin, unexcused))
+        found: Outage | None = None
+        previous: Failure | None = None
+        for failure in failures:
+            if failure.sent - self._allowance < start:
                 continue
-            for quorum in health.quorums(faults, first, due, self._asked):
-                may_wait = self._may_wait(quorum, health, first)
-                counted = [f for f in failures if not refused(f.error)] if may_wait else failures
-                proof = self._proof(streak, counted, quorum, first, due)
-                if not proof:
-                    continue
-                last = max(failure.ended for failure in proof)
-                if quorum in health.quorums(faults, first, last, self._asked) and not any(
-                    health.positions.catches_up(node, first, last) for node in quorum.nodes
-                ):
-                    return self._anomaly(streak, failures, proof, quorum, first, due)
+            if not self.quorums(failure.sent - self._allowance, failure.ended, streak.needs):
+                found = previous = None
+            if not self._owing(streak, failure, failure.sent - self._allowance):
+                continue
+            first = self._health.extended(failure.sent - self._allowance, failure.sent)
+            owing = self._owing(streak, failure, first) if first >= counted else []
+            quorum = None if failure.excuse else self._ready(owing, failure, first)
+            if quorum is None:
+                if failure.excuse or failure.sent - self._allowance >= counted:
+                    why = self._excused[failure.op] = failure.excuse or (UNREADY if owing else ELECTING)
+                    if streak.node is None and streak.key is None:
+                        self._gaps.append(((previous or failure).sent, failure.ended, why))
+            else:
+                found = found or Outage(streak, quorum, first, [])
+                found.overdue.append(failure)
+                if total or self._proves(streak, found.overdue, quorum):
+                    return found
+            previous = failure
         return None
 
-    def _may_wait(self, quorum: Quorum, health: Health, first: int) -> bool:
-        """Return whether the quorum may reject requests from ``first`` on, because it waits for a node with data."""
-        if not quorum.majority or quorum.founded or not self.options.get("eventual"):
-            return not quorum.majority
-        return not any(
-            read is not None and read <= first and node in health.running(read, first)
-            for node in quorum.nodes
-            for read in (self._first_read.get(node), self._served.get((READS, node)))
-        )
+    def is_failing(self, streak: Streak, since: int) -> bool:
+        """Return whether the failures from ``since`` on would prove an outage if there were no allowance."""
+        unchecked = ("", SHED) if streak.key is not None else ("",)  # shedding may hide a dead key
+        late = (f for f in streak.failures if f.sent >= since and f.excuse in unchecked)
+        owed = [f for f in late if self._owing(streak, f, f.sent)]
+        quorums = self._owing(streak, owed[-1], owed[-1].sent) if owed else []
+        return any(self._proves(streak, owed, quorum) for quorum in quorums)
 
-    def _starts(self, failures: Sequence[_Failure], earliest: int) -> Iterator[int]:
-        """Yield the times from which a quorum would have to be healthy for some of ``failures`` to be overdue."""
-        for number, failure in enumerate(failures[: max(0, len(failures) - ASKED_MIN + 1)]):
-            first = failure.sent - self._allowance
-            if first >= earliest:
-                yield first
-                if number < len(failures) - 2 * STEPS * ASKED_MIN:  # near the end, try each request
-                    earliest = first + self._allowance // STEPS
+    def _owing(self, streak: Streak, failure: Failure, first: int) -> list[Quorum]:
+        """Return the quorums that should have served a request, having been healthy since ``first``."""
+        if streak.key is not None and not 0 <= failure.others >= failure.sent - self._allowance:
+            return []  # its node served no other key either
+        alone = streak.node is not None or streak.key is not None
+        quorums = self.quorums(first, failure.ended, streak.needs)
+        # Spares and removed nodes may reject requests, and so may a node whose own group is not needed.
+        may_reject = refused(failure.error) and (streak.node is not None or not self.options.get("groups"))
+        return [
+            q
+            for q in quorums
+            if (q.whole or not alone)
+            and (self._asks_all or failure.node in (q.members if may_reject else q.nodes))
+        ]
 
-    def _proof(
-        self, streak: _Streak, failures: Sequence[_Failure], quorum: Quorum, first: int, due: int
-    ) -> list[_Failure]:
-        """Return the fewest failures sent after ``due`` that prove an outage of a quorum healthy since ``first``."""
-        if streak.node is not None and not quorum.whole:
-            return []
-        overdue: list[_Failure] = []
-        asked: set[str] = set()
-        began = ended = None
-        # A client that fails over may run out of time before it gets to the one node that reaches the leader.
-        everywhere = streak.node is not None or (self.fails_over and quorum.whole) or not self._asks_one
-        for failure in failures:
-            if failure.ended <= first:
-                continue
-            if self._asks_one and failure.node not in quorum.voters:
-                continue
-            began = max(first, failure.sent) if began is None else began
-            ended = failure.ended if ended is None else min(ended, failure.ended)
-            if failure.sent < due:
-                continue
-            asked.add(failure.node)
-            overdue.append(failure)
+    def _ready(self, quorums: list[Quorum], failure: Failure, first: int) -> Quorum | None:
+        """Return one of the quorums that could serve a request without its nodes that were not ready."""
+        health = self._health
+        for quorum in quorums:
+            behind = health.positions.catching_up(quorum.nodes, first, failure.ended)
+            ready = health.ready(quorum, first, failure.ended, behind)
             if (
-                len(overdue) >= ASKED_MIN
-                and failure.sent >= ended
-                and failure.ended - began >= self._span
-                and (everywhere or asked >= quorum.voters)
+                ready
+                and (self._asks_all or failure.node in ready.nodes)
+                and not self._may_wait(ready, failure)
             ):
-                return overdue
-        return []
+                return ready
+        return None
 
-    def _anomaly(
-        self,
-        streak: _Streak,
-        failures: Sequence[_Failure],
-        proof: Sequence[_Failure],
-        quorum: Quorum,
-        first: int,
-        due: int,
-    ) -> Anomaly:
-        nodes = sorted(quorum.voters)
-        failed = [f for f in failures if f.ended > first and (f.node in quorum.voters or not self._asks_one)]
-        since, until = failed[0].sent, max(failure.ended for failure in failed)
-        error = _text(proof[-1].error)
-        text = (
-            f"{streak.node or 'the cluster'} served no {streak.kind} from {seconds(since)} to "
-            f"{seconds(until)} ({plural(len(failed), 'request')} failed), although {listing(nodes)} had been "
-            f"up, connected and fault-free since at least {seconds(first)}. The grace period of "
-            f"{seconds(due - first)} ended at {seconds(due)}{f'; last error: {error}' if error else ''}"
+    def _may_wait(self, quorum: Quorum, failure: Failure) -> bool:
+        """Return whether a replica that never reports its readiness may be waiting for the initial nodes' data."""
+        health = self._health
+        if not self.options.get("eventual") or health.unready or not refused(failure.error):
+            return False
+        has_data = failure.others >= 0 and failure.node in health.lives.throughout(
+            failure.others, failure.sent
         )
-        data = {
-            **({} if streak.node is None else {"node": streak.node}),
-            "requests": streak.kind,
-            "failed": len(failed),
-            "quorum": nodes,
-            "healthy_since_ns": first,
-            "since_ns": since,
-            "until_ns": until,
-            "allowance_ns": due - first,
-            "error": error,
-        }
-        kind = UNAVAILABLE if streak.node is None else UNSERVED
-        return Anomaly(kind, [failure.op for failure in proof[:SHOWN_MAX]], explanation=text, data=data)
+        return (
+            bool(quorum.missing)
+            and not has_data
+            and 2 * len(quorum.members & health.founders) <= len(health.founders)
+        )
 
+    def _proves(self, streak: Streak, overdue: list[Failure], quorum: Quorum) -> bool:
+        """Return whether enough requests are overdue. Only requests to all nodes prove that none of them serves."""
+        if len(overdue) < OVERDUE_MIN or overdue[-1].sent < streak.failures[0].ended:
+            return False  # concurrent requests may have failed for one brief reason
+        if streak.node is not None or streak.key is not None or self._asks_all:
+            return True
+        # A client that fails over may run out of time before it gets to the one node that reaches the leader.
+        servers = quorum.voters - self._internal or quorum.nodes - self._internal
+        return (self._fails_over and quorum.whole) or servers <= {failure.node for failure in overdue}
 
-def _text(error: Any) -> str:
-    return ": ".join(map(str, error)) if isinstance(error, list | tuple) else str(error or "")
+    def explanation(self, outage: Outage, subject: str) -> str:
+        """Describe an outage, and name the declarations behind it that were only assumed."""
+        facts, missing = outage.facts(), sorted(outage.quorum.missing)
+        healthy = f"{listing(facts['quorum'])} had been up, connected and fault-free"
+        text = (
+            f"{subject} from {seconds(facts['since_ns'])} to {seconds(facts['until_ns'])} "
+            f"({plural(facts['failed'], 'request')} failed), although "
+            f"{healthy if any(facts['quorum']) else 'no fault had been active'} since at least "
+            f"{seconds(outage.healthy)}. The grace period of {seconds(facts['allowance_ns'])} ended at "
+            f"{seconds(outage.overdue[0].sent)}{'; last error: ' if facts['error'] else ''}{facts['error']}"
+        )
+        assumed = names(self.options, "assumed")
+        if missing and "may_fail" in assumed:
+            text += f". If the system need not serve without {listing(missing)}, declare `may_fail`"
+        if outage.quorum.disturbed and "half_connected" in assumed:
+            text += ". If a half-connected or degraded node may disrupt it, declare `half_connected=False`"
+        if "recovery_s" in assumed:
+            text += ". If it needs longer to recover, declare `recovery_s`"
+        return text
+
+    def exemptions(self, requests: int, duration: int) -> list[Exemption]:
+        """Return what was excused, out of the run's ``requests`` and its ``duration`` in ns."""
+        lost: Counter[str] = Counter()
+        covered = 0
+        for first, last, why in sorted(self._gaps):
+            lost[why] += max(0, last - max(first, covered))
+            covered = max(covered, last)
+        return [
+            *(Exemption(n, requests, "request", why) for why, n in Counter(self._excused.values()).items()),
+            *(
+                Exemption(ns / SECOND, duration / SECOND, "second", f"requests failed, but {why}")
+                for why, ns in lost.items()
+            ),
+        ]

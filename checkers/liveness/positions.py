@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -16,10 +16,8 @@ SCALES = {
     "status": (("updates",), "had received updates up to"),
 }
 """kind of event -> the fields that may hold a node's position, and how a message describes it"""
-RECEIVING = "receiving"
-"""the event of a node that has accepted another piece of a snapshot; ``pieces`` is how many it has now"""
 RESTARTS_MAX = 2
-"""a snapshot transfer that starts over more often than this in one interval makes no progress"""
+"""a count of progress that starts over more often than this in one interval shows none"""
 
 Sample = tuple[int, int, int]
 """(time, position, trace index)"""
@@ -57,8 +55,8 @@ class Positions:
         """kind of event -> node -> its samples"""
         self.reports = 0
         self._starts: dict[str, Sample] = {}
-        self._pieces: dict[str, list[tuple[int, int]]] = {}
-        """node -> (time, number of pieces) of its ``receiving`` events"""
+        self._counts: dict[str, list[tuple[int, int]]] = {}
+        """node -> (time, ``progress``) of its ``ready`` events"""
 
     def start(self, event: TraceEvent) -> None:
         """Record a ``started`` event. The node's positions are 0 until it reports others, unless the event names the
@@ -85,10 +83,11 @@ class Positions:
             samples.pop()
         samples.append((event.time, at, event.index))
 
-    def receive(self, event: TraceEvent) -> None:
-        """Record a ``receiving`` event."""
-        if type(pieces := event.data.get("pieces")) is int:
-            self._pieces.setdefault(event.node, []).append((event.time, pieces))
+    def progress(self, node: str, time: int, count: int) -> None:
+        """Record a step towards readiness that does not change the node's position."""
+        counts = self._counts.setdefault(node, [])
+        if not counts or counts[-1][1] != count:
+            counts.append((time, count))
 
     def at(self, kind: str, node: str, time: int) -> Sample:
         """Return the node's last sample up to ``time``."""
@@ -113,19 +112,22 @@ class Positions:
                 if at < top and min(until, end) - since >= least:
                     yield node, Stall(since, min(until, end), at, event)
 
-    def receives(self, node: str, first: int, last: int) -> bool:
-        """Return whether a snapshot transfer to ``node`` advanced between the two times."""
-        events = self._pieces.get(node, [])
-        inside = events[bisect_left(events, (first, 0)) : bisect_right(events, (last, NEVER))]
+    def highest(self, kind: str, nodes: Iterable[str], time: int) -> int:
+        """Return the highest position of these nodes at ``time``."""
+        return max((self.at(kind, node, time)[1] for node in nodes if kind in self.scales), default=0)
+
+    def progresses(self, node: str, first: int, last: int) -> bool:
+        """Return whether the node's count of ``progress`` advanced between the two times."""
+        counts = self._counts.get(node, [])
+        inside = counts[bisect_left(counts, (first, 0)) : bisect_right(counts, (last, NEVER))]
         restarts = sum(later <= earlier for (_, earlier), (_, later) in pairwise(inside))
         return bool(inside) and restarts <= RESTARTS_MAX
 
-    def catches_up(self, node: str, first: int, last: int) -> bool:
-        """Return whether ``node`` still fetched, in the interval's second half, what others had at its start."""
+    def catching_up(self, nodes: Collection[str], first: int, last: int) -> set[str]:
+        """Return the nodes that still fetched, in the interval's second half, what others had at its start."""
         middle = (first + last) // 2
-        return self.receives(node, middle, last) or any(
-            self.at(kind, node, middle)[1]
-            < self.at(kind, node, last)[1]
-            <= max(self.at(kind, other, first)[1] for other in scale)
-            for kind, scale in self.scales.items()
-        )
+        found = {node for node in nodes if self.progresses(node, middle, last)}
+        for kind, scale in self.scales.items():
+            goal = self.highest(kind, scale, first)
+            found.update(n for n in nodes if self.at(kind, n, middle)[1] < self.at(kind, n, last)[1] <= goal)
+        return found

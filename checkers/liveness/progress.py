@@ -1,165 +1,100 @@
-"""Do operations succeed whenever a quorum is healthy, and again once faults are healed? ("progress")
+"""The checker "progress": applies the liveness rule (outages.py) to reads and writes, by cluster, node and key.
 
-In the following, the *bound* is the time that the system may take to recover: the option ``max_recovery_s``, or a
-default.
-
-| anomaly | what was seen |
-|---|---|
-| slow-recovery | no operation succeeded within ``max_recovery_s`` after a heal, though no other fault was active |
-| no-progress-after-heal | after the last heal clients asked for longer than the bound, and no operation succeeded |
-| slow-after-heal | after the bound had elapsed, throughput was below a tenth of its pre-fault level |
-| dead-node | after the last heal a node answered nothing, not even with a refusal, though others answered |
-| dead-key | after the last heal no operation on a key succeeded, though others did |
-| quorum-unavailable | at any time, a healthy quorum served no reads, or no writes, for longer than ``allowance_s`` |
-| node-unavailable | the same for one node of a healthy quorum |
-
-The last two (outages.py) are reported only if there is no other anomaly, and only for a run that recorded its phases:
-other histories may not show their faults. A run with permanent faults has no last heal, so only these two apply.
-
-``no-progress-after-heal`` is also reported if some operations succeeded within the bound, but all later ones failed,
-over a time of at least half the bound. See pace.py for how throughput is compared.
-
-An operation succeeds if it is answered (stats.py), so a cas that does not match has succeeded. Such an answer to a
-retry counts too, although the operation's outcome is unknown. Less than half a second
-without a response is not evidence of an outage. ``dead-node`` and ``dead-key`` consider only operations
-invoked once the bound has elapsed since the last heal (or since the start, in a run without faults). If a client
-tries other nodes by itself, this checker cannot see a dead one. checkers/liveness/startup.py finds it in the trace.
-
-Refusals caused by lock or lease contention (contention.py) do not count towards ``dead-key`` or ``slow-after-heal``.
-
-The verdict is unknown if the final phase ends in failures at every node, and no node served a quarter of its requests
-in that phase. It is also unknown if a key looks dead, but overload explains the failures and there are fewer than
-``SHED_MAX`` of them. Overload explains a rejection with ``overload_error``. It also explains a timeout if any request
-was shed while this one was pending or up to half a second before it was sent.
-
-The checker "availability" measures rates and recovery times, and this one checks them. Memory grows with the number
-of faults, and of keys used since the last heal.
+It also compares throughput (pace.py), and enforces the option ``max_recovery_s``. docs/liveness.md has the details.
+The trace is read only if some requests failed for long.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
-import msgspec
-
 from checkers import options as shared
-from checkers.declarations import BOOLEAN, NUMBER, TEXT, TEXTS, Anomalies, AnomalyType, Option, Severity
+from checkers.declarations import (
+    LIST,
+    NUMBER,
+    TEXT,
+    TEXTS,
+    Anomalies,
+    AnomalyType,
+    Option,
+    OptionType,
+    Severity,
+)
+from checkers.exemptions import with_exemptions
 from checkers.faults import FINAL, MAIN, PHASE, Fault
-from checkers.formatting import canonical, identity, plural, seconds
+from checkers.formatting import canonical, identity, listing, plural, seconds
 from checkers.history import Op
-from checkers.liveness.contention import Contention
-from checkers.liveness.outages import SHED_MAX, UNAVAILABLE, UNSERVED, Outages
-from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, Pace, is_served, timed_out
+from checkers.liveness.contention import CONTENDED, HELD, Contention
+from checkers.liveness.outages import OVERDUE_MIN, Outage, Rule
+from checkers.liveness.pace import Window
+from checkers.liveness.quorums import KINDS, REAL_TIME_S, STEPS, Health
+from checkers.liveness.streaks import Streak, Streaks, is_served
 from checkers.liveness.timeline import Timeline
-from checkers.lost_disks import EXCUSES
-from checkers.operations import Operation
 from checkers.record import Record, TraceEvent
 from checkers.result import Anomaly, Result
 from checkers.running import Running
-from checkers.runs.stats import answered, shows_life
-from checkers.stepwise import SECOND, Disturbances, number, span
+from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, span
 
-BOUND_S = 2.0
-"""the default time within which an operation must succeed after a heal"""
-FINAL_MIN, FINAL_SHARE = 20, 4
-"""of at least FINAL_MIN requests in the final phase, some node should serve 1 / FINAL_SHARE of its own"""
-
-
-class _Silent(msgspec.Struct, gc=False):
-    """The failed requests to a node or key that has not responded since the last heal. ``name`` is for display."""
-
-    name: str
-    since: int
-    """when the first operation that it did not serve began"""
-    asked: int = 0
-    shed: int = 0
-    """how many of the requests failed because of overload"""
-    rounds: int = 0
-    """how many operations were invoked one after the other; those at the same time count once"""
-    shown: list[int] = []
-    until: int = 0
-    error: str = ""
-    """the error of the last operation"""
-    nodes: set[tuple[Hashable, str]] = set()
-    """the node and the function of each of these operations"""
-
-    @property
-    def overloaded(self) -> bool:
-        """Whether overload explains so many of the failures that they prove nothing."""
-        return self.asked - self.shed < ASKED_MIN and self.shed < SHED_MAX
+NEEDS = OptionType(
+    "a map from names to lists of op indexes",
+    lambda value: isinstance(value, Mapping) and all(map(LIST.fits, value.values())),
+)
 
 
 class Progress(Running):
     name = "progress"
-    summary = "Do operations succeed whenever a quorum is healthy, and again once faults are healed?"
+    summary = "Are requests served whenever the nodes that they need are healthy?"
     guarantee = (
-        "Operations succeed while a quorum is healthy. Once faults are healed, operations succeed on every "
-        "node and for every key."
+        "Once the nodes that a request needs have been healthy for the allowance, such requests are served."
     )
     severity = Severity.LIVENESS
     accepts = (
-        Option(
-            "max_recovery_s",
-            NUMBER,
-            "the longest time from each heal to the first success; without it, only the time after the "
-            "last heal is checked",
-        ),
-        shared.PATIENCE_S.using("the bound without `max_recovery_s`, at least 2 s", BOUND_S),
-        shared.ALLOWANCE_S,
+        shared.ALLOWANCE_S.using("how long healthy nodes may take to serve; by default, at least 5 s"),
+        shared.PATIENCE_S.using("a lower limit for the default of `allowance_s`", 0),
+        Option("max_recovery_s", NUMBER, "the longest time from each heal to the first success, if given"),
         Option("read_operations", TEXTS, "the operations that only read", ("read",)),
         shared.LOCAL_OPERATIONS,
         Option("overload_error", TEXT, "a part of the error text with which the system sheds load"),
-        Option("retries", BOOLEAN, "whether clients resend requests that got no response", True),
-        Option("asks_all", BOOLEAN, "whether clients send each request to all nodes", False, hidden=True),
-        Option("eventual", BOOLEAN, "whether the system is only eventually consistent", False, hidden=True),
-        shared.ANSWERS,
-        *shared.QUORUM,
+        Option("needs", NEEDS, "names of groups -> the invocations that need them", hidden=True),
+        *shared.RULE,
     )
     anomalies = Anomalies(
         AnomalyType("slow-recovery", "the system took too long to recover after a fault was healed"),
         AnomalyType("no-progress-after-heal", "no operation succeeded after the last fault was healed"),
-        AnomalyType(
-            "slow-after-heal",
-            "throughput stayed below a tenth of its earlier level after the faults were healed",
-        ),
-        AnomalyType(
-            "dead-node", "a node responded to nothing after the last fault was healed, although others did"
-        ),
-        AnomalyType(
-            "dead-key",
-            "requests for one key kept failing after the last fault was healed, while other keys worked",
-        ),
-        AnomalyType(UNAVAILABLE, "a healthy quorum served no reads, or no writes, for too long"),
-        AnomalyType(UNSERVED, "a node of a healthy quorum served no reads, or no writes, for too long"),
+        AnomalyType("slow-after-heal", "throughput fell below a tenth of its level before the faults"),
+        AnomalyType("dead-node", "a node responded to nothing after the last heal, although others did"),
+        AnomalyType("dead-key", "requests for one key kept failing at nodes that served other keys"),
+        AnomalyType("quorum-unavailable", "a healthy quorum served no reads, or no writes, for too long"),
+        AnomalyType("node-unavailable", "a healthy node served no reads, or no writes, for too long"),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._gated = self.options.get("max_recovery_s") is not None
-        usual_s = max(BOUND_S, self.option("patience_s"))
-        bound_s = number(self.options, "max_recovery_s", BOUND_S) if self._gated else usual_s
-        self._bound = int(bound_s * SECOND)
+        self._limit_s = None if self.options.get("max_recovery_s") is None else self.option("max_recovery_s")
+        allowance_s = self.option("allowance_s")
+        if allowance_s is None:
+            allowance_s = max(REAL_TIME_S, self.option("patience_s"), self._limit_s or 0)
+        self._allowance = max(STEPS, int(allowance_s * SECOND))
         self._nemesis = Disturbances()
-        self._contention = Contention(self._bound)
-        self._final: dict[str | None, tuple[int, int, bool]] | None = None
-        """node -> its requests in the final phase, how many of them succeeded, and whether the last one did"""
-        self._recovering: dict[int, int] = {}
-        """number of each healed fault after which nothing has succeeded yet -> ns in which clients paused before the
-        final phase, which do not count as time to recover
-        """
-        self._first: dict[int, int] = {}
-        """fault -> time of the first success after its heal, without the pause before the final phase"""
-        self._operations = self._answered = 0
-        self._end = self._last_ok = 0
-        self._overloaded_until = -1
-        self._begin: int | None = None
-        self._outages = Outages(self.options)
-        self._pace = Pace(self._bound, retries=self._outages.fails_over)
-        self._main: int | None = None
-        """when the main phase began"""
+        self._contention = Contention(self._allowance)
+        self._streaks = Streaks(self.options, self._allowance)
         self._trace: Iterable[TraceEvent] = ()
-        self._since_heal(None)
+        self._asked: set[str | None] = set()
+        self._begin = self._end = self._operations = self._served = self._clients = 0
+        self._last_served = -1
+        self._main: int | None = None
+        self._final: int | None = None
+        self._heal: Op | None = None
+        self._at_heal = (0, 0)
+        """how many operations had been invoked and served at the last heal"""
+        self._before: Window | None = None
+        self._pace: Window | None = None
+        """the window that is being measured: before the first fault, or after the recovery from the last"""
+        self._recovering: dict[int, int] = {}
+        """each healed fault after which nothing was served yet -> its heal, delayed by the quiet period"""
+        self._recoveries: dict[int, int] = {}
+        """fault -> ns from its heal to the first success"""
 
     def check(self, record: Record) -> Result:
         fresh = type(self)({"nodes": record.nodes, **record.options})
@@ -167,307 +102,230 @@ class Progress(Running):
         fresh.observe_all(record.history)
         return fresh.result()
 
-    def _since_heal(self, heal: Op | None) -> None:
-        self._heal = heal
-        self._asked: list[int] = []
-        self._asked_count = self._answered_since = self._contended = 0
-        self._patient = False
-        """whether an operation failed in another way than by a short time-out"""
-        self._nodes: dict[Hashable, _Silent | None] = {}
-        """node -> its unanswered requests; None once it has responded"""
-        self._keys: dict[Hashable, _Silent | None] = {}
-        self._rejected: dict[tuple[Hashable, str], set[Hashable]] = {}
-        """(node, function) -> up to two keys for which it was rejected after the last heal"""
-        self._serving: set[tuple[Hashable, str]] = set()
-        """(node, function) of each operation that was answered since the time to recover from the last heal ran
-        out
-        """
-
     def disturbed(self, op: Op, position: int) -> None:
         del position
         self._nemesis.observe(op)
-        value = op.value
-        if op.f == PHASE and isinstance(value, dict) and value.get("name") == MAIN:
+        value = op.value if isinstance(op.value, dict) else {}
+        if op.f == PHASE and value.get("name") == MAIN:
             self._main = op.time
-        elif op.f == PHASE and isinstance(value, dict) and value.get("name") == FINAL:
-            heals = {f.number: f.stop.time for f in self._nemesis.faults() if f.stop is not None}
-            self._pace.finish()
-            self._final = {}
-            self._recovering = {f: op.time - max(self._end, heals.get(f, op.time)) for f in self._recovering}
-        elif not isinstance(value, dict) or type(value.get("fault")) is not int:
-            return
-        elif value.get("phase") == "start":
-            self._pace.applied(op.time)
-        elif value.get("phase") == "stop":
-            self._pace.healed(op.time)
+        elif op.f == PHASE and value.get("name") == FINAL:
+            self._final = op.time
+            self._recovering = {f: op.time - max(0, self._end - heal) for f, heal in self._recovering.items()}
+        elif type(value.get("fault")) is int and value.get("phase") == "start":
+            if self._pace is not None:
+                self._pace.until = op.time
+            self._pace = None
+        elif type(value.get("fault")) is int and value.get("phase") == "stop":
+            self._heal, self._at_heal = op, (self._operations, self._served)
+            self._pace = Window(op.time + self._allowance)
             self._contention.healed(op.time)
-            self._since_heal(op)
-            self._recovering[value["fault"]] = 0
+            self._recovering[value["fault"]] = op.time
 
     def began(self, op: Op, position: int) -> None:
         del position
-        if self._begin is None:
+        if not self._operations:
             self._begin = op.time
+            if not self._nemesis.faults():
+                self._before = self._pace = Window(op.time)
         self._end = op.time
-        self._pace.began(op, len(self.open))
         self._operations += 1
-        self._asked_count += 1
-        if len(self._asked) < SHOWN_MAX:
-            self._asked.append(op.index)
+        self._asked.add(op.node)
+        self._clients = max(self._clients, len(self.open))
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
+        del begin, end
         self._end = op.time
-        contended = self._contention.explains(invoke, op, self.open.values())
+        served = is_served(op)
+        conflict = "" if served else self._contention.explain(invoke, op, self.open.values())
         self._contention.ended(invoke, op)
-        self._contended += contended
-        if not contended:
-            self._pace.ended(invoke, op)
-        good = answered(Operation(invoke, begin, op, end)) or (op.type == "info" and is_served(op))
-        excused = isinstance(op.error, str) and op.error in EXCUSES
-        if not contended:
-            self._outages.ended(invoke, op, served=good or excused or is_served(op))
-        self._count_final(invoke.node, good=good)
-        if good:
-            self._answered += 1
-            self._last_ok = op.time
-            self._answered_since += 1
-            for fault, quiet in self._recovering.items():
-                self._first[fault] = op.time - quiet
+        if self._pace is not None and self._final is None and not conflict:
+            self._pace.add(invoke, op, served=served)
+        if not served and conflict != HELD:
+            self._streaks.failed(invoke, op, CONTENDED if conflict else "")
+            return
+        self._streaks.succeeded(invoke, op)
+        self._served += 1
+        self._last_served = op.time
+        if served and self._recovering:
+            self._recoveries |= {fault: op.time - heal for fault, heal in self._recovering.items()}
             self._recovering.clear()
-        elif not timed_out(op.error) or _silent(invoke.time, op.time):
-            self._patient = True
-        if shed := self._outages.is_shed(op.error):
-            self._overloaded_until = op.time + SILENT_NS
-        overloaded = shed or (timed_out(op.error) and invoke.time <= self._overloaded_until)
-        late = invoke.time - (self._heal.time if self._heal is not None else self._begin or 0) > self._bound
-        subjects: list[tuple[dict[Hashable, _Silent | None], Any, bool]] = [
-            (self._nodes, invoke.node, good or shed or shows_life(op.error)),
-            (self._keys, None if contended else invoke.key, good),
-        ]
-        for known, name, alive in subjects:
-            if name is None:
-                continue
-            at = identity(name)
-            if alive:
-                known[at] = None
-            elif late and (silent := known.setdefault(at, _Silent(_shown(name), invoke.time))) is not None:
-                silent.asked += 1
-                silent.shed += overloaded and known is self._keys
-                silent.rounds += invoke.time >= silent.until
-                silent.until = op.time
-                silent.error = _error_text(op.error)
-                silent.nodes.add((identity(invoke.node), invoke.f))
-                if len(silent.shown) < SHOWN_MAX:
-                    silent.shown.append(invoke.index)
-        if late and shows_life(op.error):
-            keys = self._rejected.setdefault((identity(invoke.node), invoke.f), set())
-            if len(keys) <= 1:
-                keys.add(identity(invoke.key))
-        if good:
-            if late:  # a node may serve just after the heal, and then learn that it was removed
-                self._serving.add((identity(op.node or invoke.node), invoke.f))
-            if op.node is not None and op.node != invoke.node:
-                self._nodes[op.node] = None
-
-    def _count_final(self, node: str | None, *, good: bool) -> None:
-        if self._final is not None:
-            asked, served, _ = self._final.get(node, (0, 0, False))
-            self._final[node] = asked + 1, served + good, good
-
-    # --- computing the result -----------------------------------------------------------------------------
 
     def violated(self) -> bool:
-        """Return whether a recovery exceeded ``max_recovery_s``. Unresponsive nodes and keys are checked only at the
-        end.
-        """
-        return self._gated and bool(self._slow())
+        """Return whether a recovery exceeded ``max_recovery_s``. Outages are checked only at the end."""
+        return bool(self._slow_recoveries())
 
     def result(self) -> Result:
-        applied = self._nemesis.faults()
-        dead_nodes = [] if self.options.get("asks_all") else self._dead(self._nodes)
-        silent_keys = [key for key in self._dead(self._keys) if not all(map(self._is_refusing, key.nodes))]
-        recovery = {
-            str(f.number): (self._first[f.number] - f.stop.time) / 1_000_000
-            for f in applied
-            if f.stop is not None and f.number in self._first
-        }
+        faults = Timeline(self._nemesis.faults())
         coverage: dict[str, Any] = {
             "operations": self._operations,
-            "answered": self._answered,
-            "faults": len(applied),
-            "first_ok_ms": recovery,
-            "answered_since_heal": self._answered_since,
-            "invoked_since_heal": self._asked_count,
-            "nodes": len(self._nodes),
-            "keys": len(self._keys),
+            "answered": self._served,
+            "faults": len(self._nemesis.faults()),
+            "first_ok_ms": {str(fault): ns / 1_000_000 for fault, ns in sorted(self._recoveries.items())},
+            "invoked_since_heal": self._operations - self._at_heal[0],
+            "answered_since_heal": self._served - self._at_heal[1],
         }
         if not self._operations:
             return Result("unknown", self.name, why="no operations were invoked", coverage=coverage)
-        found = self._slow() if self._gated else []
-        permanent = any(fault.permanent for fault in applied)
-        if not permanent:
-            found += self._stopped()
-            found += [self._silence("dead-node", "node", s) for s in dead_nodes]
-            found += [self._silence("dead-key", "key", s) for s in silent_keys if not s.overloaded]
-        if not found and self._main is not None:
-            found = self._outages.anomalies(applied, self._trace, self._main)
+        streaks = [streak for streak in self._streaks.all() if self._is_suspect(streak, faults)]
+        demand = self._unmet_demand(faults)
+        found = self._slow_recoveries()
+        if not (found or streaks or demand) and self._last_served >= faults.calm:
+            return Result("valid", self.name, coverage=coverage)
+        health = self._health(faults)
+        rule = Rule(self.options, self._allowance, health, faults)
+        found += self._outages(streaks, rule, faults) or self._slowness(demand, rule, health)
         if found:
-            return Result("invalid", self.name, found, found[0].explanation, coverage)
-        why = self._why_unknown()
-        if not why and not permanent and silent_keys:
-            key = silent_keys[0]
-            why = (
-                f"none of the last {plural(key.asked, 'operation')} on key {key.name} succeeded, but the system "
-                "was shedding load, so the key may only be overloaded. Run the test with fewer clients"
-            )
-        if (
-            permanent
-            and self._answered
-            and self._last_ok < max(f.stop.time if f.stop else f.since for f in applied)
-        ):
-            if self._outages.health(self._trace).quorums(Timeline(applied), self._end - 1, self._end):
-                why = "no operation succeeded after the last fault, but the history ends too soon to prove an outage"
-            else:
-                note = "no progress was required at the end: the permanent faults left no healthy quorum"
-                return Result("valid", self.name, why=note, coverage=coverage)
-        return Result("unknown" if why else "valid", self.name, why=why, coverage=coverage)
+            result = Result("invalid", self.name, found, found[0].explanation, coverage)
+        elif self._is_quorum_lost(streaks, rule, faults):
+            note = "no progress was required at the end: the permanent faults left no healthy quorum"
+            result = Result("valid" if self._served else "unknown", self.name, why=note, coverage=coverage)
+        else:
+            why = self._why_unknown(streaks, rule, health, faults)
+            result = Result("unknown" if why else "valid", self.name, why=why, coverage=coverage)
+        return with_exemptions(result, *rule.exemptions(self._operations, self._end - self._begin))
 
-    def _why_unknown(self) -> str:
-        """Return why the verdict is unknown although there is no anomaly, or an empty string."""
-        if self._answered_since:
-            return self._hardly_serving()
-        since = "after the last fault was healed" if self._heal is not None else "during the run"
-        if not self._asked_count:
-            return f"no operations were invoked {since}"
-        if self._contended >= self._asked_count:
-            return (
-                f"no operation succeeded {since}, but other clients may have been holding all of the "
-                "requested locks or leases"
-            )
-        if self._heal is not None and self._end >= self._heal.time + self._bound:
-            if self._patient:  # only with permanent faults; otherwise this is an anomaly
-                return f"no operation succeeded {since}, but the permanent faults may explain this"
-            return f"no operation succeeded {since}, but every client waited less than {seconds(SILENT_NS)}"
-        return (
-            f"no operation succeeded {since}, but the history ends before the recovery limit of "
-            f"{seconds(self._bound)} has passed"
+    def _health(self, faults: Timeline) -> Health:
+        health = Health(self.options, self._allowance // STEPS)
+        health.founders = health.founders or faults.targets.union(node or "" for node in self._asked)
+        if None in self._asked:
+            health.founders |= {""}  # stands for the node of a request that names none
+        for event in self._trace:
+            if event.kind in KINDS:
+                health.observe(event)
+        return health
+
+    # --- outages --------------------------------------------------------------------------------------------
+
+    def _is_final(self, streak: Streak) -> bool:
+        """Return whether the run ended during the streak."""
+        since = self._end - self._allowance if self._final is None else self._final
+        return streak.is_open and streak.failures[-1].ended >= since
+
+    def _is_total(self, streak: Streak, faults: Timeline) -> bool:
+        """Return whether this streak of the cluster belongs to a run that served nothing after all faults healed."""
+        is_whole = streak.is_open and streak.node is None and streak.key is None
+        return is_whole and self._heal is not None and faults.is_healed and self._last_served < faults.calm
+
+    def _is_suspect(self, streak: Streak, faults: Timeline) -> bool:
+        """Return whether a streak may be an outage, as far as the history alone shows."""
+        if self._main is None and not (streak.is_open and streak.since <= faults.calm):
+            return False  # a history without phases may not show its faults
+        failures = streak.failures
+        is_long = failures[-1].ended > failures[0].sent + self._allowance
+        return self._is_total(streak, faults) or (
+            len(failures) >= OVERDUE_MIN and (is_long or self._is_final(streak))
         )
 
-    def _hardly_serving(self) -> str:
-        """Return an explanation if most final requests, including the last, failed at every node; otherwise ""."""
-        nodes = (self._final or {}).values()
-        total = sum(asked for asked, _, _ in nodes)
-        if total < FINAL_MIN or any(last or served * FINAL_SHARE >= asked for asked, served, last in nodes):
-            return ""
-        return (
-            f"only {sum(served for _, served, _ in nodes)} of the {total} final requests succeeded, and each "
-            "node's last request failed. Check the node logs, or increase the `quiet` setting if the "
-            "system needs longer to recover"
-        )
+    def _outages(self, streaks: list[Streak], rule: Rule, faults: Timeline) -> list[Anomaly]:
+        """Return the outages of the cluster, or else those of nodes and keys."""
+        begin = (faults.calm or self._begin) if self._main is None else self._main
+        found = []
+        for streak in streaks:
+            total = self._is_total(streak, faults)
+            idle = total or (self._is_final(streak) and streak.since <= faults.calm)
+            if outage := rule.outage(streak, begin, idle=idle, total=total):
+                found.append(outage)
+        keys = [outage for outage in found if outage.streak.key is not None]
+        dead = {outage.streak.key for outage in keys}
+        wider = [o for o in found if not all(identity(failure.key) in dead for failure in o.failed)]
+        chosen = [outage for outage in wider if outage.streak.node is None] or [*wider, *keys]
+        anomalies = [self._anomaly(outage, rule, faults) for outage in chosen[:KEPT_MAX]]
+        stopped = [anomaly for anomaly in anomalies if anomaly.type == "no-progress-after-heal"]
+        return stopped[:1] or sorted(anomalies, key=lambda anomaly: self.anomalies.index(anomaly.type))
 
-    def _stopped(self) -> list[Anomaly]:
-        """Return an anomaly if the whole system serves nothing after the last heal, or almost nothing."""
-        heal = self._heal
-        if heal is None or self._contended >= self._asked_count:
+    def _anomaly(self, outage: Outage, rule: Rule, faults: Timeline) -> Anomaly:
+        streak, data = outage.streak, outage.facts()
+        recovered = faults.calm + self._allowance
+        for_good = streak.is_open and faults.is_healed and data["until_ns"] > recovered
+        requests = f"{streak.kind} that need {listing(streak.needs)}" if streak.needs else streak.kind
+        subject = f"{streak.node or 'the cluster'} served no {requests}"
+        if streak.key is not None:
+            key = outage.overdue[0].key
+            kind, data["key"] = "dead-key", key if isinstance(key, str) else canonical(key).decode()
+            subject = f"while other keys worked, {subject} on key {data['key']}"
+        elif for_good and self._heal is not None and self._last_served <= recovered:
+            kind = "no-progress-after-heal"
+        elif streak.node is not None:
+            alive = any(
+                scope[2] == streak.node and at > recovered for scope, at in self._streaks.served.items()
+            )
+            kind, data["node"] = "dead-node" if for_good and not alive else "node-unavailable", streak.node
+        else:
+            kind = "quorum-unavailable"
+        text, cited = rule.explanation(outage, subject), outage.witnesses
+        if for_good and self._heal is not None and not kind.endswith("-unavailable"):
+            text = f"the last fault was healed at {seconds(self._heal.time)}; {text}"
+            cited = [self._heal.index, *cited]
+        return Anomaly(kind, cited, explanation=text, data=data)
+
+    def _is_quorum_lost(self, streaks: list[Streak], rule: Rule, faults: Timeline) -> bool:
+        """Return whether service ended with permanent faults, after which none was promised."""
+        needs = {streak.needs for streak in streaks} or {()}
+        has_ended = not faults.is_healed and self._last_served < faults.calm
+        return has_ended and not any(rule.quorums(self._end, self._end + 1, groups) for groups in needs)
+
+    def _why_unknown(self, streaks: list[Streak], rule: Rule, health: Health, faults: Timeline) -> str:
+        """Return an explanation if the run ended before an outage could be proved or ruled out; otherwise ""."""
+        advice = (
+            f"too few requests failed after the grace period of {seconds(self._allowance)} to prove an outage. If "
+            "the system was still recovering, increase `quiet`"
+        )
+        if unready := health.unready.sometime(self._end - self._allowance, self._end):
+            advice = f"{listing(sorted(unready))} was not ready. Check the node logs"
+        if self._last_served < faults.calm:
+            since = "after the last fault" if faults.calm else "during the run"
+            if self._operations == self._at_heal[0]:
+                return f"no operations were invoked {since}"
+            return f"no operation succeeded {since}; {advice}"
+        for streak in filter(self._is_final, streaks):
+            if rule.is_failing(streak, max(faults.calm, self._final or 0)):
+                where = f" at {streak.node}" if streak.node else ""
+                where += "" if streak.key is None else f" on key {canonical(streak.failures[0].key).decode()}"
+                return f"the last {streak.kind}{where} failed; {advice}"
+        return ""
+
+    # --- throughput and recovery times ------------------------------------------------------------------------
+
+    def _unmet_demand(self, faults: Timeline) -> int:
+        after = self._pace
+        if self._before is None or after is None or after is self._before or not faults.is_healed:
+            return 0
+        is_long = after.until - after.since >= self._allowance
+        return after.unmet_demand(self._before, self._clients) if is_long else 0
+
+    def _slowness(self, demand: int, rule: Rule, health: Health) -> list[Anomaly]:
+        after, heal = self._pace, self._heal
+        if not demand or after is None or heal is None:
             return []
-        healed = f"the last fault was healed at {seconds(heal.time)}; "
-        if not self._answered_since:
-            if self._end < heal.time + self._bound or not (
-                self._patient or any(_silent(op.time, self._end) for op, _ in self.open.values())
-            ):
-                return []
-            text = (
-                f"{healed}none of the {plural(self._asked_count, 'operation')} invoked between then and "
-                f"{seconds(self._end)} succeeded"
-            )
-            return [Anomaly("no-progress-after-heal", [heal.index, *self._asked], explanation=text)]
-        for kind, seen in (
-            ("no-progress-after-heal", self._pace.stopped()),
-            ("slow-after-heal", self._pace.slow(op for op, _ in self.open.values())),
-        ):
-            if seen is not None:
-                return [Anomaly(kind, [heal.index, *seen[0]], explanation=healed + seen[1])]
-        return []
-
-    def _is_refusing(self, asked: tuple[Hashable, str]) -> bool:
-        """Return whether a node rejects all requests, as a removed member does, or all of one function, as a
-        standby.
-        """
-        if asked in self._serving or self._nodes.get(asked[0], False) is not None:
-            return False
-        return len(self._rejected.get(asked, ())) > 1 or all(node != asked[0] for node, _ in self._serving)
-
-    def _dead(self, known: Mapping[Hashable, _Silent | None]) -> list[_Silent]:
-        if not self._answered_since or all(silent is not None for silent in known.values()):
-            return []  # all are unresponsive, which is a general outage and not one dead node or key
-        return [
-            s
-            for s in known.values()
-            if s is not None
-            and s.asked >= ASKED_MIN
-            # if most operations fail everywhere, a few failures are no sign of a dead node
-            and 4 * s.asked * self._answered_since >= self._asked_count
-            and (s.rounds >= ASKED_MIN or _silent(s.since, s.until))
-        ]
-
-    def _silence(self, kind: str, what: str, silent: _Silent) -> Anomaly:
-        heal = self._heal
-        since = (
-            f"the last fault was healed at {seconds(heal.time)}"
-            if heal is not None
-            else "no faults were injected"
-        )
+        if not any(health.ready(q, after.since, after.until) for q in rule.quorums(after.since, after.until)):
+            return []
         text = (
-            f"{since}. After a grace period of {seconds(self._bound)}, clients invoked "
-            f"{plural(silent.asked, 'operation')} on {what} {silent.name}. None had succeeded by "
-            f"{seconds(self._end)}, although operations on other {what}s had "
-            f"succeeded{f'; last error: {silent.error}' if silent.error else ''}"
+            f"the last fault was healed at {seconds(heal.time)}; only {plural(after.served, 'operation')} succeeded "
+            f"between {seconds(after.since)} and {seconds(after.until)}; at the throughput before the first fault, "
+            f"about {demand} would have succeeded"
         )
-        indexes = [*([heal.index] if heal is not None else []), *silent.shown]
-        return Anomaly(kind, indexes, explanation=text, data={what: silent.name})
+        return [Anomaly("slow-after-heal", [heal.index], explanation=text)]
 
-    def _slow(self) -> list[Anomaly]:
-        applied = self._nemesis.faults()
+    def _slow_recoveries(self) -> list[Anomaly]:
+        if self._limit_s is None:
+            return []
+        faults, limit = self._nemesis.faults(), int(self._limit_s * SECOND)
         # Only the recorded times count here, so that a later op cannot take back what ``violated`` has reported.
-        spans = [span(fault, self._end) for fault in applied]
-        return [a for fault in applied if (a := self._recovery(fault, spans)) is not None]
+        spans = [span(fault, self._end) for fault in faults]
+        return [a for fault in faults if (a := self._slow_recovery(fault, spans, limit)) is not None]
 
-    def _recovery(self, fault: Fault, spans: list[tuple[int, int]]) -> Anomaly | None:
+    def _slow_recovery(self, fault: Fault, spans: list[tuple[int, int]], limit: int) -> Anomaly | None:
         """Return an anomaly if the first success after a fault came too late, or never."""
         if fault.stop is None:
             return None
-        heal = fault.stop.time
-        deadline = heal + self._bound
-        first = self._first.get(fault.number)
-        if first is not None and first <= deadline:
+        heal, took = fault.stop.time, self._recoveries.get(fault.number)
+        if (self._end - heal if took is None else took) <= limit:
             return None
-        if any(start <= deadline and stop > heal for start, stop in spans):
+        if any(start <= heal + limit and stop > heal for start, stop in spans):
             return None  # another fault was in force, and may have caused the delay
-        if first is None and self._end <= deadline:
-            return None
-        when = (
-            f"the first operation succeeded {seconds(first - heal)} later"
-            if first is not None
-            else "no operation succeeded after that"
-        )
-        return Anomaly(
-            "slow-recovery",
-            [fault.stop.index],
-            explanation=f"{fault.describe()} was healed at {seconds(heal)}, and {when}; the limit is "
-            f"{seconds(self._bound)}",
-            data={"fault": fault.number, "stop_ns": span(fault, heal)[1]},
-        )
-
-
-def _silent(since: int, until: int) -> bool:
-    """Return whether a client waited long enough for a missing response to count as evidence of an outage."""
-    return until - since >= SILENT_NS
-
-
-def _error_text(error: Any) -> str:
-    """Return an op's error as text, or an empty string."""
-    return ": ".join(map(str, error)) if isinstance(error, list | tuple) else ""
-
-
-def _shown(name: Any) -> str:
-    return name if isinstance(name, str) else canonical(name).decode()
+        when = "no operation succeeded after that"
+        if took is not None:
+            when = f"the first operation succeeded {seconds(took)} later"
+        text = f"{fault.describe()} was healed at {seconds(heal)}, and {when}; the limit is {seconds(limit)}"
+        data = {"fault": fault.number, "stop_ns": heal}
+        return Anomaly("slow-recovery", [fault.stop.index], explanation=text, data=data)

@@ -1,21 +1,8 @@
-"""Which nodes formed a healthy quorum during an interval? The checkers "progress" and "catch-up" demand work of them.
+"""Which nodes were healthy during an interval, and did they form a quorum? (docs/liveness.md)
 
-A healthy quorum is a set of nodes that were up, connected to each other and free of faults for the whole interval,
-and that lacks at most ``may_fail`` voters of the configuration in effect. The other nodes are *outsiders*:
-
-| outsiders | what is demanded of the quorum |
-|---|---|
-| down, paused or cut off completely | each node serves and catches up |
-| half connected, degraded or Byzantine, and none leads | the same; nothing without the option ``half_connected`` |
-| one is half connected and leads | some node serves: the leader may reach a majority without reaching all of it |
-| one is degraded and leads | nothing: a slow or lossy leader may keep its office |
-
-*Degraded* means any fault other than a crash, a pause or a partition, including those of unknown families. A fault
-without targets disturbs all nodes. An interval has no healthy quorum if the configuration changed in it, or if a new
-fault struck while an outsider led, because the system then needs time to recover again.
-
-A node that has started with a damaged state must catch up. It counts toward a quorum only if that has an intact
-voter which needs no snapshot from it.
+A quorum is a set of nodes that were up, connected and free of faults throughout, and that lacks at most ``may_fail``
+nodes of each group that is needed. A system without groups is one group, which consists of its current voters.
+Readiness is applied separately (``Health.ready``), so that checkers can tell what it excused.
 """
 
 from __future__ import annotations
@@ -25,30 +12,33 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from checkers.faults import Fault
-from checkers.liveness.positions import NEVER, RECEIVING, SCALES, Positions
-from checkers.liveness.timeline import MEMBERSHIP, Timeline
+from checkers.liveness.positions import NEVER, SCALES, Positions
+from checkers.liveness.timeline import MEMBERSHIP, Spans, Timeline
 from checkers.record import TraceEvent
+from checkers.runs import earlier
 from checkers.stepwise import SECOND, names, number
 from checkers.voters import Voters
 
 RECOVERIES = 4
 """after a fault, a system may take this many times its usual recovery time until it serves again"""
 REAL_TIME_S = 5.0
-"""the least allowance in real time, where a busy machine may stall a node; also that of a system that does not state
-its recovery time
-"""
+"""the least allowance in real time, where a busy machine may stall a node, and if the recovery time is unknown"""
 CONTESTED = 3
-"""the allowance is this many times as long while elections keep failing, as randomized ones may do by bad luck"""
+"""elections that keep failing, as randomized ones may by bad luck, and unready nodes get this many allowances"""
 STEPS = 8
-"""intervals are examined at steps of 1 / STEPS of their length"""
+"""stalls are examined at steps of 1 / STEPS of their limit"""
 CANDIDATES_MAX = 64
 """each partition may double the number of candidate quorums; only this many of the largest are kept"""
 
 STOPPING = frozenset({"kill", "power-loss", "pause"})
 """families of faults whose targets do nothing at all, and so cannot disrupt others"""
 ENDS = frozenset({"killed", "power_lost", "panic"})
-KINDS = frozenset({*ENDS, *SCALES, RECEIVING, "started", "role", "member", "members", "snapshot"})
-"""the kinds of trace events that ``Health`` uses"""
+LIVES = frozenset({*ENDS, *earlier.READINESS, "started", "ready", "members"})
+STATES = LIVES | {"role", "member"}
+KINDS = STATES | SCALES.keys()
+"""the kinds of trace events that ``Health`` uses. The rare ``LIVES`` suffice beside stopped nodes"""
+
+Nodes = frozenset[str]
 
 
 def allowance_s(recovery_s: float | None, *, simulated: bool, alone: bool = False) -> float:
@@ -66,189 +56,231 @@ def allowance_ns(options: Mapping[str, Any]) -> int:
     return max(STEPS, int(number(options, "allowance_s", REAL_TIME_S) * SECOND))
 
 
-class Quorum(NamedTuple):
-    """A healthy quorum.
+class Group(NamedTuple):
+    """Nodes of which at most ``may_fail`` may be unhealthy."""
 
-    ``nodes`` includes healthy learners. ``voters`` are those that vote in every configuration that may be in effect.
-    ``whole``: each of the nodes must work, not only one of them. ``majority``: it has most of the voters.
-    ``founded``: it has most of the initial members that remain, or none remain.
+    nodes: Nodes
+    may_fail: int
+
+    def survives(self, healthy: Nodes) -> bool:
+        return len(self.nodes - healthy) <= self.may_fail
+
+
+class Quorum(NamedTuple):
+    """Healthy, connected ``nodes`` that suffice for each of the needed ``groups``.
+
+    ``members`` are those of the nodes that belong to these groups, or are learners. ``whole``: each node must work;
+    otherwise a half-connected leader may reach only some of them. ``disturbed``: other nodes are half
+    connected or degraded.
     """
 
-    nodes: frozenset[str]
-    voters: frozenset[str]
+    nodes: Nodes
+    members: Nodes
+    groups: tuple[Group, ...]
     whole: bool
-    majority: bool
-    founded: bool
+    disturbed: bool
+
+    @property
+    def voters(self) -> Nodes:
+        return self.nodes & Nodes().union(*(group.nodes for group in self.groups))
+
+    @property
+    def missing(self) -> Nodes:
+        return Nodes().union(*(group.nodes for group in self.groups)) - self.nodes
 
 
 class Health:
-    """What the trace says about the nodes' lives, roles, configurations and positions, and their quorums."""
+    """What the trace says about the nodes' lives, readiness, roles and positions, and the quorums that follow."""
 
-    def __init__(self, options: Mapping[str, Any], grain: int) -> None:
+    def __init__(self, options: Mapping[str, Any], grain: int = SECOND) -> None:
         self.options = options
+        self.founders = Nodes(names(options, "nodes"))
+        self.assumes_minority = False
+        """whether a minority may fail, whatever the option ``may_fail`` says"""
         self._leader = str(options.get("leader", "leader"))
+        self._epoch = str(options.get("epoch", "term"))
+        self._groups: Mapping[str, Mapping[str, Any]] = options.get("groups") or {}
         self.positions = Positions(grain)
         self.voters = Voters()
-        self._lives: dict[str, list[list[int]]] = {}
-        """node -> the intervals [since, until] in which it ran and had not left the cluster"""
-        self._tenures: dict[str, list[list[int]]] = {}
-        """node -> the intervals in which it claimed to lead"""
-        self._damages: dict[str, list[list[int]]] = {}
-        """node -> the intervals in which it waited for a snapshot in place of its damaged state"""
-        self._starts: dict[str, list[TraceEvent]] = {}
-        self._epoch = str(options.get("epoch", "term"))
+        self.changes: list[int] = []
+        """the times of all events that may change a quorum"""
+        self.lives = Spans()
+        """when each node ran and had not left the cluster"""
+        self._duties = Spans()
+        """the same, but not ended by a node's own crash"""
+        self._tenures = Spans()
+        self.unready = Spans()
+        self._parts: dict[str, set[str]] = {}
+        """node -> its parts that are not ready"""
+        self._needs: dict[str, list[tuple[int, int | None]]] = {}
+        """node -> (time, position that a peer must have reached to make it ready)"""
         self._term = 0
         self._elections: list[int] = []
         """when each new term began"""
 
     def observe(self, event: TraceEvent) -> None:
-        """Process the next trace event."""
-        kind, node = event.kind, event.node
+        """Process the next trace event, whose kind is in ``KINDS``."""
+        kind, node, time, data = event.kind, event.node, event.time, event.data
         if kind in SCALES:
             self.positions.move(event)
-        elif kind == "role":
-            self._observe_role(event)
-        elif kind == "started" or kind in ENDS:
-            _set(self._tenures, node, event.time, on=False)
-            _set(self._lives, node, event.time, on=False)
-            if kind == "started":
-                _set(self._lives, node, event.time, on=True)
-                _set(self._damages, node, event.time, on=bool(event.data.get("damaged")))
-                self._starts.setdefault(node, []).append(event)
-                self.positions.start(event)
-        elif kind == "snapshot":
-            _set(self._damages, node, event.time, on=False)
-        elif kind == "member" and event.data.get("member") == node:
-            _set(self._lives, node, event.time, on=event.data.get("state") != "left")
+            if kind == "commit" and self.voters.commit(event):
+                self.changes.append(time)
+            return
+        if kind == "role":
+            if not self._leader:
+                return
+            self._tenures.set(node, time, on=data.get("role") == self._leader)
+            if type(term := data.get(self._epoch)) is int and term > self._term:
+                self._term = term
+                self._elections.append(time)
+        elif kind == "member":
+            if data.get("member") != node:
+                return
+            for spans in (self.lives, self._duties):
+                spans.set(node, time, on=data.get("state") != "left")
         elif kind == "members":
             self.voters.observe(event)
-        elif kind == RECEIVING:
-            self.positions.receive(event)
+        elif kind == "started" or kind in ENDS:
+            for spans in (self.lives, self._tenures, self.unready):
+                spans.set(node, time, on=False)
+            self._parts.pop(node, None)
+            self._duties.set(node, time, on=kind in ("started", "panic"))
+            if kind == "started":
+                self.lives.set(node, time, on=True)
+                self.positions.start(event)
+                self._needs.setdefault(node, []).append((time, None))
+        if kind != "role" and (said := data if kind == "ready" else earlier.readiness(kind, data)):
+            self._observe_readiness(node, time, said)
+        self.changes.append(time)
 
-    def _observe_role(self, event: TraceEvent) -> None:
-        if not self._leader:
-            return
-        _set(self._tenures, event.node, event.time, on=event.data.get("role") == self._leader)
-        term = event.data.get(self._epoch)
-        if type(term) is int and term > self._term:
-            self._term = term
-            self._elections.append(event.time)
+    def _observe_readiness(self, node: str, time: int, said: Mapping[str, Any]) -> None:
+        if type(progress := said.get("progress")) is int:
+            self.positions.progress(node, time, progress)
+        parts, part = self._parts.setdefault(node, set()), str(said.get("part", ""))
+        if said.get("ready") is False:
+            parts.add(part)
+            if type(needs := said.get("needs")) is int:
+                self._needs.setdefault(node, []).append((time, needs))
+        elif said.get("ready") is True:
+            parts.discard(part)
+        self.unready.set(node, time, on=bool(parts))
 
     def extended(self, first: int, last: int) -> int:
         """Return where an allowance from ``first`` to ``last`` must begin: earlier, if it saw several elections."""
         elections = bisect_right(self._elections, last) - bisect_right(self._elections, first)
         return last - CONTESTED * (last - first) if elections > 1 else first
 
-    def running(self, first: int, last: int) -> frozenset[str]:
-        """Return the nodes that the trace shows to have run from ``first`` to ``last`` without a break."""
-        return frozenset(
-            node
-            for node, lives in self._lives.items()
-            if (begun := bisect_right(lives, [first, NEVER])) and last <= lives[begun - 1][1]
-        )
-
-    def quorums(self, faults: Timeline, first: int, last: int, asked: Iterable[str] = ()) -> list[Quorum]:
-        """Return the healthy quorums of an interval, given all injected ``faults``.
-
-        ``asked``: the nodes to which clients sent requests. They are the members if the options name none.
-        """
-        founders = frozenset(names(self.options, "nodes") or asked)
+    def quorums(self, faults: Timeline, first: int, last: int, needs: Sequence[str] = ()) -> list[Quorum]:
+        """Return the quorums of an interval for the groups or nodes in ``needs`` (by default all), ready or not."""
         active = faults.during(first, last)
-        liars = faults.byzantine(last).union(names(self.options, "byzantine"))
-        if len(liars) > number(self.options, "may_lie", 0) or not all(f.targets for f in active):
+        if not all(fault.targets for fault in active):
             return []
-        partitions = [f for f in active if f.sides is not None]
+        liars = faults.byzantine(last).union(names(self.options, "byzantine"))
+        if len(liars) > number(self.options, "may_lie", 0):
+            return []
         others = [f for f in active if f.sides is None and f.family != MEMBERSHIP]
         degraded = liars.union(*(f.targets for f in others if f.family not in STOPPING))
-        # A founder that never reported a start is not excused: it should have started.
-        up = self.running(first, last) | {node for node in founders if not self._lives.get(node)}
-        healthy = up.difference(degraded, *(f.targets for f in others))
-        electorates, members = self._configurations(faults, first, last, founders, healthy)
-        candidates = [healthy & members] if electorates else []
+        # A founder that never reported a start is not excused, and neither is a crash after the last fault.
+        up = (self.lives if active or first < faults.calm else self._duties).throughout(first, last)
+        healthy = up.union(self.founders - self.lives.keys()).difference(
+            degraded, *(f.targets for f in others)
+        )
+        partitions = [f for f in active if f.sides is not None]
+        candidates = [healthy]
         for fault in partitions:
             parts = {nodes - side for nodes in candidates for side in fault.sides or ()}
-            large = (nodes for nodes in parts if self._suffices(nodes, electorates))
-            candidates = sorted(large, key=lambda nodes: (-len(nodes), sorted(nodes)))[:CANDIDATES_MAX]
-        damaged = {n for n, spans in self._damages.items() if any(a < last and b > first for a, b in spans)}
+            candidates = sorted(parts, key=lambda nodes: (-len(nodes), sorted(nodes)))[:CANDIDATES_MAX]
         found = []
-        for nodes in candidates:
-            half = not all(_is_clean(fault, nodes) for fault in partitions)
-            intact = (nodes - damaged).intersection(frozenset().union(*electorates))
-            repairable = any(all(self._can_follow(n, d, first) for d in nodes & damaged) for n in intact)
-            if not self._suffices(nodes if repairable else nodes - damaged, electorates):
+        for connected in candidates:
+            groups, members = self._needed(faults, first, last, connected, needs)
+            nodes = connected - self._stranded(connected, members, first, last)
+            if not (groups and nodes) or not all(group.survives(nodes) for group in groups):
                 continue
-            if (half or degraded) and not self.options.get("half_connected"):
+            involved = members if self._groups else members.union(degraded, healthy, self._tenures)
+            half = not all(_is_clean(fault, nodes & members, involved) for fault in partitions)
+            disturbed = half or bool(degraded & involved)
+            if disturbed and not self.options.get("half_connected"):
                 continue
-            leading = self._leading_outsiders(nodes, first, last, members)
-            if any(
-                node in degraded or _struck(active, first, since, until) for node, since, until in leading
-            ):
-                continue
-            majority = all(2 * len(nodes & voters) > len(voters) for voters in electorates)
-            founded = founders.isdisjoint(members) or 2 * len(nodes & founders) > len(members & founders)
-            whole = not (half and leading)
-            found.append(Quorum(nodes, nodes.intersection(*electorates), whole, majority, founded))
+            # A slow or lossy leader may keep its office, and each new fault on a leader needs a new recovery.
+            leading = self._leading(involved - nodes, first, last)
+            if not any(node in degraded or _struck(active, first, *tenure) for node, *tenure in leading):
+                found.append(Quorum(nodes, nodes & members, groups, not (half and leading), disturbed))
         return found
 
-    def _can_follow(self, node: str, damaged: str, time: int) -> bool:
-        """Return whether ``node`` is known at ``time`` to have the entry just before the log of ``damaged``."""
-        own, other = (
-            next((e.data for e in reversed(self._starts.get(name, ())) if e.time <= time), {})
-            for name in (node, damaged)
+    def ready(self, quorum: Quorum, first: int, last: int, behind: Iterable[str] = ()) -> Quorum | None:
+        """Return a quorum without the nodes that were not ready or were ``behind``; None if it needs them."""
+        unready = self.unready.sometime(first, last)
+        waiting = {node for node in unready & quorum.nodes if self._needs_at(node, last) is None}.union(
+            behind
         )
-        match other.get("log_after"), own.get("last_index"):
-            case [int(index), term], int(last_index):
-                applied = self.positions.at("apply", node, time)[1] if "apply" in self.positions.scales else 0
-                return applied >= index or (last_index >= index and own.get("last_term") == term)
-        return False
+        nodes = quorum.nodes - waiting
+        if not all(group.survives(nodes) for group in quorum.groups):
+            return None
+        if not waiting.isdisjoint(self._tenures.sometime(first, last)):
+            return None
+        return quorum._replace(nodes=nodes, members=quorum.members - waiting)
 
-    def _suffices(self, nodes: frozenset[str], electorates: Sequence[frozenset[str]]) -> bool:
-        """Return whether ``nodes`` lacks no more voters of each configuration than may fail."""
+    def _stranded(self, nodes: Nodes, members: Nodes, first: int, last: int) -> set[str]:
+        """Return the unready nodes that need a position which none of the ready members has reached."""
+        needs = {node: self._needs_at(node, last) for node in self.unready.sometime(first, last) & nodes}
+        ready = (node for node in nodes & members if needs.get(node) is None)
+        reached = self.positions.highest("apply", ready, first) if needs else 0
+        return {node for node, position in needs.items() if position is not None and position > reached}
+
+    def _needs_at(self, node: str, time: int) -> int | None:
+        return next(
+            (position for since, position in reversed(self._needs.get(node, ())) if since < time), None
+        )
+
+    def may_fail(self, node: str, time: int) -> bool:
+        """Return whether the node's group tolerates a failure at that time."""
+        if self._groups:
+            return any(node in group["nodes"] and group["may_fail"] for group in self._groups.values())
+        return self.assumes_minority or self._tolerance(self.voters.at(time) or self.founders) > 0
+
+    def _tolerance(self, voters: Nodes) -> int:
+        """Return how many of these voters may fail, in a system without groups."""
+        if self.assumes_minority:
+            return (len(voters) - 1) // 2
         stated = self.options.get("may_fail", 0)
-        table = stated if isinstance(stated, list | tuple) else (stated,)
-        return all(
-            not voters.isdisjoint(nodes) and len(voters - nodes) <= table[min(len(voters), len(table) - 1)]
-            for voters in electorates
-        )
+        table: Sequence[int] = stated if isinstance(stated, list | tuple) else (stated,)
+        return min(table[min(len(voters), len(table) - 1)], len(voters) - 1)
 
-    def _configurations(
-        self,
-        faults: Timeline,
-        first: int,
-        last: int,
-        founders: frozenset[str],
-        healthy: frozenset[str],
-    ) -> tuple[list[frozenset[str]], frozenset[str]]:
-        """Return the voters of each configuration that may be in effect (none if unknown), and all members."""
-        changing = any(f.family == MEMBERSHIP for f in faults.during(first, last))
-        if self.voters.known:
-            # Real nodes may report a change late, as a third-party system does that is polled.
-            unsure = changing and not self.options.get("simulated")
-            found = [] if unsure else self.voters.in_force(first, last, healthy)
-            return [c.voters for c in found], frozenset().union(*(c.voters | c.learners for c in found))
-        change = faults.last_change(last)
-        if change is None:
-            return [founders], founders
-        after = None if changing else change.evidence.get("after")
-        return ([frozenset(after)], frozenset(after)) if after else ([], frozenset())
+    def _needed(
+        self, faults: Timeline, first: int, last: int, healthy: Nodes, needs: Sequence[str]
+    ) -> tuple[tuple[Group, ...], Nodes]:
+        """Return the groups that must survive (none if they are unknown or changed), and all their members."""
+        active = faults.during(first, last)
+        changing, change = any(f.family == MEMBERSHIP for f in active), faults.last_change(last)
+        if self._groups:
+            chosen = (
+                self._groups.get(name, {"nodes": [name], "may_fail": 0}) for name in needs or self._groups
+            )
+            groups = tuple(Group(Nodes(g["nodes"]), g["may_fail"]) for g in chosen if g["nodes"])
+            return groups, Nodes().union(*(group.nodes for group in groups))
+        members = Nodes()
+        if not self.voters.known:
+            after = self.founders if change is None else None if changing else change.evidence.get("after")
+            electorates = [Nodes(after)] if after else []
+        elif changing and not self.options.get("simulated"):
+            electorates = []  # real nodes may report a change late, as a third-party system does that is polled
+        else:
+            found = self.voters.in_force(first, last, healthy)
+            electorates, members = [c.voters for c in found], members.union(*(c.learners for c in found))
+            if found and change is None and (committed := self.voters.committed(first, last)):
+                # A change that the system began by itself, and has not committed, does not lower its promise.
+                voters = Nodes().union(*committed, *electorates)
+                group = Group(voters, self._tolerance(committed[0]))
+                return (group,) if len(committed) == 1 else (), members | voters
+        if not electorates and not active and first >= faults.calm:
+            return (Group(healthy, 0),), healthy  # whoever the members are, none of them has a fault
+        return tuple(Group(v, self._tolerance(v)) for v in electorates), members.union(*electorates)
 
-    def _leading_outsiders(
-        self, nodes: frozenset[str], first: int, last: int, members: frozenset[str]
-    ) -> list[tuple[str, int, int]]:
-        """Return (node, since, until) for each tenure of an outsider in the interval. If the system may have a leader
-        and the trace names none, any outsider may lead.
-        """
-        if not self._leader:
-            return []
-        if not any(self._tenures.values()):
-            return [(node, 0, NEVER) for node in members - nodes]
-        return [
-            (node, since, until)
-            for node, tenures in self._tenures.items()
-            if node not in nodes
-            for since, until in tenures
-            if since < last and until > first
-        ]
+    def _leading(self, nodes: Iterable[str], first: int, last: int) -> list[tuple[str, int, int]]:
+        """Return (node, since, until) for each tenure of these nodes. If the trace names no leader, any may lead."""
+        if self._leader and not self._tenures:
+            return [(node, 0, NEVER) for node in nodes]
+        return [(node, *span) for node in nodes for span in self._tenures.within(node, first, last)]
 
 
 def _struck(faults: Iterable[Fault], first: int, since: int, until: int) -> bool:
@@ -258,17 +290,11 @@ def _struck(faults: Iterable[Fault], first: int, since: int, until: int) -> bool
     )
 
 
-def _is_clean(partition: Fault, nodes: frozenset[str]) -> bool:
-    """Return whether a partition cuts its other side off from all of ``nodes``, in both directions."""
+def _is_clean(partition: Fault, quorum: Nodes, involved: Nodes) -> bool:
+    """Return whether a partition leaves no ``involved`` node half connected to the ``quorum``."""
+    one, two = partition.sides or (Nodes(), Nodes())
     two_way = partition.detail.get("direction", "both") == "both"
-    return two_way and any(nodes <= side for side in partition.sides or ())
-
-
-def _set(intervals: dict[str, list[list[int]]], node: str, time: int, *, on: bool) -> None:
-    """Open or close the node's last interval at ``time``, unless it is in that state already."""
-    own = intervals.setdefault(node, [])
-    is_on = bool(own) and own[-1][1] == NEVER
-    if on and not is_on:
-        own.append([time, NEVER])
-    elif is_on and not on:
-        own[-1][1] = time
+    return any(
+        quorum.isdisjoint(far) and (involved.isdisjoint(far) or (two_way and quorum <= near))
+        for near, far in ((one, two), (two, one))
+    )

@@ -9,8 +9,8 @@ progressing. They must then be idle until the next request:
 | still-sending | a member sent more than heartbeats need: 16 KB to each peer per recovery time (default 1 s) |
 | still-growing | a member's memory or log grew by more than 16 KB plus a tenth of its size |
 
-A member is checked only if it wrote two ``usage`` events in that time, at least a second apart. If no member did, as
-in short runs, the result is valid, and ``why`` says that nothing was checked.
+Permanently dead nodes do not count as a fault here. A member is checked only if it wrote two ``usage`` events in
+that time, at least a second apart. If no member did, as in short runs, the result is valid, and ``why`` says so.
 """
 
 from __future__ import annotations
@@ -24,11 +24,13 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import Anomalies, AnomalyType, Severity
+from checkers.exemptions import Exemption, with_exemptions
+from checkers.faults import LIFE
 from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Result
-from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
+from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number, span
 
 SETTLE_S = 10.0
 RECOVERY_S = 1.0
@@ -120,8 +122,9 @@ class Rest(Stepwise):
         if not self._ops and not self._events:
             return Result("unknown", self.name, why="the history and the trace are both empty")
         self._found, self._counts = [], {}
-        judged = 0
-        for begin, end in self._calm():
+        judged = working = 0
+        for due, begin, end in self._calm():
+            working += min(begin, end) - due
             for node in sorted(self._usage):
                 samples = self._usage[node]
                 inside = samples[
@@ -134,21 +137,24 @@ class Rest(Stepwise):
                 ):
                     judged += 1
                     self._judge(node, inside[0], inside[-1])
-        if judged:
-            return self._verdict({"rests": judged}, "")
         why = "not checked: too few usage samples while the cluster was idle"
-        return Result("valid", self.name, why=why, reason=NOT_CHECKED)
+        result = Result("valid", self.name, why=why, reason=NOT_CHECKED)
+        excused = Exemption(
+            working / SECOND, self._since / SECOND, "second", "idle nodes were still replicating"
+        )
+        return with_exemptions(self._verdict({"rests": judged}, "") if judged else result, excused)
 
-    def _calm(self) -> Iterator[tuple[int, int]]:
-        """Yield the intervals without requests, faults or leftover replication work, in which nodes must be idle."""
-        faults = self._nemesis.spans(self._since)
+    def _calm(self) -> Iterator[tuple[int, int, int]]:
+        """Yield (start, end of the leftover replication work, end) of each interval without requests or faults."""
+        faults = [
+            (f.since, f.since if f.permanent and LIFE in f.takes else span(f, self._since)[1])
+            for f in self._nemesis.faults()
+        ]
         for idle, end in self._idle:
-            healed = max((last for first, last in faults if first < end), default=0)
+            due = max([idle, *(last for first, last in faults if first < end)]) + self._grace
             earlier = bisect_left(self._work, (end,))
-            learned = self._work[earlier - 1][1] if earlier else 0
-            begin = max(idle + self._grace, healed + self._grace, learned)
-            if begin < end:
-                yield begin, end
+            if due < end:
+                yield due, max(due, self._work[earlier - 1][1] if earlier else 0), end
 
     def _judge(self, node: str, first: _Usage, last: _Usage) -> None:
         others = max(1, len(set(names(self.options, "nodes")) | self._usage.keys()) - 1)

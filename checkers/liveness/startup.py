@@ -8,7 +8,7 @@ exit if a fault interferes with its joining, as etcd does when it cannot reach i
 The trace events ``started``, ``panic``, ``killed`` and ``power_lost`` show when a node starts and stops. Any other
 event of a node except ``paused``, ``resumed``, ``clock``, ``synced``, ``usage``, ``members`` and those of
 invariants shows that it works, and so does an answer to a client.
-Spares and removed members need not do anything.
+Spares, removed members and nodes that permanent faults leave without a quorum need not do anything.
 """
 
 from __future__ import annotations
@@ -20,13 +20,15 @@ import msgspec
 
 from checkers import options as shared
 from checkers.declarations import BOOLEAN, NUMBER, Anomalies, AnomalyType, Option, Severity
+from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import away
 from checkers.formatting import plural, seconds
 from checkers.history import Op
+from checkers.liveness.quorums import LIVES, Health
+from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
 from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, names, span
-from checkers.voters import Voters
 
 STARTUP_S = 10.0
 PANICS_MAX = 3
@@ -90,8 +92,7 @@ class Startup(Stepwise):
             hidden=True,
         ),
         shared.ANSWERS,
-        shared.NODES,
-        shared.BYZANTINE,
+        *shared.QUORUM,
     )
     anomalies = Anomalies(
         AnomalyType(
@@ -116,7 +117,7 @@ class Startup(Stepwise):
         self._exceptions: dict[str, list[TraceEvent]] = {}  # where it was raised -> panics
         self._lives: dict[str, _Life] = {}
         self._answers: dict[str, int] = {}  # node -> time of its last answer
-        self._voters = Voters()
+        self._health = Health(self.options)
         self._nemesis = Disturbances()
         self._rows: list[
             tuple[str, list[tuple[int, int]], str]
@@ -133,6 +134,8 @@ class Startup(Stepwise):
         kind, node = event.kind, event.node
         if node in self._liars:
             return
+        if kind in LIVES:
+            self._health.observe(event)
         life = self._lives.get(node)
         if life is None:
             if kind in OUTSIDE:
@@ -145,8 +148,6 @@ class Startup(Stepwise):
             self._panic(node, life, event)
         elif kind in ("killed", "power_lost"):
             life.state = DOWN
-        elif kind == "members":
-            self._voters.observe(event)
         elif kind not in OUTSIDE and life.state == UP and not life.worked:
             life.worked = True
             self._done(node, life)
@@ -215,24 +216,20 @@ class Startup(Stepwise):
             return self._verdict({"panics": self._panics, "exceptions_only": True}, "", raised)
         if not self._starts and not self._panics:
             return Result("unknown", self.name, why="the trace has no node start events", coverage=coverage)
-        since, calm = self._since()
+        since = Timeline(self._nemesis.faults()).calm
+        calm = all(fault.stop is not None or fault.permanent for fault in self._nemesis.faults())
         found = [
             a
             for node in sorted(self._lives.keys() - away(self._nemesis.faults()))
             if (a := self._judged(node, since, calm=calm)) is not None
         ]
-        return self._verdict(
-            coverage, "", [*raised, *self._loops()[:KEPT_MAX], *found, *(self._absent(since) if calm else ())]
-        )
+        found = [*raised, *self._loops()[:KEPT_MAX], *found, *(self._absent(since) if calm else ())]
+        hindered = sum(life.state == PANICKED and self._was_hindered(life) for life in self._lives.values())
+        excused = Exemption(hindered, len(self._lives), "node", "exited while joining during a fault")
+        return with_exemptions(self._verdict(coverage, "", found), excused)
 
     def _works(self, node: str, life: _Life) -> bool:
         return life.worked or (life.state == UP and self._answers.get(node, -1) >= life.time)
-
-    def _since(self) -> tuple[int, bool]:
-        """Return the time of the last heal, and whether every fault has been healed that is not permanent."""
-        applied = self._nemesis.faults()
-        stops = [f.stop.time if f.stop else f.since for f in applied if f.stop is not None or f.permanent]
-        return max(stops, default=0), len(stops) == len(applied)
 
     def _was_hindered(self, life: _Life) -> bool:
         """Return whether the node exited while it tried to join the cluster during some other fault."""
@@ -251,8 +248,12 @@ class Startup(Stepwise):
         waited = self._end - max(life.time, since)
         if life.state != UP or self._works(node, life) or not calm or waited < self._patience:
             return None
-        if self._voters.is_outside(node) or any(fault.permanent for fault in self._nemesis.faults()):
-            return None  # a permanent fault may leave it without peers; "progress" checks that
+        faults = Timeline(self._nemesis.faults())
+        quorums = self._health.quorums(faults, self._end - self._patience, self._end)
+        if self._health.voters.is_outside(node) or not (
+            faults.is_healed or any(node in q.nodes for q in quorums)
+        ):
+            return None
         text = (
             f"{node} started at {seconds(life.time)} but was still inactive at {seconds(self._end)}: it "
             f"emitted no events and served no requests during {seconds(waited)} without faults"

@@ -1,14 +1,8 @@
 """Did another node take over after the leader was isolated, paused or killed? ("takeover")
 
-If faults hit the leader and nobody was seen to take over, the run did not test a change of leaders, and ``why`` says
-so. If, besides, no other fault had an effect, the run tested nothing at all, and the result is unknown. A fault that
-hits all members does not count, because nobody is left to take over. Systems without a leader are not checked.
-
-A member takes over when its trace says that it leads, or when it serves a client for the first time, having refused
-others before, as a standby does.
-
-In lease workloads, a takeover counts as tested only if a lease granted before the fault is still held when another
-client requests it after the takeover. Otherwise a new leader that forgets leases would go unnoticed.
+A ``standstill`` is an outage of the whole cluster (outages.py) while the only active fault is on the leader.
+The checker also says if faults on the leader did not test a failover: no other node reported that it leads, or began
+to serve after rejecting requests, or no client competed for a lease that was held across the change (held.py).
 """
 
 from __future__ import annotations
@@ -16,39 +10,28 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-import msgspec
-
 from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
-from checkers.faults import EXECUTION, LIFE, MESSAGES, PHASE, Fault
+from checkers.exemptions import with_exemptions
+from checkers.faults import EXECUTION, LIFE, MESSAGES, Fault
 from checkers.formatting import how_often, seconds
 from checkers.history import Op
 from checkers.liveness.held import Held
-from checkers.liveness.quorums import CONTESTED
+from checkers.liveness.outages import Rule
+from checkers.liveness.quorums import STATES, Health
+from checkers.liveness.streaks import Failure, Streak, is_served
+from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
-from checkers.result import Result, Verdict
-from checkers.runs.stats import answers, refused
-from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, number, span
-from checkers.voters import Voters
+from checkers.result import Anomaly, Result
+from checkers.runs.stats import refused
+from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, names, number
 
 LED = frozenset({LIFE, MESSAGES, EXECUTION})
 """what a leader needs in order to lead: a running process that is not paused, and messages (checkers/faults.py)"""
-
-
 PATIENCE_S = 2.0
 """the lower limit of ``patience_s``: a shorter time without answers is never a standstill"""
 UNKNOWN_S = 5.0
 """the value of ``patience_s`` if it is not given"""
-ASKED_MIN = 10
-"""a time without answers counts only if at least this many operations began in it"""
-
-
-class _Silence(msgspec.Struct, gc=False):
-    """An interval in which no client got a response. ``asked``: the number of operations invoked during it."""
-
-    start: int
-    end: int
-    asked: int
 
 
 class Takeover(Stepwise):
@@ -63,8 +46,7 @@ class Takeover(Stepwise):
             "elections keep failing; by default, `failover_s`"
         ),
         Option("failover_s", NUMBER, "how long a failover may take if `patience_s` is not set", UNKNOWN_S),
-        shared.LEADER,
-        shared.EPOCH,
+        *shared.RULE,
     )
     anomalies = Anomalies(
         AnomalyType("standstill", "the cluster took too long to serve clients again after the leader failed")
@@ -73,89 +55,62 @@ class Takeover(Stepwise):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._leader = str(self.options.get("leader", "leader"))
-        self._epoch = str(self.options.get("epoch", "term"))
-        self._terms: list[tuple[int, int]] = []
-        """(time, term) of each new term"""
         self._led: list[tuple[int, str]] = []
-        """(time, member) of each event with which a member became the leader"""
-        self._asked: dict[int | str, str | None] = {}
-        """process with an operation in progress -> the member that it asked"""
+        """(time, node) of each event with which a node became the leader"""
+        self._asked: dict[int | str, Op] = {}
         self._served: dict[str, int | None] = {}
-        """member -> when it first served a client, if it had refused others before; None: it has only refused yet; 0:
+        """node -> when it first served a client, if it had refused others before; None: it has only refused yet; 0:
         it has served from the beginning
         """
         self._nemesis = Disturbances()
         patience_s = number(self.options, "patience_s", 0) or self.option("failover_s")
         self._patience = int(max(PATIENCE_S, patience_s) * SECOND)
-        self._events = 0
-        self._ops = 0
+        self._events = self._ops = self._end = 0
         self._members: set[str] = set()
-        """members to which clients sent operations"""
-        self._voters = Voters()
-        self._changes: list[int] = []
-        """when members joined or left; a fault during which this happened is not checked"""
-        self._silence = _Silence(0, 0, 0)
-        self._outage: list[_Silence] = []
-        """the silences since the last response; clients were idle between them"""
-        self._outages: list[list[_Silence]] = []
+        """nodes to which clients sent operations"""
+        self._health = Health({**self.options, "half_connected": True})
+        # The harness passes a list if the system states its tolerance, and 0 if it does not.
+        is_stated = "assumed" in self.options and "may_fail" not in names(self.options, "assumed")
+        self._health.assumes_minority = not (is_stated or self.options.get("may_fail"))
+        self._streaks = [Streak("requests")]
+        """those that lasted for the patience, and the current one"""
         self._held = Held()
 
     def observe(self, op: Op) -> None:
         self._ops += 1
         if self._nemesis.observe(op):
-            if op.f == PHASE:  # clients send nothing in the quiet period between two phases
-                self._end_silence(op.time)
             return
+        self._end = op.time
         self._held.observe(op)
-        if not self._asked and op.time - self._silence.end > self._patience:  # the workload paused
-            self._end_silence(op.time)
-        self._silence.end = op.time
         if op.type == "invoke":
-            self._silence.asked += 1
-            if op.node:
-                self._members.add(op.node)
-        elif answers(op):
-            self._end_outage(op.time)
-        self._observe_standby(op)
+            self._asked[op.process] = op
+        elif (invoke := self._asked.pop(op.process, None)) is not None and invoke.node is not None:
+            self._ended(invoke, invoke.node, op)
 
-    def _observe_standby(self, op: Op) -> None:
-        if op.type == "invoke":
-            self._asked[op.process] = op.node
-            return
-        node = self._asked.pop(op.process, None)
-        if node is None:
-            return
+    def _ended(self, invoke: Op, node: str, op: Op) -> None:
+        self._members.add(node)
         if op.type == "ok" and self._served.setdefault(node, 0) is None:
             self._served[node] = op.time
         elif op.type == "fail" and refused(op.error):
             self._served.setdefault(node, None)
-
-    def _end_silence(self, time: int) -> None:
-        if self._silence.asked >= ASKED_MIN:
-            self._outage.append(self._silence)
-        self._silence = _Silence(time, time, 0)
-
-    def _end_outage(self, time: int) -> None:
-        self._end_silence(time)
-        if self._outage and time - self._outage[0].start > self._patience:
-            self._outages.append(self._outage)
-        self._outage = []
+        streak = self._streaks[-1]
+        if not is_served(op):
+            streak.failures.append(Failure(invoke.time, op.time, node, invoke.index, op.error))
+        elif streak.failures and streak.failures[-1].ended > streak.since + self._patience:
+            self._streaks.append(Streak("requests", since=op.time))
+        else:
+            streak.since, streak.failures = op.time, []
 
     def observe_trace(self, event: TraceEvent) -> None:
-        if event.kind == "members":
-            self._voters.observe(event)
-            self._changes.append(event.time)
-        if event.kind != "role":
-            return
-        self._events += 1
-        if type(term := event.data.get(self._epoch)) is int and (
-            not self._terms or term > self._terms[-1][1]
-        ):
-            self._terms.append((event.time, term))
-        if event.data.get("role") == self._leader:
-            self._led.append((event.time, event.node))
+        if event.kind in STATES:
+            self._health.observe(event)
+            if event.kind == "role":
+                self._events += 1
+                if event.data.get("role") == self._leader:
+                    self._led.append((event.time, event.node))
 
     def result(self) -> Result:
+        self._health.founders = frozenset(names(self.options, "nodes") or self._members)
         effective = [fault for fault in self._nemesis.faults() if fault.took_effect]
         hit = [fault for fault in effective if self._disabled_leader(fault) is not None]
         taken = [(since, time) for fault in hit for since, time in self._succession(fault)]
@@ -167,27 +122,22 @@ class Takeover(Stepwise):
             "taken_over": len(taken),
         }
         if not self._ops and not self._events:
-            return Result(
-                "unknown", self.name, why="the history and the trace are both empty", coverage=coverage
-            )
-        self._end_outage(self._silence.end)
-        for fault in hit:
-            self._judge(fault, effective)
-        if self._found:
-            return Result("invalid", self.name, list(self._found), "the service stalled", coverage)
-        why = self._untested(hit, taken)
-        if not why:
-            return Result("valid", self.name, coverage=coverage)
-        verdict: Verdict = "valid" if len(effective) > len(hit) else "unknown"
-        reason = "no-lease-contention" if taken else "no-takeover"
-        return Result(verdict, self.name, why=why, coverage=coverage, reason=reason)
+            return self._verdict(coverage, "the history and the trace are both empty")
+        if not hit:
+            return self._verdict(coverage, "")
+        faults = Timeline(effective)
+        rule = Rule(self.options, self._patience, self._health, faults)
+        if found := [a for fault in hit if (a := self._standstill(fault, faults, rule)) is not None]:
+            result = Result("invalid", self.name, found, "the service stalled", coverage)
+        else:
+            why = self._untested(hit, taken)
+            reason = why and ("no-lease-contention" if taken else "no-takeover")
+            is_tested = not why or len(effective) > len(hit)
+            result = Result("valid" if is_tested else "unknown", self.name, [], why, coverage, reason=reason)
+        return with_exemptions(result, *rule.exemptions(self._ops // 2, self._end))
 
     def _untested(self, hit: list[Fault], taken: list[tuple[int, int]]) -> str:
-        """Explain why the faults on a leader (``hit``) did not exercise failover properly, or return "" if they
-        did.
-        """
-        if not hit:
-            return ""
+        """Explain why the faults on a leader (``hit``) did not test a failover, or return "" if they did."""
         if not taken:
             first = hit[0].start
             assert first is not None
@@ -210,71 +160,32 @@ class Takeover(Stepwise):
         )
         return f"no client competed for a lease that was held across a leader change. {advice}"
 
-    def _judge(self, fault: Fault, effective: list[Fault]) -> None:
-        """Report a ``standstill`` if clients got no response for too long while only this fault was active.
-
-        ``effective``: all faults that had an effect.
-        """
-        end = self._silence.end
-        start, stop = span(fault, end)
-        others = (span(other, end) for other in effective if other is not fault)
-        if any(first < stop and last > start for first, last in others) or not self._leaves_majority(fault):
-            return
-        if any(start < time < stop for time in self._changes):
-            return
-        for outage in self._outages:
-            first, last = max(start, outage[0].start), min(stop, outage[-1].end)
-            waited = sum(max(0, min(stop, part.end) - max(start, part.start)) for part in outage)
-            contested = len({term for time, term in self._terms if first < time < last}) > 1
-            allowed = self._patience * (CONTESTED if contested else 1)
-            if waited > allowed:
-                assert fault.start is not None
-                old = self._disabled_leader(fault)
-                new = next((node for time, node in self._led if start < time <= last and node != old), None)
-                self._report(
-                    "standstill",
-                    [fault.start.index],
-                    [],
-                    f"the leader, {old}, was hit by {fault.describe()}. Although a majority of nodes was up "
-                    f"and connected, no client got a response between {seconds(first)} and {seconds(last)}; "
-                    f"the limit is {seconds(allowed)}",
-                    fault=fault.number,
-                    since_ns=first,
-                    until_ns=last,
-                    allowance_ns=allowed,
-                    **({"successor": new} if new else {}),
-                )
-                return
-
-    def _leaves_majority(self, fault: Fault) -> bool:
-        """Return whether a majority of the members was untouched by the fault and connected.
-
-        That must also hold for each later configuration that one of the other nodes had begun to use.
-        """
+    def _standstill(self, fault: Fault, faults: Timeline, rule: Rule) -> Anomaly | None:
+        """Return an anomaly if the cluster had an outage while only this fault was active."""
         assert fault.start is not None
-        time = fault.start.time
-        others = (self._members | self._voters.at(time)).difference(fault.targets)
-        electorates = [c.voters for c in self._voters.in_force(time, time, others)] or [frozenset()]
-        return all(self._has_majority(fault, voters) for voters in electorates)
-
-    def _has_majority(self, fault: Fault, voters: frozenset[str]) -> bool:
-        groups = fault.detail.get("groups")
-        if isinstance(groups, list):
-            sides = [
-                [n for n in group if not voters or n in voters] for group in groups if isinstance(group, list)
-            ]
-            leader, total = self._disabled_leader(fault), sum(map(len, sides))
-            return len(sides) == 2 and any(leader not in side and 2 * len(side) > total for side in sides)
-        hit = [node for node in fault.targets if not voters or node in voters]
-        return 2 * len(hit) < len(voters or self._members) and MESSAGES not in fault.takes
+        start, old = fault.start.time, self._disabled_leader(fault)
+        for streak in self._streaks:
+            if not streak.failures or streak.failures[-1].ended < start + self._patience:
+                continue
+            alone = [f for f in streak.failures if faults.during(f.sent, f.ended) == [fault]]
+            outage = alone and rule.outage(Streak(streak.kind, since=streak.since, failures=alone), start)
+            if outage and old not in outage.quorum.nodes:
+                data = {**outage.facts(), "fault": fault.number, "since_ns": max(start, streak.since)}
+                if new := [
+                    node for time, node in self._led if start < time <= alone[-1].ended and node != old
+                ]:
+                    data["successor"] = new[0]
+                subject = f"the leader, {old}, was hit by {fault.describe()}. No client was served"
+                return Anomaly("standstill", [fault.start.index], [], rule.explanation(outage, subject), data)
+        return None
 
     def _disabled_leader(self, fault: Fault) -> str | None:
-        """Return the leader that the fault killed, paused or cut off from the majority; None if no failover was
-        due.
-        """
+        """Return the leader that the fault killed, paused or cut off; None if no failover was due."""
         assert fault.start is not None
         leader = next((node for time, node in reversed(self._led) if time <= fault.start.time), None)
-        if leader not in fault.targets or LED.isdisjoint(fault.takes):
+        if leader is None or leader not in fault.targets or LED.isdisjoint(fault.takes):
+            return None
+        if not self._health.may_fail(leader, fault.start.time):
             return None
         if fault.permanent and fault.kind == "partition:partial":
             return None  # the leader may keep a majority, and "progress" checks that somebody serves

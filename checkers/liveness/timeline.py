@@ -1,4 +1,4 @@
-"""An index of a run's faults by time, for checkers that examine many intervals."""
+"""Indexes of a run's faults and of the nodes' states by time, for checkers that examine many intervals."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from itertools import accumulate
 
 from checkers.faults import HONESTY, Fault
+from checkers.liveness.positions import NEVER
 
 HARMLESS = frozenset({"request"})
 """families of faults that disturb no node"""
@@ -29,7 +30,12 @@ class Timeline:
         stops = [f.stop.time for f in self._healed if f.stop is not None]
         self._latest_stops = list(accumulate(stops, max))
         self._stops = sorted(stops)
-        self._changes = [f for f in faults if f.family == MEMBERSHIP]
+        self._reconfigurations = [f for f in faults if f.family == MEMBERSHIP]
+        self.changes = [*stops, *(f.since for f in faults), *(f.start.time for f in faults if f.start)]
+        self.calm = max(self.changes, default=0)
+        """when the last fault began or was healed"""
+        self.is_healed = not self._permanent
+        self.targets = frozenset(node for fault in faults for node in fault.targets)
         self._byzantine: dict[str, int] = {}
         """node -> when it first became Byzantine"""
         for fault in reversed(faults):
@@ -49,9 +55,37 @@ class Timeline:
 
     def last_change(self, before: int) -> Fault | None:
         """Return the last membership fault that began before the given time."""
-        begun = bisect_left(self._changes, before, key=lambda f: f.since)
-        return self._changes[begun - 1] if begun else None
+        begun = bisect_left(self._reconfigurations, before, key=lambda f: f.since)
+        return self._reconfigurations[begun - 1] if begun else None
 
     def byzantine(self, before: int) -> set[str]:
         """Return the nodes that were made Byzantine before the given time."""
         return {node for node, since in self._byzantine.items() if since < before}
+
+
+class Spans(dict[str, list[list[int]]]):
+    """For each node, the intervals [since, until] in which something held. The last may end ``NEVER``."""
+
+    def set(self, node: str, time: int, *, on: bool) -> None:
+        """Open or close the node's last interval, unless it is in that state already."""
+        is_on = node in self and self[node][-1][1] == NEVER
+        if on and not is_on:
+            self.setdefault(node, []).append([time, NEVER])
+        elif is_on and not on:
+            self[node][-1][1] = time
+
+    def within(self, node: str, first: int, last: int) -> list[tuple[int, int]]:
+        """Return the node's intervals that overlap the given one."""
+        own = self.get(node, [])
+        begin = bisect_right(own, first, key=lambda span: span[1])
+        return [(since, until) for since, until in own[begin : bisect_left(own, [last])]]
+
+    def sometime(self, first: int, last: int) -> frozenset[str]:
+        return frozenset(node for node in self if self.within(node, first, last))
+
+    def throughout(self, first: int, last: int) -> frozenset[str]:
+        return frozenset(
+            node
+            for node, own in self.items()
+            if (begun := bisect_right(own, [first, NEVER])) and last <= own[begun - 1][1]
+        )

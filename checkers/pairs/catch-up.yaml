@@ -10,3 +10,12 @@
     - [n0, apply, {index: 906, state: b}, {time_ms: 4000}]
     - [n2, apply, {index: 55, state: c}, {time_ms: 5001}]
   trace_change: {4: null}
+- anomaly: never-ready        # n1 may be unready for three allowances
+  options: {allowance_s: 1, settle_s: 1}
+  ops:
+    - [0, invoke, read, x, null, {time_ms: 4000}]
+  trace:
+    - [n1, started, {}]
+    - [n1, ready, {ready: false}, {time_ms: 500}]
+    - [n1, ready, {ready: true}, {time_ms: 3400}]
+  trace_change: {2: [n1, ready, {ready: true}, {time_ms: 3600}]}

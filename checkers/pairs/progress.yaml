@@ -9,13 +9,15 @@
     - [0, ok, write, x, 2, {time_ms: 1700}]
   change: {3: [0, fail, write, x, 1, {time_ms: 1200}]}
 - anomaly: no-progress-after-heal
+  options: {allowance_s: 2}
   ops:
     - [nemesis, info, kill, null, {fault: 0, phase: start, targets: [n0]}]
     - [nemesis, info, kill, null, {fault: 0, phase: stop, targets: [n0]}, {time_ms: 1000}]
-    - [0, invoke, write, x, 1, {time_ms: 1100}]
+    - [0, invoke, write, x, 1, {time_ms: 3100}]
     - [0, ok, write, x, 1, {time_ms: 3200}]
   change: {3: [0, info, write, x, 1, {time_ms: 3200}]}
 - anomaly: dead-node          # n1 is asked three times, later than 2 s after the heal, and never answers
+  options: {allowance_s: 2}
   ops:
     - [nemesis, info, kill, null, {fault: 0, phase: start, targets: [n1]}]
     - [nemesis, info, kill, null, {fault: 0, phase: stop, targets: [n1]}, {time_ms: 1000}]
@@ -29,10 +31,11 @@
     - [1, ok, read, x, 1, {node: n1}]
   change: {9: [1, fail, read, x, null, {node: n1, error: no answer}]}
 - anomaly: dead-key
+  options: {allowance_s: 2}
   ops:
     - [0, invoke, write, x, 1]
-    - [0, ok, write, x, 1]
-    - [0, invoke, write, y, 1, {time_ms: 2100}]
+    - [0, ok, write, x, 1, {time_ms: 2100}]
+    - [0, invoke, write, y, 1]
     - [0, fail, write, y, 1, {error: 11}]
     - [0, invoke, write, y, 1]
     - [0, fail, write, y, 1, {error: 11}]
@@ -40,6 +43,7 @@
     - [0, ok, write, y, 1]
   change: {7: [0, fail, write, y, 1, {error: 11}]}
 - anomaly: slow-after-heal    # two operations a second before the fault, and then one in five seconds, or fewer
+  options: {allowance_s: 2}
   ops:
     - &ask [0, invoke, write, x, 1]
     - &answer [0, ok, write, x, 1]

@@ -7,47 +7,27 @@
     - [n0, role, {role: leader, term: 1}]
     - [n1, role, {role: leader, term: 2}, {time_ms: 700}]
   trace_change: {1: [n0, role, {role: leader, term: 2}, {time_ms: 1000}]}
-- anomaly: standstill         # one answer while the leader was cut off from the majority, or none for three seconds
-  options: {patience_s: 2}
+- anomaly: standstill         # while the leader is cut off, one request is served, or none for over two seconds
+  options: {patience_s: 2, nodes: [n0, n1, n2]}
   ops:
-    - &n0 [0, invoke, read, x, null, {node: n0}]
-    - &none0 [0, fail, read, x, null, {error: no answer}]
-    - &n1 [1, invoke, read, x, null, {node: n1}]
-    - &none1 [1, fail, read, x, null, {error: no answer}]
-    - &n2 [2, invoke, read, x, null, {node: n2}]
-    - [2, ok, read, x, 1]
     - - nemesis
       - info
       - partition
       - null
       - {fault: 0, phase: start, targets: [n0], takes: [messages], detail: {groups: [[n0], [n1, n2]]}}
       - {time_ms: 1000}
-    - *n0
-    - *none0
+    - &n1 [1, invoke, read, x, null, {node: n1}]
+    - &none1 [1, fail, read, x, null, {error: 11}]
+    - &n2 [2, invoke, read, x, null, {node: n2}]
+    - [2, ok, read, x, 1, {time_ms: 3100}]
     - *n1
     - *none1
     - *n2
-    - [2, ok, read, x, 1, {time_ms: 2500}]
-    - *n0
-    - *none0
-    - *n1
-    - *none1
-    - *n0
-    - *none0
-    - *n1
-    - *none1
-    - *n0
-    - *none0
-    - *n1
-    - *none1
-    - *n0
-    - *none0
+    - [2, fail, read, x, null, {error: 11}]
     - *n1
     - *none1
     - [nemesis, info, partition, null, {fault: 0, phase: stop, evidence: {bit: true}}, {time_ms: 4400}]
-    - *n0
-    - [0, ok, read, x, 1]
-  change: {12: [2, fail, read, x, null, {time_ms: 2500, error: no answer}]}
+  change: {4: [2, fail, read, x, null, {time_ms: 3100, error: 11}]}
   trace:
     - [n0, role, {role: leader, term: 1}]
     - [n1, role, {role: leader, term: 2}, {time_ms: 2400}]

@@ -5,7 +5,8 @@
 | agreement, replica_logs | all replicas decide the same log |
 | state_divergence | replicas that applied the same log have the same state |
 | raft_invariants, raft_mirror | Raft's safety properties, checked at every trace event |
-| catch_up | members that are behind catch up after the last heal |
+| leadership | one leader at a time, which nobody disturbs |
+| catch_up | healthy nodes catch up and become ready |
 | invariants | the invariants in a protocol's description hold after every step |
 | convergence, in_flight | replicas agree after the last heal, and how soon |
 | spreading | how soon an update reaches all members |

@@ -4,7 +4,9 @@ Nodes report their progress in the trace (docs/formats.md) as a commit index, ap
 count. A node that lags behind another must advance within ``settle_s``, or it is reported as ``left-behind``. This
 holds at any time of a run in which no fault is active, or in which both nodes belong to a healthy quorum
 (checkers/liveness/quorums.py). Catching up fully may take longer, as long as the node keeps advancing or keeps
-receiving the pieces of a snapshot (``receiving`` events). Growing memory is not progress.
+reporting ``progress`` in ``ready`` events. Growing memory is not progress.
+
+A node that says that it is not ready, and does not catch up for three allowances in such a time, is ``never-ready``.
 
 Byzantine nodes are not checked. If no node reports progress, or the run has no such time, the result is valid, with a
 note in ``why`` that nothing was checked.
@@ -17,11 +19,13 @@ from typing import Any
 
 from checkers import options as shared
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
+from checkers.exemptions import Exemption, with_exemptions
+from checkers.faults import MAIN, phase_position
 from checkers.formatting import listing, seconds
 from checkers.history import Op
 from checkers.honest_trace import LYING
 from checkers.liveness.positions import SCALES, Stall
-from checkers.liveness.quorums import KINDS, STEPS, Health
+from checkers.liveness.quorums import CONTESTED, KINDS, STEPS, Health, allowance_ns
 from checkers.liveness.startup import OUTSIDE
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
@@ -44,7 +48,10 @@ class CatchUp(Stepwise):
         ),
         *shared.QUORUM,
     )
-    anomalies = Anomalies(AnomalyType("left-behind", "a node did not catch up with the others"))
+    anomalies = Anomalies(
+        AnomalyType("left-behind", "a node did not catch up with the others"),
+        AnomalyType("never-ready", "a node stayed unready for too long, although nothing hindered it"),
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
@@ -57,6 +64,10 @@ class CatchUp(Stepwise):
         self._silent: set[str] = set()
         """nodes without activity since they started; these are left to the "startup" checker"""
         self._last_op = self._last_event = 0
+        self._reports: dict[tuple[str, int], int] = {}
+        """(node, time) -> the index of an event that may have made the node unready"""
+        self._excused: dict[tuple[str, int], int] = {}
+        """(node, start of a stall) -> ns of it in which the node reported progress"""
 
     def observe(self, op: Op) -> None:
         self._last_op = max(self._last_op, op.time)
@@ -73,6 +84,8 @@ class CatchUp(Stepwise):
             self._liars.add(node)
         elif kind in KINDS and node not in self._liars:
             self._health.observe(event)
+            if kind in ("started", "ready") and "progress" not in event.data:
+                self._reports[node, event.time] = event.index
 
     def violated(self) -> bool:
         """Return False: no violation is certain before the run ends, because faults may be recorded with a delay."""
@@ -84,6 +97,7 @@ class CatchUp(Stepwise):
             return Result("unknown", self.name, why="the history and the trace are both empty")
         positions = self._health.positions
         coverage = {"positions": positions.reports, "running": len(self._running(end, end))}
+        self._excused = {}
         faults = Timeline(self._nemesis.faults())
         found: dict[str, Anomaly] = {}
         for kind in positions.scales:
@@ -92,8 +106,9 @@ class CatchUp(Stepwise):
             for node, stall in positions.stalls(kind, self._settle, end):
                 if node not in found and (anomaly := self._left_behind(kind, node, stall, faults, end)):
                     found[node] = anomaly
+        found = {a.data["node"]: a for a in self._never_ready(faults, end)} | found
         why = ""
-        if not positions.reports:
+        if not found and not positions.reports:
             why = "no node reported its progress in the trace"
         elif not found and (end < self._settle or not self._groups(faults, end - self._settle, end)):
             why = f"the history ends less than {seconds(self._settle)} after the last fault"
@@ -101,19 +116,48 @@ class CatchUp(Stepwise):
             return Result(
                 "valid", self.name, why=f"not checked: {why}", coverage=coverage, reason=NOT_CHECKED
             )
-        return self._verdict(coverage, "", [found[node] for node in sorted(found)])
+        total = len(self._health.lives) * end / SECOND
+        excused = Exemption(
+            sum(self._excused.values()) / SECOND, total, "node-second", "a lagging node reported progress"
+        )
+        return with_exemptions(self._verdict(coverage, "", [found[node] for node in sorted(found)]), excused)
+
+    def _never_ready(self, faults: Timeline, end: int) -> Iterator[Anomaly]:
+        """Yield an anomaly for each time that a member stayed unready after the start of the main phase."""
+        health, main = self._health, phase_position(self._nemesis.ops, MAIN)
+        begin = 0 if main is None else self._nemesis.ops[main].time
+        limit = max(self._settle, CONTESTED * allowance_ns(self.options))
+        for node in sorted(health.unready):
+            for since, until in health.unready.within(node, begin, end):
+                starts = range(min(until, end) - limit, max(since, begin) - 1, -(limit // STEPS))
+                first = next((at for at in starts if self._is_stuck(node, faults, at, at + limit)), None)
+                if first is not None:
+                    text = (
+                        f"{node} had not been ready since {seconds(since)}. Although no fault hindered it, it made "
+                        f"no progress from {seconds(first)} to {seconds(first + limit)}. If it needs longer, "
+                        "declare `recovery_s`"
+                    )
+                    cited = [self._reports[node, since]] if (node, since) in self._reports else []
+                    data = {"node": node, "since_ns": first, "until_ns": first + limit}
+                    yield Anomaly("never-ready", [], cited, text, data)
+
+    def _is_stuck(self, node: str, faults: Timeline, first: int, last: int) -> bool:
+        return (
+            any(node in group for group in self._groups(faults, first, last))
+            and self._health.voters.includes(node, node, first, last)
+            and not self._health.positions.catching_up([node], first, last)
+        )
 
     def _running(self, first: int, last: int) -> frozenset[str]:
-        return self._health.running(first, last) - self._liars - self._silent
+        return self._health.lives.throughout(first, last) - self._liars - self._silent
 
     def _groups(self, faults: Timeline, first: int, last: int) -> list[frozenset[str]]:
         """Return the sets of nodes that must catch up with each other between the two times."""
         running = self._running(first, last)
         if not faults.during(first, last):
             return [running]
-        return [
-            quorum.nodes & running for quorum in self._health.quorums(faults, first, last) if quorum.whole
-        ]
+        quorums = self._health.quorums(faults, first, last)
+        return [q.members & running for q in quorums if q.whole and self._health.ready(q, first, last)]
 
     def _intervals(self, stall: Stall, faults: Timeline, end: int) -> Iterator[tuple[int, int]]:
         """Yield intervals of a stall that are long enough to be checked, the latest first."""
@@ -134,7 +178,7 @@ class CatchUp(Stepwise):
                 if positions.at(kind, other, first)[1] > stall.at
                 and (sample := positions.at(kind, other, last))[1] > stall.at
             }
-            if not ahead or positions.receives(node, first, last):
+            if not ahead:
                 continue
             for group in self._groups(faults, first, last):
                 if node not in group or group.isdisjoint(ahead):
@@ -142,6 +186,9 @@ class CatchUp(Stepwise):
                 other = max(sorted(group.intersection(ahead)), key=lambda name: ahead[name][1])
                 if not voters.includes(other, node, first, last):
                     continue  # the node is not a member, so it need not catch up
+                if positions.progresses(node, first, last):
+                    self._excused.setdefault((node, stall.since), last - stall.since)
+                    continue
                 since = max(
                     stall.since, positions.passed(kind, other, stall.at, first), faults.last_heal(first)
                 )

@@ -23,7 +23,6 @@ from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import CLOCK, EXECUTION, Fault
 from checkers.formatting import listing, seconds
 from checkers.history import Op
-from checkers.liveness.positions import RECEIVING
 from checkers.liveness.quorums import ENDS, allowance_ns
 from checkers.liveness.timeline import HARMLESS, overlaps
 from checkers.record import TraceEvent
@@ -144,7 +143,7 @@ class VoterReplacement(Stepwise):
         elif kind == "member" and (data.get("state") != "alive" or (node, data.get("member")) in self._facts):
             state = "dead" if data.get("state") == "left" else data.get("state")
             self._note((node, str(data.get("member"))), event.time, state)
-        elif kind == RECEIVING:
+        elif kind == "receiving":
             insort(self._receiving, event.time)
         elif kind == "members":
             self._reconfigured(event)

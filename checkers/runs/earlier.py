@@ -1,4 +1,4 @@
-"""Backward compatibility for histories recorded by older versions.
+"""Backward compatibility for histories and traces recorded by older versions.
 
 Their faults lack three fields: ``bit`` (the fault had an effect), ``takes`` (the capabilities that its targets lose)
 and ``needs`` (the capabilities that they need for it to be observable). This module derives them for the nine fault
@@ -147,3 +147,16 @@ def takes(family: str) -> tuple[str, ...]:
 
 def needs(family: str) -> tuple[str, ...]:
     return NEEDS.get(family, ())
+
+
+READINESS = frozenset({"receiving", "snapshot"})
+"""kinds of trace events, besides ``started``, from which readiness followed before nodes reported it"""
+
+
+def readiness(kind: str, data: State) -> State:
+    """Return the data of the ``ready`` event that such an event implies, or {}."""
+    if kind == "started" and data.get("damaged"):
+        return {"ready": False, "part": "state", "needs": next(iter(data.get("log_after") or ()), None)}
+    if kind == "snapshot":
+        return {"ready": True, "part": "state"}
+    return {"progress": data.get("pieces")} if kind == "receiving" else {}

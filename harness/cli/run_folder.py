@@ -6,8 +6,10 @@ from collections.abc import Container, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import msgspec
+
 from harness.errors import UsageError
-from harness.storage.store import RUN_FILE
+from harness.storage.store import NEEDS_FILE, RUN_FILE
 
 if TYPE_CHECKING:
     from harness.planning.spec import RunSpec
@@ -46,9 +48,20 @@ def options_of(folder: Path, given: Iterable[str] = ()) -> dict[str, Any]:
         derived = {name: value for name, value in derived.items() if name not in TIME_LIMITS}
     return {
         **derived,
+        **_needs(folder / NEEDS_FILE),
         **(workload.checker_options if workload is not None else {}),
         **spec.options.get("checker", {}),
     }
+
+
+def _needs(path: Path) -> dict[str, Any]:
+    """Return the option that says which groups each operation needed, if the run recorded that."""
+    try:
+        return {"needs": msgspec.json.decode(path.read_bytes(), type=dict[str, list[int]])}
+    except FileNotFoundError:
+        return {}
+    except (OSError, msgspec.MsgspecError) as e:
+        raise UsageError(f"{path}: expected names of groups with lists of op indexes: {e}") from e
 
 
 def other_failures(folder: Path, checked: Container[str]) -> list[str]:

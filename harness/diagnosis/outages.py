@@ -36,7 +36,8 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
     field = SILENCES.get(anomaly.type)
     if field is None:
         return None
-    since = anomaly.data.get("since_ns")
+    never_ended = anomaly.type in ("no-progress-after-heal", "dead-node", "dead-key")
+    since = None if never_ended else anomaly.data.get("since_ns")
     if anomaly.type == "standstill" and since is None:  # earlier versions recorded only the fault
         since = next((f.start for f in faults if f.number == anomaly.data.get("fault")), None)
     if type(since) is int and anomaly.type != "quorum-unavailable":

@@ -72,7 +72,9 @@ def _assumed(planned: Plan) -> list[str]:
     given = spec.options.get("checker", {})
     is_default = sut.may_fail is minority and (sut.protocol is not None or "may_fail" not in sut.stated)
     defaults = {
-        "may_fail": is_default and "may_fail" not in given,
+        "may_fail": is_default and not sut.groups and "may_fail" not in given,
+        "half_connected": sut.protocol is not None and sut.half_connected and "half_connected" not in given,
+        "recovery_s": not (spec.recovery_s or planned.stated_recovery_s or "allowance_s" in given),
         "consistency": sut.promises.consistency is None and "model" not in given,
     }
     return [name for name, is_assumed in defaults.items() if is_assumed]

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from checkers.liveness import quorums
 from checkers.liveness.elections import SETTLE_S
-from checkers.liveness.progress import BOUND_S
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
 
 PATIENCE = quorums.RECOVERIES
 """how many recovery times a system may take to serve again"""
+AFTER_QUIET_S = 2.0
+"""by how much the allowance exceeds the quiet period, in real time or if the recovery time is unknown"""
 SETUP_TIMEOUT_S = 1.0
 """the shortest timeout of a setup request"""
 SET_UP_S = 10.0
@@ -63,7 +64,7 @@ def allowance_s(subject: Subject) -> float:
     delay_s: float = TRIPS * spec.options.get("latency", {}).get("mean_us", 0) / 1e6
     alone = sut.roles.leader is None and 0 < sut.may_fail(spec.nodes) == spec.nodes - 1
     usual_s = quorums.allowance_s(recovery_s, simulated=spec.simulated, alone=alone) + PATIENCE * delay_s
-    quiet_s = 0.0 if spec.simulated and recovery_s else spec.quiet + BOUND_S
+    quiet_s = 0.0 if spec.simulated and recovery_s else spec.quiet + AFTER_QUIET_S
     given = spec.options.get("checker", {})
     stated_s: float = max(given.get("max_recovery_s") or 0.0, given.get("patience_s", 0.0))
     return float(given.get("allowance_s", max(usual_s, quiet_s, stated_s)))

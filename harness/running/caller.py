@@ -141,10 +141,13 @@ class Caller:
                 sessionless=sessionless,
             )
         self._msg_id = 0
+        self.on_request: Callable[[Mapping[str, Any]], None] | None = None
         self.answered_by: str | None = None
         """The node that sent the last reply; None if a quorum of replies was required."""
 
     async def __call__(self, node: str, body: Mapping[str, Any]) -> dict[str, Any]:
+        if self.on_request is not None:
+            self.on_request(body)
         if self._translate is None:
             return await self._ask(node, body)
         self.answered_by = self._reader.answered_by = None

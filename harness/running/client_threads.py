@@ -7,11 +7,13 @@ thread gets a new process id: the old id plus ``concurrency``.
 from __future__ import annotations
 
 from collections.abc import Callable, Container
+from functools import partial
 
 from checkers.history import Op
 from harness.planning.random_streams import Stream
 from harness.running.caller import Caller
 from harness.running.leader_routing import LeaderRouting
+from harness.running.request_needs import RequestNeeds
 from harness.running.self_checks.ledger import Sink
 from harness.runtime import Runtime
 from workloads.generators import PENDING, Context, Gen
@@ -37,7 +39,9 @@ class Interpreter:
         stream: Stream,
         poll_ns: int = POLL_NS,
         routing: LeaderRouting | None = None,
+        needs: RequestNeeds | None = None,
     ) -> None:
+        self._needs = needs
         self._routing = routing
         self._poll_ns = poll_ns
         self._workload = workload
@@ -150,6 +154,8 @@ class Interpreter:
         definite = op.f in self._workload.reads
         completion = Op(-1, 0, op.process, "info", op.f, op.key, op.value, op.node)
         caller = self._callers[op.process]
+        if self._needs is not None:
+            caller.on_request = partial(self._needs.add, op.index)
         try:
             completion = await self._clients[thread].invoke(op, op.node or "", caller)
             if completion.type == "ok" and completion.node == op.node:

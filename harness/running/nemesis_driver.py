@@ -44,12 +44,16 @@ class Triggers:
     def __init__(self, roles: Roles = LED) -> None:
         self._roles = roles
         self._waiting: list[Waiting] = []
+        self.unready: set[str] = set()
+        """the nodes whose last ``ready`` event said that they are not"""
 
     def wait_for(self, trigger: Trigger, mailbox: Mailbox) -> None:
         self._waiting.append(Waiting(trigger, mailbox, trigger.nth))
 
     def observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         del index, time
+        if kind == "ready" and "ready" in data:
+            (self.unready.discard if data["ready"] else self.unready.add)(node)
         if not self._waiting:
             return
         leading = {**data, **NEW_LEADER} if kind == "role" and self._roles.leads(data) else data

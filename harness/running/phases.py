@@ -24,6 +24,8 @@ from harness.running.functions import Functions
 from harness.running.leader_routing import LeaderRouting
 from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
+from harness.running.recovery_wait import await_allowance, repeat_failed_reads
+from harness.running.request_needs import RequestNeeds
 from harness.running.self_checks.audit import Attempts, Outcomes, raise_on, unhealed
 from harness.running.self_checks.ledger import Ledger
 from nemeses.membership import UNFINISHED
@@ -48,6 +50,7 @@ async def take(
     cluster: Cluster,
     *,
     start: bool = True,
+    needs: RequestNeeds | None = None,
 ) -> None:
     """Run all phases, from starting the nodes (unless ``start`` is false) to the final reads. Raises HarnessError if
     a harness self-check fails, and UsageError if the setup fails, unless a simulated system has a defect.
@@ -68,6 +71,7 @@ async def take(
         planned.streams.stream("generator"),
         spec.short_ns // SHORT_PAUSES or POLL_NS,
         routing,
+        needs,
     )
     if hasattr(cluster, "on_prompt"):  # only the simulator can time requests to a step
         cluster.on_prompt(interpreter.prompt)
@@ -132,6 +136,8 @@ async def take(
     if spec.short_ns:
         await await_backlog(cast("Simulated", cluster), spec.short_ns)
     await _await_detection(planned, cluster, away(recorded_faults(ledger.faults)))
+    if not spec.short_ns:  # a short run has waited in its main phase
+        await await_allowance(planned, cluster, ledger, gone)
     if is_polled and not spec.operations:
         await requests.settle(planned, cluster, interpreter, gone)
     ledger.nemesis(cluster.now(), "phase", {"name": "final"})
@@ -141,6 +147,8 @@ async def take(
         await interpreter.run(requests.final(planned, cluster, gone))
     elif spec.drivers:
         await interpreter.run(functions.final_calls())
+    if not (spec.operations or spec.drivers):
+        await repeat_failed_reads(planned, cluster, ledger, interpreter, gone, triggers.unready)
     await functions.finish()
     ended.put(True)
     await cluster.refresh()

@@ -39,12 +39,13 @@ from harness.running.checking import Monitors, judge, own_histories
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch, online_checkers
+from harness.running.request_needs import RequestNeeds
 from harness.running.self_checks.audit import Tally, raise_on, uncovered, unseen
 from harness.running.self_checks.ledger import Ledger
 from harness.running.storm_results import storm_results
 from harness.storage.history_cache import write_cache
 from harness.storage.provenance import made_by, named_files, options_entry
-from harness.storage.store import RESULTS_FILE, RUN_FILE, write_atomic
+from harness.storage.store import NEEDS_FILE, RESULTS_FILE, RUN_FILE, write_atomic
 from harness.storage.trace_file import Elections, TraceFile
 from nemeses.disk import LOST
 from nemeses.schedule import Schedule
@@ -156,7 +157,8 @@ class Recording:
         """
         planned, recorder = self._planned, self._recorder
         ledger, triggers = Ledger(self._guard), Triggers(planned.roles)
-        main = partial(phases.take, planned, ledger, self._guard, triggers, on_progress)
+        needs = RequestNeeds(planned.needs) if planned.sut.needs is not None else None
+        main = partial(phases.take, planned, ledger, self._guard, triggers, on_progress, needs=needs)
         folder = self._folder
         trace = BytesIO() if folder is None else (folder / "trace.jsonl").open("wb")
         try:
@@ -174,6 +176,10 @@ class Recording:
             trace.close()
             self._guard.close()
             recorder.close()
+            if needs is not None:
+                self._options["needs"] = needs.table()
+                if folder is not None:
+                    write_atomic(folder / NEEDS_FILE, msgspec.json.encode(self._options["needs"]))
         for events in self._trace.blocks():
             self._monitors.read(events)
             for observe in (self._elections.observe, *others):

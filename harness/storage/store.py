@@ -20,6 +20,7 @@ from harness.errors import UsageError
 DEFAULT_STORE = "store"
 RUN_FILE = "run.yaml"
 RESULTS_FILE = "results.json"
+NEEDS_FILE = "needs.json"
 CAMPAIGN_FILE = "campaign.json"
 SUMS_FILE = "SHA256SUMS"
 DROPPED = ("history.jsonl", "trace.jsonl")

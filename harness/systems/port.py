@@ -65,6 +65,10 @@ class UnknownError(Exception):
     """A request that may have had its effect, or may have it later."""
 
 
+class NotReadyError(UnknownError):
+    """A probe that failed, and showed only that the node is not ready."""
+
+
 class Place(msgspec.Struct, frozen=True):
     """The location and settings of one cluster member.
 
@@ -164,6 +168,8 @@ class Adapter:
     programs: tuple[str, ...] = ()
     packages: tuple[str, ...] = ()
     image: str = ""
+    probe_timeout_s: float = 1.0
+    """How long ``probe`` may take."""
     recovery_s: float | None = None
     """The approximate failover time in seconds. If it is None, campaigns measure it."""
     may_fail: Callable[[int], int] | None = None

@@ -14,6 +14,7 @@ in docs/your-system.md.
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -22,12 +23,25 @@ from typing import Any
 from harness.errors import UsageError, one_line
 from harness.systems import mcp
 from harness.systems.optional_names import HOOKS, hook_keywords, settings_of
-from harness.systems.port import Adapter, Client, Event, Place, UnknownError, blame, group_of, ports_of, role
+from harness.systems.port import (
+    FAILURES,
+    Adapter,
+    Client,
+    Event,
+    NotReadyError,
+    Place,
+    UnknownError,
+    blame,
+    group_of,
+    ports_of,
+    role,
+)
 from harness.systems.user_client import ThreadedClient, run_in_thread
 from nodes.promises import Promises, check_groups
 from splitbrain_loader import UserFile
 
 REQUESTS = ("read", "write", "cas")
+READY_TIMEOUT_S = 1.0
 CLIENT_METHODS = ("open", "invoke", "close")
 
 
@@ -47,6 +61,7 @@ class ClientFileAdapter(Adapter):
 
     def __init__(self, path: Path, namespace: Mapping[str, Any]) -> None:
         self.name = path.stem
+        self.probe_timeout_s = 2 * READY_TIMEOUT_S if "ready" in namespace else READY_TIMEOUT_S
         made = namespace.get("Client", _NoClient)
         missing = [part for part in CLIENT_METHODS if not callable(getattr(made, part, None))]
         if missing:
@@ -208,15 +223,26 @@ class ClientFileAdapter(Adapter):
         del client
         if place.helper or not ports_of(self, place.name):
             return [Event("ready", {"ready": True})]
-        endpoint, events = place.endpoint(ports_of(self, place.name)[0]), []
-        if "ready" in self._hooks and not getattr(group_of(self, place.name), "ready", None):
-            events.append(
-                Event("ready", {"ready": bool(await self._call("ready", {place.name: place}, *endpoint))})
-            )
-        if "leads" in self._hooks:
-            leads = await self._call("leads", {place.name: place}, *endpoint)
-            term = 0 if isinstance(leads, bool) else int(leads or 0)  # a boolean result gives no term
-            events.append(role(leads=leads is not False and leads is not None, term=term))
+        endpoint, events, is_ready = place.endpoint(ports_of(self, place.name)[0]), [], True
+        try:
+            if "ready" in self._hooks and not getattr(group_of(self, place.name), "ready", None):
+                is_ready = False
+                asking = asyncio.ensure_future(self._call("ready", {place.name: place}, *endpoint))
+                try:
+                    await asyncio.wait([asking], timeout=READY_TIMEOUT_S)
+                finally:
+                    is_slow = asking.cancel()
+                # A slow hook says nothing about readiness, and must not hide the node's role.
+                is_ready = is_slow or bool(asking.result())
+                events += [] if is_slow else [Event("ready", {"ready": is_ready})]
+            if "leads" in self._hooks:
+                leads = await self._call("leads", {place.name: place}, *endpoint)
+                term = 0 if isinstance(leads, bool) else int(leads or 0)  # a boolean result gives no term
+                events.append(role(leads=leads is not False and leads is not None, term=term))
+        except (UnknownError, *FAILURES) as e:
+            if is_ready:
+                raise
+            raise NotReadyError(str(e)) from e
         return events
 
     def formed(self, seen: Mapping[str, Mapping[str, dict[str, Any]]]) -> bool:

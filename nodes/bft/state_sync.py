@@ -120,7 +120,9 @@ class StateSync:
             return self._request((src,))
         del self._missing[chunk.number]
         self._chunks[chunk.number] = chunk.text
-        return [*self._request((src,)), Trace("receiving", {"pieces": len(self._chunks)})]
+        count = len(self._chunks)
+        traces = Trace("receiving", {"pieces": count}), Trace("ready", {"progress": count})
+        return [*self._request((src,)), *traces]
 
     def fetched(self) -> Checkpoint | None:
         """End the download and return the snapshot once all its chunks have arrived; until then return None."""

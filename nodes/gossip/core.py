@@ -164,6 +164,8 @@ class Gossip:
         self.out.trace(
             "started", {"origin": self.replica.origin, "updates": sum(self.replica.log.have.values())}
         )
+        if self.replica.syncing:
+            self.out.trace("ready", {"ready": False, "part": "replica"})
         self.membership.recover(r for r in event.recovered if isinstance(r, Claim) and r.member != self.id)
         had_joined = self.restarted and not self.replica.syncing and not self.members.is_founder(self.id)
         if config.discover and (address := event.addresses.get(self.id)):

@@ -215,6 +215,7 @@ class Replica:
         """
         if self.syncing and self._initial_sync.is_over(self.log):
             self._initial_sync.end()
+            self._out.trace("ready", {"ready": True, "part": "replica"})
             self._out.persist([Claim(self._me, "alive", 0, self._me)])
 
     def _apply(self, update: Update) -> None:

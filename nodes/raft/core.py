@@ -707,6 +707,7 @@ class Raft:
         self._adopt(*self.configurations.at(self._configured_at()))
         if self.lacks_state:
             self.commit = self.log.start
+            self._trace("ready", {"ready": False, "part": "state", "needs": self.log.start})
         elif found.state is not None:
             self._restore(found.state)
         if self.config.reads == "lease" and self.term:
@@ -1138,6 +1139,7 @@ class Raft:
             return False
         self._persist((piece,), compacts="goes on")
         self._trace("receiving", {"pieces": piece.number})
+        self._trace("ready", {"progress": piece.number})
         return True
 
     def _install(self, state: Incoming) -> None:
@@ -1145,6 +1147,8 @@ class Raft:
         if not self.log.has(state.index, state.term):
             self.log = Log(state.index, state.term)
         self._trace("snapshot", {"last_index": self.log.last_index, "last_term": self.log.last_term})
+        if self.lacks_state:
+            self._trace("ready", {"ready": True, "part": "state"})
         self.lacks_state = False
         self.configurations.rebuild(state.index, state.members, self.log)
         self._reconfigure()

@@ -12,8 +12,9 @@ import pytest
 
 import checkers
 from checkers import options, registry
-from checkers.liveness.outages import Outages
+from checkers.liveness.outages import Rule
 from checkers.liveness.quorums import Health
+from checkers.liveness.streaks import Streaks
 from checkers.txn import evidence
 
 SOURCES = Path(checkers.__file__).parent
@@ -59,10 +60,9 @@ def read_by(name: str) -> set[str]:
     ]
     texts = [inspect.getsource(c) for c in classes]
     # helpers of the liveness checkers, which are given the options
-    for helper in (Outages, Health):
-        if any(f"{helper.__name__}(self.options" in text for text in texts):
+    for helper in (Rule, Streaks, Health):
+        if any(re.search(rf"\b{helper.__name__}\(", text) for text in texts):
             texts.append(inspect.getsource(helper))
-            classes.append(helper)
     for place in {import_module(c.__module__) for c in classes}:
         functions = [f for _, f in inspect.getmembers(place, inspect.isfunction)]
         texts += [inspect.getsource(f) for f in functions if "options" in inspect.signature(f).parameters]

@@ -14,6 +14,7 @@ from typing import Any, Protocol
 from zlib import crc32
 
 from checkers.history import NEMESIS, Op, encode
+from checkers.liveness.timeline import HARMLESS
 
 
 class Sink(Protocol):
@@ -33,6 +34,9 @@ class Ledger:
         self.ops: list[Op] = []
         self.faults: list[Op] = []
         """ops of the nemesis"""
+        self.last_fault_ns = 0
+        self.since_last_fault: list[Op] = []
+        """the ops of clients since a fault last began or ended"""
 
     def __len__(self) -> int:
         return len(self._sums)
@@ -40,6 +44,8 @@ class Ledger:
     def record(self, op: Op) -> Op:
         op.index = len(self._sums)
         self._sums.append(crc32(encode(op)))
+        if op.process != NEMESIS:
+            self.since_last_fault.append(op)
         self._sink.record(op)
         self.ops.append(op)
         return op
@@ -48,6 +54,8 @@ class Ledger:
         """Record a fault-injection event in the history, as an ``info`` operation."""
         op = self.record(Op(-1, time, NEMESIS, "info", f, value=value))
         self.faults.append(op)
+        if value.get("phase") in ("start", "stop") and f not in HARMLESS:
+            self.last_fault_ns, self.since_last_fault = time, []
         return op
 
     def discrepancy(self, ops: Sequence[Op], path: Path | None) -> str:

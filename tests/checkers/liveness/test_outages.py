@@ -261,7 +261,7 @@ def test_the_allowance_has_no_floor_in_simulation() -> None:
 
 def test_a_backup_is_not_blamed_for_the_silence_of_the_nodes_that_its_client_asks_next() -> None:
     moved_on = f"rejected at first (11: not now), then {TIMEOUT}"
-    assert found(failing(["n1"], until=9000), KILL) >= NODE
+    assert found(failing(["n1"], until=9000), KILL) == {"dead-node"}
     assert found(failing(["n1"], until=9000, error=moved_on), KILL) == set()
     assert found(failing(error=moved_on), KILL) == CLUSTER
 
@@ -278,9 +278,10 @@ def test_load_shedding_is_no_outage_while_other_requests_are_served(kind: str) -
 
 
 def test_shedding_one_kind_of_request_for_long_is_an_outage() -> None:
-    options = {"asks_all": True, "overload_error": "too many"}
-    assert found(failing(fs="write", until=7600, error=SHED), **options) == set()  # 99 in a row
-    assert found(failing(fs="write", until=7800, error=SHED), **options) == CLUSTER  # 102
+    options: dict[str, Any] = {"asks_all": True, "overload_error": "too many"}
+    options["asked"] = (*NODES, *NODES)  # 100 in a row by 4.4 s
+    assert found(failing(fs="write", until=4400, error=SHED), **options) == set()
+    assert found(failing(fs="write", until=6000, error=SHED), **options) == CLUSTER
 
 
 def test_a_success_excuses_only_the_rejections_around_it() -> None:

@@ -54,8 +54,7 @@ def test_a_failover_of_unknown_length_is_no_standstill() -> None:
 
 
 def test_without_a_majority_nobody_has_to_serve() -> None:
-    apart = {"shape": "split", "groups": [["n0"], ["n1"], ["n2"]]}
-    assert types(judge(Takeover(), LED, ops=ops(13_000, detail=apart))) == []
+    assert types(judge(Takeover(), LED, ops=ops(13_000, targets=("n0", "n1"), detail={"shape": "two"}))) == []
 
 
 def test_a_run_in_which_nobody_took_over_says_so() -> None:
@@ -132,7 +131,7 @@ def test_a_change_that_a_survivor_has_begun_to_use_needs_its_majority_too(
 
 @pytest.mark.parametrize(("until_ms", "found"), [(8000, []), (13_000, ["standstill"])])
 def test_split_votes_get_more_time(until_ms: int, found: list[str]) -> None:
-    splits = [("n1", "role", {"role": "candidate", "term": term}, 2000 * term) for term in (2, 3)]
+    splits = [("n1", "role", {"role": "candidate", "term": term}, 2000 + 900 * term) for term in range(2, 12)]
     assert types(judge(Takeover(), LED, *splits, ops=ops(until_ms), patience_s=2)) == found
     assert types(judge(Takeover(), LED, splits[0], ops=ops(until_ms), patience_s=2)) == ["standstill"]
 
@@ -165,22 +164,37 @@ def reads(h: History, sent_ms: int, ended_ms: int, outcome: str, first: int = 0,
         h.op(process, outcome if process % 3 else "info", "read", at_ms=ended_ms)
 
 
-@pytest.mark.parametrize("final_phase", [True, False])
-@pytest.mark.parametrize(("served_ms", "found"), [(9100, []), (15_000, ["standstill"])])
-def test_time_in_which_clients_are_idle_is_no_standstill(final_phase, served_ms, found) -> None:
+@pytest.mark.parametrize(
+    ("failures_ms", "found"),
+    [
+        ([9000, 9500], []),
+        ([3000, 7000], []),
+        ([3000, 9000], ["standstill"]),
+        ([9000, 14_500], ["standstill"]),
+    ],
+)
+def test_a_standstill_lasts_from_the_first_failure(failures_ms: list[int], found: list[str]) -> None:
     h = after_permanent_kill()
-    if final_phase:
-        h.nemesis("phase", {"name": "final"}, at_ms=9000)
-    reads(h, 9000, served_ms, "ok")
+    for number, sent_ms in enumerate(failures_ms):
+        reads(h, sent_ms, sent_ms + 100, "info", first=12 * number)
+    reads(h, 15_000, 15_100, "ok", first=100)
     assert types(judge(Takeover(), LED, ops=h.ops)) == found
 
 
 @pytest.mark.parametrize(
-    ("unanswered", "served_ms", "found"), [(12, 9900, []), (12, 10_100, ["standstill"]), (1, 10_100, [])]
-)
-def test_a_standstill_continues_after_the_quiet_period(unanswered, served_ms, found) -> None:
-    h = after_permanent_kill()
-    reads(h, 3000, 7000, "info", count=unanswered)
-    h.nemesis("phase", {"name": "final"}, at_ms=9000)
-    reads(h, 9000, served_ms, "ok", first=12)
-    assert types(judge(Takeover(), LED, ops=h.ops)) == found
+    ("options", "verdict"),
+    [
+        ({"may_fail": [0, 0, 0, 1], "assumed": []}, "invalid"),
+        ({"may_fail": [0, 0, 0, 0]}, "valid"),
+        ({"may_fail": 0, "assumed": []}, "valid"),
+        ({"may_fail": 0, "assumed": ["may_fail"]}, "invalid"),
+        ({"groups": {"a": {"nodes": ["n0"], "may_fail": 0}, "b": {"nodes": ["n1", "n2"], "may_fail": 1}}}, "valid"),
+        ({"groups": {"all": {"nodes": ["n0", "n1", "n2"], "may_fail": 1}}}, "invalid"),
+    ],
+)  # fmt: skip
+def test_no_failover_is_demanded_of_a_group_that_tolerates_no_failure(options, verdict) -> None:
+    result = judge(Takeover(), LED, ops=ops(13_000), **options)
+    assert result.verdict == verdict
+    assert ("may_fail" in options.get("assumed", ())) == any(
+        "may_fail" in a.explanation for a in result.anomalies
+    )

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from checkers.liveness.pace import timed_out
+from checkers.liveness.streaks import timed_out
 from checkers.runs.stats import shows_life
 from harness.running.caller import Caller, ReplyQuorum
 from harness.runtime import Believe

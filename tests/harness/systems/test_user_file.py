@@ -16,7 +16,7 @@ from harness.live.third_party.conversation import code_of
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import adapter
-from harness.systems.port import Place, RefusedError, UnknownError, blame
+from harness.systems.port import NotReadyError, Place, RefusedError, UnknownError, blame
 from harness.systems.user_client import ThreadedClient, reply
 
 WHOLE = """
@@ -260,3 +260,24 @@ def test_an_error_of_the_driver_leaves_the_clock_unknown(tmp_path: Path) -> None
 
 def test_offsets_and_echoes_may_be_returned_as_plain_values() -> None:
     assert (reply("send", 0), reply("echo", "hi")) == ({"offset": 0}, {"echo": "hi"})
+
+
+@pytest.mark.parametrize(
+    ("ready", "leads", "expected"),
+    [
+        ("return False", "return False", ["ready", "role"]),
+        ("import time; time.sleep(0.5)", "return True", ["role"]),
+        ("raise ConnectionRefusedError", "return True", NotReadyError),
+        ("return False", "raise ConnectionRefusedError", NotReadyError),
+        ("return True", "raise ConnectionRefusedError", ConnectionRefusedError),
+    ],
+)
+def test_one_hook_does_not_hide_what_the_other_says(tmp_path, monkeypatch, ready, leads, expected) -> None:
+    monkeypatch.setattr("harness.systems.user_file.READY_TIMEOUT_S", 0.2 if "sleep" in ready else 10)
+    made = of(tmp_path, f"{WHOLE}def ready(host, port): {ready}\ndef leads(host, port): {leads}")
+    probe = made.probe(Place("n0", {"n0": "127.0.0.1"}, tmp_path, {}), None)
+    if isinstance(expected, list):
+        assert [event.kind for event in asyncio.run(probe)] == expected
+    else:
+        with pytest.raises(expected):
+            asyncio.run(probe)

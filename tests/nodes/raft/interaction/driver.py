@@ -251,7 +251,7 @@ class Conversation:
                 self.say(member, f"holds until #{after}: {drawing.effect(effect)}")
             elif isinstance(effect, Send | Reply):
                 self.release(member, effect)
-            elif not _is_known(effect):
+            elif not _is_known(effect) and getattr(effect, "kind", "") != "ready":  # other events imply it
                 self.say(member, drawing.effect(effect))
 
     def release(self, member: Member, effect: Send | Reply) -> None:

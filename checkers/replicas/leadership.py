@@ -2,21 +2,11 @@
 
 A leader that was replaced does not know it at first. Clients must not notice that.
 
-| anomaly | what was seen |
-|---|---|
-| stale-leader | a leader answered a request that was made after another leader had committed in a later term |
-| hasty-leader | a leader answered a request before it had committed an entry of its own term |
-| isolated-leader | a leader answered a request that was made after it had been cut off from every majority |
-| isolated-candidate | a member stood for election again though it was cut off from every majority all the time |
-| clinging-leader | a leader did not step down within ``patience_s`` of its successor's first commit |
-| disturbed-leader | a member stood for election again and again while the leader went on committing |
-| dead-successor | a leader acknowledged a leadership transfer to a node that had long been down |
-
 A leader must confirm its majority before answering, so any answer from a stale leader is a violation. The same goes
 for a hasty leader, which does not yet know what was committed before its term.
 
 Faults can excuse the other anomalies: a slow clock or CPU may delay stepping down, and delays may make followers
-suspect a healthy leader.
+suspect a healthy leader. Only the time during such a fault is excused.
 
 Events: ``role {role, term}``, ``commit {term, entry_term}``, ``members {voters}`` and node stops or restarts
 (``killed``, ``power_lost``, ``panic``, ``started``). Byzantine members are not checked, because their events prove
@@ -38,7 +28,7 @@ from checkers.faults import CLOCK, EXECUTION, LIFE, STABILITY, TIMELY_MESSAGES
 from checkers.formatting import seconds
 from checkers.history import Op
 from checkers.honest_trace import LYING
-from checkers.liveness.elections import ENDS
+from checkers.liveness.quorums import ENDS
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names, number, span
@@ -176,7 +166,7 @@ class Leadership(Stepwise):
         elif event.kind == "members":
             voters = frozenset(map(str, event.data.get("voters") or ()))
             self._voters.setdefault(event.node, []).append((event.time, voters))
-        elif event.kind in ENDS:
+        elif event.kind in ENDS or event.kind == "started":
             self._step_down(event)
             self._began.setdefault(event.node, event.time)
             self._lives.setdefault(event.node, []).append((event.time, event.kind == "started"))
@@ -305,13 +295,14 @@ class Leadership(Stepwise):
             if not severed or not fault.took_effect:
                 continue
             first, last = span(fault, self._end)
-            if self._lease and self._in_force(CLOCKS, first, last, reign.node):
-                continue  # leases assume bounded clock drift, and a clock fault broke that assumption
             if fault.since < first:
                 last -= HEALING  # outside simulation, a partition heals shortly before the heal is recorded
-            answer = self._first_answer(
-                reign.node, max(first + self._lease, reign.since), min(last, self._until(reign))
+            # Leases assume bounded clock drift, so a lease must run out after a clock fault.
+            free = self._free(
+                CLOCKS if self._lease else frozenset(), first, min(last, self._until(reign)), reign.node
             )
+            answers = (self._first_answer(reign.node, max(a + self._lease, reign.since), b) for a, b in free)
+            answer = next(filter(None, answers), None)
             if answer is None or not self._needs(severed, reign.node, answer.asked, answer.answered):
                 continue
             text = (
@@ -333,7 +324,7 @@ class Leadership(Stepwise):
                     (e for e in self._lives.get(successor, ()) if e[0] <= time), default=(0, False)
                 )
                 long_dead = successor and not up and since <= time - self._patience // 4
-                if long_dead and fault.stop is not None and not self._in_force(UNTIMELY, since, time):
+                if long_dead and fault.stop is not None and self._is_timely(since, time):
                     yield Anomaly(
                         "dead-successor",
                         [fault.stop.index],
@@ -398,8 +389,8 @@ class Leadership(Stepwise):
 
     def _clinging_leader(self, reign: _Reign, by: _Reign) -> Anomaly | None:
         since, until = _committed(by), self._until(reign)
-        if until - since <= self._patience or self._in_force(
-            DETAINING, since - self._patience, until, reign.node
+        if all(
+            last - first <= self._patience for first, last in self._free(DETAINING, since, until, reign.node)
         ):
             return None
         text = (
@@ -417,9 +408,7 @@ class Leadership(Stepwise):
         for at in range(len(row.stood) - CANDIDACIES_MAX):
             stood = row.stood[at : at + CANDIDACIES_MAX + 1]
             first, last, term = stood[0][0], stood[-1][0], stood[-1][2]
-            if self._in_force(UNTIMELY, first - self._patience, last) or not self._uses_pre_vote(
-                row.node, first
-            ):
+            if not (self._is_timely(first - self._patience, last) and self._uses_pre_vote(row.node, first)):
                 continue
             text = (
                 f"{row.node} started {len(stood)} elections between {seconds(first)} and {seconds(last)}, "
@@ -449,16 +438,24 @@ class Leadership(Stepwise):
             for reign in self._reigns
         )
 
-    def _in_force(self, takes: frozenset[str], first: int, last: int, node: str | None = None) -> bool:
-        """Return whether a fault with one of the effects in ``takes`` (see checkers/faults.py) was active between
-        the times ``first`` and ``last``. If ``node`` is given, only faults that target it count.
-        """
-        spans = [
+    def _is_timely(self, first: int, last: int) -> bool:
+        return list(self._free(UNTIMELY, first, last)) == [(first, last)]
+
+    def _free(
+        self, takes: frozenset[str], first: int, last: int, node: str | None = None
+    ) -> Iterator[tuple[int, int]]:
+        """Yield the parts of an interval in which no fault with an effect in ``takes`` hit ``node``, or any node."""
+        for start, stop in sorted(
             span(fault, self._end)
             for fault in self._nemesis.faults()
             if not takes.isdisjoint(fault.takes) and (node is None or node in fault.targets)
-        ]
-        return any(start < last and stop > first for start, stop in spans)
+        ):
+            if first < start < last:
+                yield first, start
+            if start < last:
+                first = max(first, stop)
+        if first < last:
+            yield first, last
 
 
 def _answered(answer: _Answer) -> int:

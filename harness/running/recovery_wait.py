@@ -1,0 +1,96 @@
+"""Keeps a run from ending before failing requests have had the allowance to recover (docs/liveness.md).
+
+Nothing happens here unless requests failed after the last fault, and were not served again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from checkers.history import Op
+from checkers.liveness.outages import OVERDUE_MIN
+from checkers.liveness.quorums import CONTESTED, STEPS
+from checkers.liveness.streaks import Streaks, is_served
+from harness.planning.plan import Plan
+from harness.planning.spec import SECOND
+from harness.planning.subject import role_options
+from harness.planning.timeouts import allowance_s
+from harness.running.client_threads import Interpreter
+from harness.running.self_checks.ledger import Ledger
+from harness.runtime import Runtime
+from workloads.generators import script
+from workloads.invocation import Invocation
+
+
+async def await_allowance(planned: Plan, runtime: Runtime, ledger: Ledger, gone: Collection[str]) -> None:
+    """Delay the final requests until the allowance has passed, if the main phase ended in failures."""
+    due = ledger.last_fault_ns + int(allowance_s(planned) * SECOND)
+    if runtime.now() < due and _unserved(planned, ledger, gone):
+        await runtime.sleep_until(due)
+
+
+async def repeat_failed_reads(
+    planned: Plan,
+    runtime: Runtime,
+    ledger: Ledger,
+    interpreter: Interpreter,
+    gone: Collection[str],
+    unready: Collection[str],
+) -> None:
+    """Repeat the final reads that failed until they are served, or have failed for long enough for a verdict.
+
+    ``unready`` holds the nodes that are not ready at present. They get as long as ``catch-up`` gives them.
+    """
+    allowance, begin, final = int(allowance_s(planned) * SECOND), runtime.now(), ledger.faults[-1].index
+    clients, overdue, counted_from = planned.spec.clients(), 0, begin
+    while overdue < OVERDUE_MIN:
+        reads = [
+            op
+            for op in _unserved(planned, ledger, gone)
+            if op.index > final and op.f in planned.workload.reads
+        ]
+        if not reads:
+            return
+        await runtime.sleep_until(runtime.now() + allowance // STEPS)
+        if not set(gone).issuperset(unready):
+            counted_from = min(runtime.now(), begin + (CONTESTED - 1) * allowance)
+        overdue += runtime.now() > counted_from + allowance
+        again = (
+            Invocation(
+                at_us=0, client=int(op.process) % clients, f=op.f, key=op.key, value=op.value, node=op.node
+            )
+            for op in reads[:clients]
+        )
+        await interpreter.run(script(again, runtime.now()))
+
+
+def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str]) -> list[Op]:
+    """Return an invocation for each node and key whose requests have been failing since they were last served."""
+    ops = ledger.since_last_fault
+    if all(op.type == "invoke" or is_served(op) for op in ops):
+        return []
+    options = {**role_options(planned.sut.roles), "read_operations": planned.workload.reads}
+    streaks, pending, failed = Streaks(options, 0), dict[int | str, Op](), dict[int, Op]()
+    for op in ops:
+        if op.type == "invoke":
+            pending[op.process] = op
+        elif (invoke := pending.pop(op.process, None)) is None or invoke.node in gone:
+            continue
+        elif is_served(op):
+            streaks.succeeded(invoke, op)
+        else:
+            streaks.failed(invoke, op)
+            failed[invoke.index] = invoke
+    latest = {
+        (streak.kind, failure.node, streak.key): failure.op
+        for streak in streaks.all()
+        for failure in streak.failures
+        # A backup may reject everything, as long as another node serves.
+        if streak.is_open
+        and (streak.node or failure.others >= 0 or (streak.since < 0 and streak.key is None))
+    }
+    return [failed[index] for index in dict.fromkeys(latest[place] for place in sorted(latest, key=_is_key))]
+
+
+def _is_key(place: tuple[str, str, object]) -> bool:
+    return place[2] is not None

@@ -1,0 +1,309 @@
+"""The liveness rule with keys, groups and readiness, and the limits of each exemption."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import pytest
+
+from checkers.exemptions import exemptions
+from checkers.history import Op
+from checkers.liveness.elections import Elections
+from checkers.liveness.progress import Progress
+from checkers.liveness.rest import Rest
+from checkers.liveness.startup import Startup
+from checkers.replicas.catch_up import CatchUp
+from checkers.replicas.leadership import Leadership
+from checkers.result import MOSTLY_EXCUSED, Result
+from tests.checkers.histories import types
+from tests.checkers.liveness.test_outages import (
+    NODES,
+    OPTIONS,
+    REJECTED,
+    TIMEOUT,
+    fault,
+    leads,
+    nemesis,
+    uses,
+)
+from tests.checkers.traces import MS, Event, judge
+
+FIVE = ("n0", "n1", "n2", "n3", "n4")
+Outcome = Callable[[str, int, int], Any]
+"""(node, key, ms) -> the error of a write; None if it succeeds"""
+
+
+def dies(node: str, at_ms: int = 1000) -> list[Op]:
+    return [nemesis(at_ms, "kill", fault=99, phase="start", targets=[node], takes=["life"], permanent=True)]
+
+
+def history(outcome: Outcome, faults: Sequence[Op], asked: Sequence[str], keys: int = 2) -> list[Op]:
+    """Return 10 s in which each node gets a write on each key every 200 ms. The last of them are the final phase."""
+    ops = [nemesis(0, "phase", name="main"), nemesis(9000, "phase", name="final"), *faults]
+    for ms in range(10, 10_000, 200):
+        for node in asked:
+            for key in range(keys):
+                error, process = outcome(node, key, ms), len(ops)
+                kind, took = (
+                    ("ok", 5) if error is None else ("info", 150) if error == TIMEOUT else ("fail", 5)
+                )
+                ops.append(Op(-1, ms * MS, process, "invoke", "write", key, node=node))
+                ops.append(Op(-1, (ms + took) * MS, process, kind, "write", key, node=node, error=error))
+    ops.sort(key=lambda op: op.time)
+    for index, op in enumerate(ops):
+        op.index = index
+    return ops
+
+
+def run(checker: Any, ops: list[Op], *events: Event, **options: Any) -> Result:
+    options = {**OPTIONS, **options}
+    started: list[Event] = [(node, "started", {}, 0) for node in options["nodes"]]
+    return judge(checker, *started, *sorted(events, key=lambda event: event[-1]), ops=ops, **options)
+
+
+def check(outcome: Outcome, faults: Sequence[Op] = (), *events: Event, **options: Any) -> Result:
+    return run(Progress(), history(outcome, faults, options.get("nodes", NODES)), *events, **options)
+
+
+def down(first: int, last: int = 10_000, nodes: Sequence[str] = FIVE, error: Any = TIMEOUT) -> Outcome:
+    return lambda node, _key, ms: error if node in nodes and first <= ms < last else None
+
+
+def unready(node: str, first: int, last: int = 20_000, **data: Any) -> list[Event]:
+    return [(node, "ready", {"ready": False, **data}, first), (node, "ready", {"ready": True, **data}, last)]
+
+
+def counting(counts: Sequence[int]) -> list[Event]:
+    return [("n1", "ready", {"progress": count}, 1000 * second) for second, count in enumerate(counts, 1)]
+
+
+def test_keys_that_die_with_a_node_are_reported() -> None:
+    def outcome(node: str, key: int, ms: int) -> Any:
+        return TIMEOUT if ms > 1000 and (node == "n2" or key < 5) else None
+
+    result = run(Progress(), history(outcome, dies("n2"), NODES, keys=8), leader="", assumed=["may_fail"])
+    assert [(a.type, a.data["key"]) for a in result.anomalies] == [("dead-key", str(key)) for key in range(5)]
+    assert "`may_fail`" in result.why
+    assert run(Progress(), history(outcome, dies("n2"), NODES, keys=8), may_fail=0).verdict == "valid"
+
+
+def test_a_key_that_is_dead_for_a_while_is_reported_too() -> None:
+    def until(last: int) -> Outcome:
+        return lambda _node, key, ms: REJECTED if key == 0 and 1000 < ms < last else None
+
+    assert types(check(until(2000))) == []
+    assert types(check(until(2500))) == ["dead-key"]
+
+
+@pytest.mark.parametrize(("kind", "field"), [("ready", "progress"), ("receiving", "pieces")])
+def test_a_node_that_catches_up_is_one_unhealthy_node(kind: str, field: str) -> None:
+    steps: list[Event] = [("n4", kind, {field: n}, 1000 + 100 * n) for n in range(80)]
+    assert types(check(down(1000, 8000), (), *steps, nodes=FIVE, may_fail=2)) == ["quorum-unavailable"]
+    assert check(down(1000, 8000, ["n4"]), (), *steps, nodes=FIVE, may_fail=2).verdict == "valid"
+
+
+def test_what_unready_nodes_excuse_is_shown_and_limited() -> None:
+    def until(last: int) -> Result:
+        return check(down(1000, last), (), *unready("n1", 1000, last), may_fail=0)
+
+    assert until(4000).verdict == "valid"
+    assert {(e.unit, round(e.count)) for e in exemptions(until(4000))} == {("request", 60), ("second", 2)}
+    assert (until(8500).verdict, until(8500).reason) == ("unknown", MOSTLY_EXCUSED)
+    late = check(down(1000, 5500), (), *unready("n1", 1000, 4000), may_fail=0)
+    assert types(late) == ["quorum-unavailable"]
+
+
+def test_time_without_a_quorum_is_no_exemption() -> None:
+    result = check(down(1000, 8000), fault("kill", ["n1", "n2"], 1000, 8000))
+    assert (result.verdict, exemptions(result)) == ("valid", [])
+
+
+def test_a_node_is_ready_when_all_its_parts_are() -> None:
+    parts = [*unready("n1", 1000, 1500, part="log"), *unready("n1", 1100, 4000, part="data")]
+    assert check(down(1000, 4000, ["n1"]), (), *parts).verdict == "valid"
+
+
+def test_a_node_that_is_still_unready_at_the_end_is_not_valid() -> None:
+    result = check(down(8000, nodes=["n1"]), (), *unready("n1", 8000))
+    assert result.verdict == "unknown"
+    assert "n1 was not ready" in result.why
+
+
+@pytest.mark.parametrize(
+    ("faults", "events", "found"),
+    [
+        ([], unready("n1", 1000, 3900), []),
+        ([], unready("n1", 1000, 4100), ["never-ready"]),
+        ([], [*unready("n1", 1000), *counting(range(10))], []),
+        ([], [*unready("n1", 1000), *counting([1] * 10)], ["never-ready"]),
+        (fault("disk", ["n1"], 1000, 7500), unready("n1", 1000), []),
+        (dies("n4"), unready("n1", 1000), ["never-ready"]),
+        ([*dies("n4"), *fault("kill", ["n3"], 1001, 9000)], unready("n1", 1000), []),
+    ],
+)  # fmt: skip
+def test_a_node_may_not_stay_unready_without_a_fault_or_progress(faults, events, found) -> None:
+    ops = history(down(0, 0), faults, ["n0"], keys=1)
+    assert types(run(CatchUp(), ops, *events, nodes=FIVE, may_fail=2, settle_s=1)) == found
+
+
+def test_a_crash_after_the_last_fault_is_no_excuse() -> None:
+    assert types(check(down(2000, nodes=["n1"]), (), ("n1", "panic", {}, 2000))) == ["node-unavailable"]
+    restarted: list[Event] = [("n1", "panic", {}, 2000), ("n1", "started", {}, 6000)]
+    assert types(check(down(2000, 6000, ["n1"]), fault("disk", ["n1"]), *restarted)) == []
+
+
+@pytest.mark.parametrize(
+    ("committed", "asked_for", "found"), [(4, False, True), (5, False, False), (4, True, False)]
+)
+def test_a_removal_that_the_system_began_and_never_committed_is_no_excuse(
+    committed, asked_for, found
+) -> None:
+    """The leader n2 removes n0, which is down for a while. Then n1 dies, and n0 and n2 never serve again."""
+    events = [*uses("n0 n1 n2", 0, 0), leads("n2"), *uses("n1 n2", 5, 2000, "n1 n2")]
+    events += [("n2", "commit", {"index": 4}, 500), ("n2", "commit", {"index": committed}, 2100)]
+    faults = [*fault("kill", ["n0"], 1000, 3000), *dies("n1", 4000)]
+    faults += fault("membership", ["n0"], 1900, 2200) if asked_for else []
+    assert bool(types(check(down(4000), faults, *events, may_fail=[0, 0, 0, 1]))) == found
+
+
+GROUPS = {
+    "coordinator": {"nodes": ["c"], "may_fail": 0, "serves": True},
+    "a": {"nodes": ["a0"], "may_fail": 0, "serves": False},
+    "b": {"nodes": ["b0", "b1", "b2"], "may_fail": 1, "serves": False},
+}
+
+
+def two_phase_commit(failing_keys: Sequence[int], faults: Sequence[Op], *, declared: bool = True) -> Result:
+    """Check a coordinator with key 0 on shard a and key 1 on shard b, where some keys fail from 1 to 6 s."""
+    ops = history(
+        lambda _n, key, ms: TIMEOUT if key in failing_keys and 1000 < ms < 6000 else None, faults, "c"
+    )
+    needs = {
+        f"coordinator {shard}": [op.index for op in ops if op.type == "invoke" and op.key == key]
+        for key, shard in enumerate("ab")
+    }
+    nodes = ("c", "a0", "b0", "b1", "b2")
+    return run(
+        Progress(),
+        ops,
+        nodes=nodes,
+        groups=GROUPS,
+        needs=needs if declared else {},
+        leader="",
+        half_connected=False,
+    )
+
+
+def cut(one: list[str], other: list[str]) -> list[Op]:
+    return fault("partition", one, groups=[one, other])
+
+
+@pytest.mark.parametrize(
+    ("failing_keys", "faults", "verdict"),
+    [
+        ([0, 1], fault("kill", ["c"]), "valid"),
+        ([0], fault("kill", ["a0"]), "valid"),
+        ([0, 1], fault("kill", ["a0"]), "invalid"),
+        ([0, 1], fault("disk", ["a0"]), "invalid"),
+        ([1], [], "invalid"),
+        ([1], fault("kill", ["b0"]), "invalid"),
+        ([1], fault("kill", ["b0", "b1"]), "valid"),
+        ([0], cut(["c"], ["a0"]), "valid"),
+        ([0, 1], cut(["c"], ["a0"]), "invalid"),
+        ([0], cut(["a0"], ["b0", "b1", "b2"]), "invalid"),
+        ([1], cut(["c"], ["b0", "b1"]), "valid"),
+    ],
+)
+def test_a_request_needs_only_its_groups_healthy_and_connected(failing_keys, faults, verdict) -> None:
+    assert two_phase_commit(failing_keys, faults).verdict == verdict
+
+
+def test_by_default_a_request_needs_all_groups() -> None:
+    assert two_phase_commit([0, 1], fault("kill", ["a0"]), declared=False).verdict == "valid"
+    assert two_phase_commit([0, 1], fault("kill", ["b0"]), declared=False).verdict == "invalid"
+
+
+def test_a_group_may_tolerate_the_loss_of_all_its_nodes() -> None:
+    groups = {"primary": {"nodes": ["n0"], "may_fail": 0}, "backups": {"nodes": ["n1", "n2"], "may_fail": 2}}
+    assert check(down(1000, 6000), fault("kill", ["n1", "n2"]), groups=groups, leader="").verdict == "invalid"
+    assert check(down(1000, 6000), fault("kill", ["n0"]), groups=groups, leader="").verdict == "valid"
+
+
+def test_backups_that_reject_the_last_requests_are_no_outage() -> None:
+    ops = history(down(0, nodes=["n1", "n2"], error=REJECTED), (), NODES)
+    ops = [op for op in ops if op.node != "n0" or op.time < 9000 * MS]
+    assert run(Progress(), ops).verdict == "valid"
+
+
+def test_a_database_that_is_still_starting_is_not_accused() -> None:
+    restart = fault("kill", NODES, 1000, 7600)
+    assert check(down(1000, error=REJECTED), restart, allowance_s=5).verdict == "unknown"
+    assert check(down(1000, 9800, error=REJECTED), restart, allowance_s=5).verdict == "valid"
+    assert types(check(down(1000, error=REJECTED), restart, allowance_s=2)) == ["no-progress-after-heal"]
+
+
+@pytest.mark.parametrize(("error", "verdict"), [([30, "conflict"], "valid"), ([14, "aborted"], "invalid")])
+def test_only_a_conflict_is_service(error: Any, verdict: str) -> None:
+    assert check(down(1000, error=error)).verdict == verdict
+
+
+def test_a_failure_without_a_code_is_excused_unless_it_lasts_from_the_last_fault_to_the_end() -> None:
+    assert check(down(1000, 4000, error="no"), fault("kill", ["n2"], 500, 1200)).verdict == "valid"
+    assert check(down(1000, error="no"), fault("kill", ["n2"], 500, 1200)).verdict == "invalid"
+
+
+@pytest.mark.parametrize(("dead", "found"), [(["n2"], ["unsettled"]), (["n1", "n2"], [])])
+def test_elections_must_settle_in_the_quorum_that_a_permanent_fault_leaves(dead, found) -> None:
+    kill = nemesis(1000, "kill", fault=0, phase="start", targets=dead, permanent=True)
+    terms: list[Event] = [("n0", "role", {"role": "leader", "term": n}, 1000 * n) for n in range(1, 9)]
+    assert types(run(Elections(), history(down(0, 0), [kill], ["n0"]), *terms)) == found
+
+
+@pytest.mark.parametrize(("may_fail", "found"), [(1, ["stuck-startup"]), (0, [])])
+def test_a_permanent_fault_excuses_a_stuck_start_only_without_a_quorum(may_fail, found) -> None:
+    ops = history(down(0, 0), dies("n2"), ["n0"])
+    assert types(run(Startup(), ops, startup_s=5, may_fail=may_fail)) == found
+
+
+@pytest.mark.parametrize(("worked_ms", "found"), [(5000, ["still-sending"]), (9000, [])])
+def test_neither_a_dead_node_nor_finished_work_excuses_endless_sending(worked_ms, found) -> None:
+    ops = [*dies("n2"), Op(0, 10_000 * MS, 0, "invoke", "read")]
+    usage: list[Event] = [("n0", "usage", {"sent_bytes": 10**6 * s}, 1000 * s + 1) for s in range(10)]
+    result = run(Rest(), ops, *usage, ("n1", "apply", {}, worked_ms), settle_s=6)
+    assert types(result) == found
+    assert [e.count for e in exemptions(result)] == [worked_ms / 1000 - 4]
+
+
+def taking(takes: str, node: str, start: int, stop: int) -> list[Op]:
+    ops = fault("of-a-user", [node], start, stop)
+    ops[0].value["takes"] = [takes]
+    return ops
+
+
+@pytest.mark.parametrize(("until_ms", "found"), [(3500, []), (4500, ["clinging-leader"])])
+def test_a_pause_excuses_a_deposed_leader_only_while_it_lasts(until_ms, found) -> None:
+    events = [leads("n0"), ("n1", "role", {"role": "leader", "term": 2}, 1500)]
+    events += [("n1", "commit", {"entry_term": 2}, 1600), ("n0", "role", {"term": 2}, until_ms)]
+    assert types(run(Leadership(), taking("motion", "n0", 1000, 3000), *events, patience_s=1)) == found
+
+
+@pytest.mark.parametrize(("served_until", "found"), [(3400, []), (3800, ["isolated-leader"])])
+def test_a_clock_fault_excuses_an_isolated_leader_only_until_its_lease_runs_out(served_until, found) -> None:
+    isolation = fault("partition", ["n0"], groups=[["n0"], ["n1", "n2"]])
+    isolation[1].value["evidence"] = {"bit": True}
+    ops = history(down(served_until), [*isolation, *taking("the clock", "n0", 500, 3000)], ["n0"], keys=1)
+    events = [*uses("n0 n1 n2", 0, 0), ("n0", "role", {"role": "leader", "term": 1}, 0)]
+    assert (
+        types(run(Leadership(), ops, *events, ("n0", "commit", {"entry_term": 1}, 1), lease_s=0.5)) == found
+    )
+
+
+@pytest.mark.parametrize(("healed_ms", "found"), [(3000, []), (1500, ["disturbed-leader"])])
+def test_a_delay_excuses_elections_only_around_it(healed_ms, found) -> None:
+    events = [leads("n0")]
+    for n in range(4):
+        events += [("n0", "commit", {"entry_term": 1}, 3000 + 100 * n)]
+        events += [("n2", "role", {"role": "candidate", "term": 2 + n}, 3050 + 100 * n)]
+    ops = taking("timely messages", "n2", 1000, healed_ms)
+    assert types(run(Leadership(), ops, *events, patience_s=1)) == found

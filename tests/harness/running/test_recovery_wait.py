@@ -1,0 +1,94 @@
+"""A run does not end before failing requests have had the allowance to recover."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import pytest
+from msgspec import Struct
+
+import splitbrain
+from splitbrain import Message, Record, Reply, Request, Roles, Start, System, Trace, builder, error
+
+SECOND = 10**9
+
+
+class Config(Struct):
+    starts_s: float = 0.0
+    says: bool = False
+
+
+class Unused(Message, frozen=True, tag="unused"):
+    pass
+
+
+class Unwritten(Record, frozen=True, tag="unwritten"):
+    pass
+
+
+class SlowStarter:
+    """An empty register that rejects requests for ``starts_s`` after a restart."""
+
+    def __init__(self, _node: str, _nodes: tuple[str, ...], config: Config) -> None:
+        self.config, self.ready_ns, self.is_ready = config, 0, True
+
+    def handle(self, event: Any, now: Any) -> list[Any]:
+        if isinstance(event, Start):
+            effects = [splitbrain.Persist(1, (Unwritten(),)), Trace("started", {})]
+            self.is_ready = not event.recovered
+            self.ready_ns = now.monotonic_ns + int(self.config.starts_s * SECOND)
+            return effects + [Trace("ready", {"ready": self.is_ready})] * self.config.says
+        if not isinstance(event, Request):
+            return []
+        if not self.is_ready and now.monotonic_ns < self.ready_ns:
+            return [Reply(event.client, event.msg_id, error(11, "starting"))]
+        said = [Trace("ready", {"ready": True})] * (self.config.says and not self.is_ready)
+        self.is_ready = True
+        return [*said, Reply(event.client, event.msg_id, error(20, "no such key"))]
+
+
+SLOW = System(
+    name="slow",
+    build=builder("slow", SlowStarter, Config, {}),
+    messages=Unused,
+    records=Unwritten,
+    requests=frozenset({"read", "write", "cas"}),
+    roles=Roles(leader=None, names=("member",)),
+)
+
+
+@pytest.mark.parametrize("healed_ms", [19_000, 20_000])
+@pytest.mark.parametrize(
+    ("starts_s", "says", "found"),
+    [
+        (2.3, False, set()),
+        (12, False, {"no-progress-after-heal"}),
+        (12, True, set()),
+        (99, True, {"never-ready"}),
+    ],
+)
+def test_a_slow_start_after_the_last_fault(tmp_path, healed_ms, starts_s, says, found):
+    kill = {"start_ms": 18_000, "stop_ms": healed_ms, "family": "kill", "shape": "explicit", "target": ["n0"]}
+    config = {"starts_s": starts_s, "says": says}
+    run = splitbrain.run(
+        SLOW,
+        nodes=1,
+        time_limit=20,
+        rate=10,
+        faults=[kill],
+        options={"config": config},
+        seed=1,
+        store=tmp_path,
+    )
+    results = {result.checker: result for result in run.results}
+    assert {a.type for result in run.results for a in result.anomalies} == found
+    assert found or results["progress"].verdict == "valid"
+
+
+def test_gossip_says_when_its_initial_sync_is_over(tmp_path):
+    run = splitbrain.run(
+        "gossip", workload="g-set", nodes=2, nemesis=[], time_limit=1, rate=5, store=tmp_path
+    )
+    events = map(json.loads, (run.directory / "trace.jsonl").read_text().splitlines())
+    assert [e["data"]["ready"] for e in events if (e["node"], e["kind"]) == ("n0", "ready")] == [False, True]
