@@ -77,7 +77,7 @@ def test_the_container_benchmark_passes_and_fails_without_replacement(monkeypatc
     assert "is replaced" in capsys.readouterr().out.splitlines()[-1]
 
 
-@pytest.mark.external  # continuous integration does not install Compose
+@pytest.mark.nightly
 @pytest.mark.needs("compose")
 def test_the_compose_profile(engine) -> None:
     project = f"splitbrain-test-{os.getpid()}"
