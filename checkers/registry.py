@@ -41,6 +41,7 @@ BUILT_IN: dict[str, str] = {
     "echo": "checkers.collections.echo:Echo",
     "elections": "checkers.liveness.elections:Elections",
     "fault-effect": "checkers.runs.fault_effect:FaultEffect",
+    "health": "checkers.liveness.health:Health",
     "invariants": "checkers.replicas.invariants:Invariants",
     "leadership": "checkers.replicas.leadership:Leadership",
     "leases": "checkers.coordination.leases:Leases",

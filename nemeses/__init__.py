@@ -6,10 +6,12 @@
 | ``fault`` | ``Fault``: one fault of a schedule, as data; ``Trigger``: the event that it waits for |
 | ``schedule`` | generates, loads and saves fault schedules |
 | ``aiming`` | faults that name groups or nodes, such as ``kill:worker`` |
+| ``turns`` | the schedule of an application, whose faults take turns |
 | ``targets`` | the nodes that a fault hits, chosen when it acts |
 | ``family`` | ``Family``: a fault type, such as partition; ``Shape``: a variant, such as one-way |
 | ``partition``, ``link``, ``kill``, ``power_loss``, ``pause``, ``clock`` | one family of faults in each |
 | ``disk``, ``resource``, ``byzantine``, ``membership`` | one family of faults in each |
+| ``restart``, ``lose_reply`` | graceful restarts and lost replies; for third-party systems only |
 | ``step``, ``request`` | faults at single steps, and requests at critical moments; in simulation only |
 | ``variants`` | variants with a file of their own |
 | ``crash`` | what ``kill``, ``power_loss`` and ``pause`` share |

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from nemeses import lose_reply
 from nemeses.family import PAIR, Family, Series, Shape, Slot
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
@@ -57,6 +58,8 @@ def aim(name: str, places: Places) -> Aim:
     if len(parts) == (2 if shape else 1):
         return Aim(family, shape)
     ends = parts[-1].split("/", 1)
+    if family is lose_reply.FAMILY and len(ends) > 1 and ends[0] in places:
+        places = {lose_reply.CLIENTS: (lose_reply.CLIENTS,), **places}
     for end in ends:
         if end not in places:
             if shape is None and len(ends) == 1 and not get_close_matches(end, places, 1, 0.75):

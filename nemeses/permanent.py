@@ -78,7 +78,7 @@ def permanent_faults(
 
 SETTINGS = frozenset({"pause", "set_clock", "set_disk", "limit_cpu", "limit_memory", "lie"})
 """primitives of ``FaultPort`` that set the state of one node, which a later call could undo"""
-HEALING = SETTINGS | {"release", "start", "resume", "mend", "regroup"}
+HEALING = SETTINGS | {"release", "start", "resume", "mend", "regroup", "deliver_replies"}
 
 
 class GuardedPort:

@@ -17,12 +17,14 @@ from nemeses import (
     disk,
     kill,
     link,
+    lose_reply,
     membership,
     partition,
     pause,
     power_loss,
     request,
     resource,
+    restart,
     step,
     user_file,
 )
@@ -62,7 +64,11 @@ FAMILIES: dict[str, Family] = {
 }
 
 SIMULATED: dict[str, Family] = {f.name: _with_variants(f) for f in (step.FAMILY, request.FAMILY)}
-"""built-in families that only the simulator injects. A plug-in with the same name takes precedence"""
+"""built-in families that only the simulator injects"""
+THIRD_PARTY: dict[str, Family] = {f.name: _with_variants(f) for f in (restart.FAMILY, lose_reply.FAMILY)}
+"""built-in families that only clusters of third-party systems inject"""
+_REPLACEABLE = SIMULATED | THIRD_PARTY
+"""a plug-in with one of these names takes precedence"""
 
 
 class UnknownNameError(ValueError):
@@ -71,17 +77,17 @@ class UnknownNameError(ValueError):
 
 def names() -> list[str]:
     """List the names of all fault families, built-in ones first."""
-    return list(dict.fromkeys([*FAMILIES, *SIMULATED, *sorted(e.name for e in entry_points(group=GROUP))]))
+    return list(dict.fromkeys([*FAMILIES, *_REPLACEABLE, *sorted(e.name for e in entry_points(group=GROUP))]))
 
 
 def built_in(name: str) -> bool:
     """Return whether a family is built in. An environment must list such a family among its capabilities."""
-    return name in FAMILIES or (name in SIMULATED and _simulated(name) is SIMULATED[name])
+    return name in FAMILIES or (name in _REPLACEABLE and _replaceable(name) is _REPLACEABLE[name])
 
 
 @cache
-def _simulated(name: str) -> Family:
-    return _from_others(name) or SIMULATED[name]
+def _replaceable(name: str) -> Family:
+    return _from_others(name) or _REPLACEABLE[name]
 
 
 def get(name: str) -> Family:
@@ -94,8 +100,8 @@ def parse(name: str) -> tuple[Family, Shape | None]:
     family_name, colon, shape_name = name.partition(":")
     if family_name.endswith(".py"):
         family: Family | None = user_file.from_file(family_name)
-    elif family_name in SIMULATED:
-        family = _simulated(family_name)
+    elif family_name in _REPLACEABLE:
+        family = _replaceable(family_name)
     else:
         family = FAMILIES.get(family_name) or _from_others(family_name)
     if family is None:

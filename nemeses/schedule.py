@@ -26,6 +26,7 @@ from nemeses.kill import NEVER_STARTS
 from nemeses.registry import parse
 from nemeses.targets import check
 from nemeses.together import Together, aimed, with_early_restart
+from nemeses.turns import in_turns
 from splitbrain_io import strict_yaml
 
 FIRST_MS = 500
@@ -100,6 +101,7 @@ def plan(
     bears: Collection[str] = (),
     places: Places | None = None,
     aim_at_leader: bool = True,
+    take_turns: bool = False,
 ) -> Schedule:
     """Generate a random schedule of the faults named in ``nemesis``, such as ``kill`` or ``partition:halves``.
 
@@ -113,6 +115,7 @@ def plan(
     | ``outlast`` | whether faults that may hit the leader last through a failover of ``scale_ms`` |
     | ``places`` | the groups and nodes that a name may aim at, as in ``kill:worker`` |
     | ``aim_at_leader`` | whether the harness learns who leads; if not, only variants that are named aim at a leader |
+    | ``take_turns`` | whether the names take turns, as suits an application (nemeses/turns.py) |
 
     If a name has no variant, variants are chosen at random. Raises ValueError if a name is unknown, or if a variant
     needs more nodes or a leader.
@@ -120,7 +123,7 @@ def plan(
     hold_ms = outlasting_ms(scale_ms) if outlast and led and scale_ms else 0
     succession = led and not (hold_ms and SUCCESSION * (scale_ms or 0) > time_limit_ms)
     wanted: dict[str, tuple[Family, list[Shape]]] = {}
-    named = set()
+    named, turns = set(), []
     for name in nemesis:
         family, shape, *ends = found_aim = aim(name, places or {})
         if shape is not None:
@@ -130,8 +133,12 @@ def plan(
             shapes = []
         else:
             shapes = _drawable(family, len(nodes), led=succession, tolerates=tolerates or bears)
-        wanted.setdefault(family.name, (family, []))[1].extend(
-            aimed_shapes(name, found_aim, shapes) if ends[0] else shapes
+        shapes = aimed_shapes(name, found_aim, shapes) if ends[0] else shapes
+        wanted.setdefault(family.name, (family, []))[1].extend(shapes)
+        turns.append((family, shapes))
+    if take_turns:
+        return Schedule(
+            faults=[*in_turns(turns, tuple(nodes), time_limit_ms, scale_ms or interval_ms, stream)]
         )
     families = list(wanted.values())
     tracks = [[rank] for rank in range(len(families))]

@@ -65,6 +65,7 @@ BANS: dict[str, tuple[str, ...]] = {
     "subprocess.run": (
         "harness/live",
         "harness/demos/fleet_board.py",
+        "harness/systems/compose/project.py",
         "harness/systems/mcp_host.py",
         "harness/systems/nats.py",
     ),

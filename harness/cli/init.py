@@ -14,7 +14,9 @@ from harness.errors import UsageError, refused_file
 
 
 def register(app: typer.Typer) -> None:
-    app.command("init", help="Create an example service, a client and a test campaign.")(init)
+    app.command(
+        "init", help="Create a test for your Compose file, or else an example service with its test."
+    )(init)
 
 
 def init(
@@ -28,11 +30,19 @@ def init(
         bool,
         typer.Option("--protocol", help="Create only a small protocol with a bug, and pytest tests for it."),
     ] = False,
+    example: Annotated[
+        bool, typer.Option("--example", help="Create the example service even beside a Compose file.")
+    ] = False,
 ) -> int:
     """Write the files of an example project into ``folder``. Write nothing if any of them already exists."""
+    from harness.cli import init_compose  # noqa: PLC0415 (slow to import)
+
     if workload and protocol:
         raise UsageError("init: --workload and --protocol are mutually exclusive")
     files = OWN_WORKLOAD if workload else OWN_PROTOCOL if protocol else FILES
+    compose, obstacle = None if workload or protocol or example else init_compose.compose_file(folder), ""
+    if compose is not None:
+        files, obstacle = init_compose.starter(compose)
     there = [path for path in files if (folder / path).exists()]
     if there:
         raise UsageError(f"init: {folder / there[0]} already exists; nothing was written")
@@ -45,6 +55,11 @@ def init(
             raise refused_file(folder / path, e, "a writable location") from e
         say(f"wrote {folder / path}")
     inside = "" if folder == Path() else f"cd {folder}; "
+    if compose is not None:
+        if obstacle:
+            say(obstacle.removeprefix("system: "))
+        say(f"next: {inside}pytest {init_compose.FILE}")
+        return 0
     if protocol:
         say(f"next: {inside}pytest splitbrain/test_protocol.py")
         return 0

@@ -14,7 +14,7 @@ from checkers.declarations import AnomalyType, Description
 from checkers.txn.isolation import VARIANTS
 from harness.planning.spec import ENVIRONMENTS
 from nemeses import registry as nemeses
-from nemeses import targets
+from nemeses import restart, targets
 from nemeses.family import Family, Parameter, Shape, single
 from workloads import registry as workloads
 
@@ -71,6 +71,8 @@ def environments(family: Family) -> list[str]:
     """List the environments that can inject a fault type into some system."""
     if family.visits:
         return ["process", "docker"]
+    if nemeses.THIRD_PARTY.get(family.name) is family:
+        return ["docker"] if family is restart.FAMILY else ["process", "docker"]
     return ["sim"] if nemeses.SIMULATED.get(family.name) is family else list(ENVIRONMENTS)
 
 
@@ -174,7 +176,7 @@ CATEGORIES = {
     "nemeses": Category(
         fault,
         ("Fault type", "Effect"),
-        [*nemeses.FAMILIES, *nemeses.SIMULATED],
+        [*nemeses.FAMILIES, *nemeses.SIMULATED, *nemeses.THIRD_PARTY],
         lambda n: (nemeses.get(n).doc,),
     ),
     "checkers": Category(

@@ -205,7 +205,7 @@ def one_run(
         if idle:
             raise UsageError(f"test: {flag} requires {partner}")
     promises = options(promise or [], "--promise")
-    usual = defaults_of(system, binary, promises)
+    usual = defaults_of(system, binary, promises, options(option or []))
     if workload is None and checks is None:
         workload = usual["workload"]
     shown = Path(binary).name if binary else system
@@ -363,19 +363,24 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
     return with_functions(with_groups(spec, fields, sut), fields, sut)
 
 
-def defaults_of(system: str, binary: str | None, promises: dict[str, Any]) -> Mapping[str, Any]:
+def defaults_of(
+    system: str, binary: str | None, promises: dict[str, Any], given: dict[str, Any]
+) -> Mapping[str, Any]:
     """Return the system's own defaults for a run (``System.defaults``), with a workload that fits its promises."""
     from harness.planning.promises import default_workload  # noqa: PLC0415
     from harness.planning.system_registry import under_test  # noqa: PLC0415
 
-    sut = under_test(RunSpec(system=system, bin=binary, promises=promises))
+    sut = under_test(RunSpec(system=system, bin=binary, promises=promises, options=given))
     return {"workload": default_workload(sut), **sut.defaults}
 
 
 def default_env(system: str, binary: str | None) -> str:
-    """Return the simulator for a system that runs in it, and processes for any other."""
+    """Return the simulator for a system that runs in it, Docker for a Compose file, and processes for any other."""
     from harness.planning.system_registry import under_test  # noqa: PLC0415
+    from harness.systems.compose.project import is_compose  # noqa: PLC0415
 
+    if binary is None and is_compose(system):
+        return "docker"
     return "sim" if under_test(RunSpec(system=system, bin=binary)).can_simulate else "process"
 
 

@@ -8,6 +8,7 @@ import msgspec
 
 from checkers.replicas.growth import ENTRIES_SLACK, INTERVALS
 from harness.hunting.first_runs import choices, first_runs
+from harness.hunting.services import service_run
 from harness.hunting.space import LIVE_NODES, SearchSpace, runnable
 from harness.planning.random_settings import varied
 from harness.planning.random_streams import Stream, Streams
@@ -48,6 +49,8 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
 
     ``number`` is the run's index, from 0. On real clusters, where runs are slow, the most telling runs come first.
     """
+    if space.turns:
+        return service_run(space, seed, number)
     draws = Streams(seed).stream("hunt")
     opening = [] if space.base.simulated else first_runs(space)[number : number + 1]
     first = [fault for _, fault in opening]

@@ -34,6 +34,7 @@ from harness.hunting.first_runs import OPENING
 from harness.hunting.frontier import Frontier
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.preparation import Prepared, trial_lines
+from harness.hunting.services import without_idle
 from harness.hunting.space import SearchSpace, tried
 from harness.hunting.trials import Trials, try_pending
 from harness.planning.spec import RunSpec
@@ -297,6 +298,7 @@ class Hunter(CampaignRunner):
             self._long_done += 1
             self._long_s += result.elapsed_s
             self._failed |= result.verdict == "invalid"
+            self._space = without_idle(self._space, result)
 
     def _admit(self, trials: Trials) -> None:
         """Add the workloads that later trials have found to the search space."""

@@ -17,6 +17,7 @@ from harness.campaigns.resource_use import Meter, Use
 from harness.errors import UsageError, one_line
 from harness.hunting.execute_short_runs import LIMITS
 from harness.hunting.first_runs import telling
+from harness.hunting.services import aimed
 from harness.hunting.space import LIVE_NODES, SearchSpace, calibrated, measured, search_space
 from harness.hunting.trials import Trials, contained, try_on_one_cluster
 from harness.live.cluster import LiveCluster
@@ -159,6 +160,9 @@ def _tried(
     if not trials.served:
         tested, reason = base.bin or base.system, next(iter(trials.left_out.values()))
         raise UsageError(one_line(f"hunt: no workload succeeds on {tested}, even without faults: {reason}"))
+    if under_test(base).is_application:
+        say(f"connections: {', '.join(map(' to '.join, trials.connections)) or 'none'}")
+        return aimed(space, trials.connections), trials
     for line in trial_lines(trials):
         say(line)
     if measurements and planned_s(measurements[0].found) is not None:

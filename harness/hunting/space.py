@@ -34,6 +34,10 @@ class SearchSpace(msgspec.Struct, frozen=True):
     workloads: list[str]
     faults: dict[str, list[str]]
     may_lose: int | None = None
+    turns: list[str] = []
+    """for an application: the faults on its services and connections, in the order of the first runs"""
+    idle: frozenset[str] = frozenset()
+    """those of ``turns`` that had no effect, and that later runs leave out"""
 
     @property
     def gravest(self) -> list[str]:
@@ -152,19 +156,25 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
     judged = dict.fromkeys(space.workloads, 0)
     effective = {shape: 0 for shapes in space.faults.values() for shape in shapes}
     changes: list[int] = []
+    decided: set[str] = set()
     if short is not None and short.runs:
         add_counts(judged, short.workloads)
         add_counts(effective, {shape: faults for shape, faults in short.shapes.items() if shape in effective})
         changes += [short.leader_changes] if short.leader_changes else []
     for entry in (entry for entry in entries if entry.group != SHORT):
         judged[entry.workload] = judged.get(entry.workload, 0) + (entry.verdict != "unknown")
+        decided.update(entry.nemesis if entry.verdict != "unknown" else ())
         changes += [] if entry.leader_changes is None else [entry.leader_changes]
         for shape, counts in entry.shapes.items():
             if shape in effective:
                 effective[shape] += counts.effective
     unjudged = [name for name, runs in judged.items() if not runs]
     unreached = [f"workloads: {', '.join(unjudged)}"] if unjudged else []
-    for family, shapes in space.faults.items():
+    if space.turns and not space.base.functions:
+        unreached.append("requests and data: only health was checked; add drivers and checks with --checks")
+    if waiting := [turn for turn in space.turns if turn not in decided]:
+        unreached.append(", ".join(waiting))
+    for family, shapes in space.faults.items() if not space.turns else ():
         missed = [shape.partition(":")[2] for shape in shapes if not effective[shape]]
         if len(missed) == len(shapes):
             unreached.append(f"{family}: all variants")

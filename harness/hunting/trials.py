@@ -57,6 +57,8 @@ class Trials(msgspec.Struct, kw_only=True):
     left_out: dict[str, str] = {}
     led: bool = False
     start_s: float = 0.0
+    connections: list[tuple[str, str]] = []
+    """the (client, server) pairs of groups that connected, if the environment can tell"""
 
     @property
     def starts_slowly(self) -> bool:
@@ -99,9 +101,10 @@ def try_on_one_cluster(
     on_step("starting a cluster")
     try:
         with run_scratch() as folder:
-            plans[0].environment.drive(
+            figures = plans[0].environment.drive(
                 plans[0], Path(folder), BytesIO(), [elections.observe], lambda *_: None, main
             )
+        trials.connections = figures.get("connections", [])
     except UsageError as e:
         # The start may depend on the workload, but a system that has never started gets no second long wait.
         if not trials.served and time.monotonic() - began > SLOW_START_S:
@@ -154,7 +157,8 @@ async def _reason_against(planned: Plan, cluster: LiveCluster) -> str:
     except (UsageError, HarnessError, UserFileError) as e:
         return str(e)
     unreadable = [result for result in results if result.reason == UNREADABLE]
-    if not unreadable and any(op.type == "ok" for op in recorder.ops):
+    is_idle = planned.sut.is_application and not planned.spec.drivers
+    if not unreadable and (is_idle or any(op.type == "ok" for op in recorder.ops)):
         return ""
     if planned.spec.workload == drivers.NAME and not planned.spec.drivers:  # it has only checks
         return ""

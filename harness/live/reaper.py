@@ -5,12 +5,14 @@ This standalone script runs in its own session. It reads commands from stdin, a 
 - ``+PID START``: watch a process group. START is the group leader's start time in /proc.
 - ``-PID``: stop watching a group.
 - ``=MARK``: also watch processes whose environment contains MARK, to catch daemons that left their group.
+- ``!COMMAND``: run this command, a JSON list, at the end. It replaces any earlier one.
 
-At EOF it sends SIGKILL to all watched processes, including stopped ones.
+At EOF it sends SIGKILL to all watched processes, including stopped ones, and then runs the command.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import subprocess
@@ -97,6 +99,10 @@ class Reaper:
         """Have the reaper kill all processes with this text in their environment once the harness is gone."""
         self._send(f"={text}\n")
 
+    def run_at_end(self, command: list[str]) -> None:
+        """Have the reaper run a command, such as one that removes containers. An empty list cancels that."""
+        self._send(f"!{json.dumps(command)}\n")
+
     def close(self) -> None:
         """Make the reaper kill all remaining watched processes, and wait for it to exit."""
         assert self._process.stdin is not None
@@ -111,7 +117,11 @@ class Reaper:
 def main() -> None:
     watched: dict[int, str] = {}
     marks: set[str] = set()
+    command: list[str] = []
     for line in sys.stdin:
+        if line[0] == "!":
+            command = json.loads(line[1:])
+            continue
         if line[0] == "=":
             marks.add(line[1:].rstrip("\n"))
             continue
@@ -130,6 +140,8 @@ def main() -> None:
                 continue
     for mark in marks:
         end_strays(mark)
+    if command:
+        subprocess.run(command, check=False)
 
 
 if __name__ == "__main__":

@@ -15,7 +15,10 @@ import msgspec
 from harness.planning.spec import ENVIRONMENTS, RunSpec
 from harness.planning.subject import Subject
 from harness.runtime import Runtime
+from harness.systems.compose.adapter import ComposeAdapter
 from nemeses.port import FaultPort
+
+COMPOSE = "harness.live.compose.environment"
 
 Observer = Callable[[int, int, str, str, dict[str, Any]], None]
 """is called with each trace event: (index, time, node, kind, data)"""
@@ -80,6 +83,8 @@ class Environment(msgspec.Struct, frozen=True):
 
 def environment_of(subject: Subject) -> Environment:
     """Look up the environment that a run's specification names."""
+    if isinstance(subject.adapter, ComposeAdapter):
+        return _environment(COMPOSE)
     own, foreign = ENVIRONMENTS[subject.spec.env]
     return _environment(own if subject.adapter is None else foreign)
 

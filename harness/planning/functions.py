@@ -31,10 +31,10 @@ def with_functions(spec: RunSpec, stated: Container[str], sut: SystemUnderTest) 
     if spec.checks is not None:
         listed = _listed_in(spec.checks)
         spec = replace(spec, checks=None, **{kind: [*getattr(spec, kind), *listed[kind]] for kind in listed})
-    if not spec.drivers and (sut.requests or not spec.functions):
-        return spec
-    defaults = {"workload": drivers.NAME, **DEFAULTS}
-    return replace(spec, **{field: value for field, value in defaults.items() if field not in stated})
+    is_driven = spec.drivers or (spec.functions and not sut.requests)
+    defaults = {**({"workload": drivers.NAME, **DEFAULTS} if is_driven else {}), **sut.run_defaults}
+    unstated = {field: value for field, value in defaults.items() if field not in stated}
+    return replace(spec, **unstated) if unstated else spec
 
 
 def _listed_in(file: str) -> dict[str, list[str]]:
@@ -100,7 +100,7 @@ def check_functions(spec: RunSpec, sut: SystemUnderTest) -> None:
             )
     if spec.drivers and spec.workload != drivers.NAME:
         raise UsageError(f"workload: drivers take the place of a workload; leave out {spec.workload!r}")
-    if spec.workload == drivers.NAME and not spec.functions:
+    if spec.workload == drivers.NAME and not (spec.functions or sut.is_application):
         raise UsageError(f"workload: {drivers.NAME!r} needs functions; pass --checks FILE.py")
     for number, asked in enumerate(spec.operations if spec.workload == drivers.NAME else ()):
         if asked.f not in map(name_of, spec.drivers) or type(asked.value) is not int:

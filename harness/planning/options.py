@@ -20,10 +20,13 @@
 | `base_image` | containers | `harness/live/containers/image.py` |
 | `links`, `link_faults` | containers | `harness/live/containers/environment.py` |
 | `image` | containers of third-party systems | `harness/live/third_party/pods.py` |
+| `compose` | a Compose file | `harness/systems/compose/project.py` |
+| `reply_pattern` | lost replies | `harness/live/third_party/cluster.py` |
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Container, Iterable
 from typing import Any
 
@@ -39,7 +42,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 from workloads.port import Workload
 
-MAPPINGS = ("workload", "config", "checker", "latency", "disk")
+MAPPINGS = ("workload", "config", "checker", "latency", "disk", "compose")
 SIMULATED = ("short", "malformed")
 """options that would be ignored on a real cluster"""
 
@@ -62,6 +65,13 @@ def _is_name(value: Any) -> bool:
     return isinstance(value, str) and bool(value)
 
 
+def _is_pattern(value: Any) -> bool:
+    try:
+        return _is_name(value) and bool(re.compile(value.encode()))
+    except re.error:
+        return False
+
+
 SCALARS: dict[str, tuple[str, Callable[[Any], bool]]] = {
     "retries": ("true or false", lambda value: isinstance(value, bool)),
     "short": ("true or false", lambda value: isinstance(value, bool)),
@@ -79,6 +89,7 @@ SCALARS: dict[str, tuple[str, Callable[[Any], bool]]] = {
     "base_image": ("an image name", _is_name),
     "links": (" or ".join(WAYS), lambda value: value in WAYS),
     "link_faults": (" or ".join(MEANS), lambda value: value in MEANS),
+    "reply_pattern": ("a regular expression", _is_pattern),
     "image": ("an image name", _is_name),
 }
 """option name -> (description of the valid values, validator)"""

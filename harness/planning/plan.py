@@ -19,6 +19,7 @@ from harness.planning.spec import INTERVAL_S, RunSpec
 from harness.planning.subject import MEMBERSHIP, Subject
 from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
+from nemeses import lose_reply
 from nemeses import registry as nemeses
 from nemeses.aiming import aim, with_nodes
 from nemeses.fault import Fault
@@ -278,6 +279,7 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         outlast=not spec.simulated,
         places=places,
         aim_at_leader=subject.sut.has_leader,
+        take_turns=sut.is_application,
     )
     # Faults of one family can crowd out all those of another, and the run would then be unknown for certain.
     schedule, wanted = draw(), [aim(name, places) for name in nemesis]
@@ -388,7 +390,11 @@ def check_schedule(planned: Plan, schedule: Schedule) -> None:
         try:
             check_target(fault.target, spec.node_names())
             if OTHERS in fault.parameters:
-                check_target(tuple(str(fault.parameters[OTHERS]).split()), spec.node_names())
+                ends = (
+                    *spec.node_names(),
+                    *([lose_reply.CLIENTS] if fault.family == lose_reply.NAME else []),
+                )
+                check_target(tuple(str(fault.parameters[OTHERS]).split()), ends)
         except ValueError as e:
             raise UsageError(f"faults[{number}]: {e}") from e
         if nemeses.built_in(fault.family) and fault.family not in able:

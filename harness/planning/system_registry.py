@@ -1,14 +1,17 @@
 """Looks up systems: built in, registered under the entry point group ``splitbrain.systems``, or in a user's file.
 
 A system name ending in ``.py`` is the path of a file that defines a ``Client`` class (harness/systems/user_file.py),
-an ``ADAPTER`` object or a protocol's ``System`` (nodes/system_file.py).
+an ``ADAPTER`` object or a protocol's ``System`` (nodes/system_file.py). One that ends in ``.yaml`` or ``.yml`` is a
+Compose file (harness/systems/compose).
 """
 
 from __future__ import annotations
 
+import os
 from collections.abc import Container, Mapping
-from functools import cache
+from functools import cache, lru_cache
 from importlib.metadata import entry_points
+from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
@@ -20,9 +23,12 @@ from harness.planning.system_under_test import (
     SystemUnderTest,
     of_absent_protocol,
     of_adapter,
+    of_compose,
     of_program,
     of_protocol,
 )
+from harness.systems.compose import project
+from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.etcd import ADAPTER as ETCD
 from harness.systems.nats import ADAPTER as NATS
 from harness.systems.port import Adapter
@@ -74,7 +80,7 @@ def _resolved(spec: RunSpec) -> SystemUnderTest:
     if (system := described(spec)) is not None:
         return of_protocol(system)
     if (found := adapter(spec)) is not None:
-        return of_adapter(found)
+        return of_compose(found) if isinstance(found, ComposeAdapter) else of_adapter(found)
     if spec.system == "mcp":
         raise UsageError(
             "system: testing an MCP server needs a Python file that starts the server and maps "
@@ -92,6 +98,14 @@ def of_stored_run(spec: Mapping[str, Any], roles: Roles | None) -> SystemUnderTe
     return of_program(name) if roles is None else of_absent_protocol(name, roles)
 
 
+def files_to_record(spec: RunSpec) -> list[str]:
+    """Return the files that define a Compose system, so that a replay can tell whether they have changed."""
+    if spec.bin is not None or not project.is_compose(spec.system):
+        return []
+    settings = project.settings_of(spec.options.get("compose", {}))
+    return [spec.system, *settings.files, *filter(None, [settings.client])]
+
+
 def roles_to_record(spec: RunSpec) -> Roles | None:
     """Return the roles of a protocol from a file, with which ``of_stored_run`` does without that file."""
     system = loaded(spec.system)
@@ -102,6 +116,13 @@ def adapter(spec: RunSpec) -> Adapter | None:
     """Return the adapter of the run's system; None if it needs none. Raises UsageError for a bad file."""
     if spec.bin is not None:
         return None
+    if project.is_compose(spec.system):
+        settings = project.settings_of(spec.options.get("compose", {}))
+        files = project.files_of(spec.system, settings)
+        inputs = (*files, files[0].with_name(".env"), *map(Path, settings.env_files))
+        versions = tuple(path.stat().st_mtime_ns for path in inputs if path.exists())
+        read = _compose_project(files, settings, (versions, frozenset(os.environ.items())))
+        return ComposeAdapter(read, _from_file(settings.client) if settings.client else None)
     if spec.system.endswith(".py") and protocol(spec.system) is None:
         return _from_file(spec.system)
     return adapters().get(spec.system)
@@ -131,6 +152,12 @@ def _invariant(reference: str) -> Invariant:
     if not callable(found):
         raise UsageError(f"invariants: {reference}: expected a function, got {type(found).__name__}")
     return found
+
+
+@lru_cache(maxsize=16)
+def _compose_project(files: tuple[Path, ...], settings: project.Settings, _inputs: object) -> project.Project:
+    """Read a project once for as long as its ``_inputs`` stay the same, because planning asks for it often."""
+    return project.read(files, settings)
 
 
 def _from_file(name: str) -> Adapter:

@@ -8,11 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NoReturn
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
+from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.port import Adapter, groups_of
 from nodes.description import Roles, System, minority
 from nodes.promises import Group, Promises, check_groups
+from workloads import drivers
 
 SILENT_S = 1e6
 """the ``startup`` deadline of nodes that write no trace of their startup: none. ``progress`` covers them instead"""
@@ -58,6 +60,10 @@ class SystemUnderTest(System, frozen=True, kw_only=True):
     """whether the harness learns which node leads, so that faults can aim at it"""
     can_simulate: bool = False
     """whether it runs in the simulator"""
+    is_application: bool = False
+    """whether its groups are services with different jobs, which are disturbed one at a time"""
+    run_defaults: Mapping[str, Any] = {}
+    """fields of a run that suit it better than the usual defaults"""
 
     def places(self, nodes: Sequence[str]) -> dict[str, tuple[str, ...]]:
         """Return the names that faults and ``needs`` may use, each with its nodes: the groups, then the ``nodes``."""
@@ -132,6 +138,20 @@ def of_program(name: str, options: Mapping[str, Any] | None = None, **known: Any
 def of_absent_protocol(name: str, roles: Roles) -> SystemUnderTest:
     """Describe the protocol of a stored run by the roles that the run recorded, without running the user's file."""
     return of_program(name, roles=roles, forwards=roles.leader is not None, has_wal=True)
+
+
+def of_compose(adapter: ComposeAdapter) -> SystemUnderTest:
+    """Describe a Compose file. With a client file it is a database like any other, and else an application."""
+    sut = of_adapter(adapter)
+    if adapter.has_client:
+        return replace(sut, monitors=(*sut.monitors, "health"), run_defaults={"env": "docker"})
+    return replace(
+        sut,
+        monitors=("health",),
+        defaults={"workload": drivers.NAME},
+        run_defaults={"env": "docker", "workload": drivers.NAME, "interval": adapter.recovery_s},
+        is_application=True,
+    )
 
 
 def _of_groups(groups: Sequence[Group], may_fail: Callable[[int], int]) -> dict[str, Any]:

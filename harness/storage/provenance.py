@@ -82,9 +82,9 @@ def named_files(spec: RunSpec) -> dict[str, Any]:
 
     The roles of a protocol from a file are added, so that nothing must run that file to read the run.
     """
-    from harness.planning.system_registry import roles_to_record  # noqa: PLC0415 (imports every system)
+    from harness.planning.system_registry import files_to_record, roles_to_record  # noqa: PLC0415
 
-    files = {name: file_sha256(Path(name)) for name in own_files(spec)}
+    files = {name: file_sha256(Path(name)) for name in (*files_to_record(spec), *own_files(spec))}
     roles = {"roles": msgspec.to_builtins(found)} if (found := roles_to_record(spec)) else {}
     return {"folder": str(Path.cwd()), "files": files, **roles} if files or spec.bin or roles else {}
 

@@ -63,6 +63,14 @@ def _docker() -> str:
     return f"compose/base-image.sh failed: {done.stderr[-500:]}" if done.returncode else ""
 
 
+def _debian_image() -> str:
+    import docker  # noqa: PLC0415 (slow)
+
+    with closing(docker.from_env()) as client:
+        is_built = client.images.list("splitbrain-debian")
+    return "" if is_built else "run `EXTRA=apt compose/base-image.sh splitbrain-debian`"
+
+
 def _faketime() -> str:
     from harness.live.faults import faketime  # noqa: PLC0415
 
@@ -116,6 +124,7 @@ NEEDS = {
         missing=_docker,
     ),
     "compose": Need(("docker-compose",), includes=("docker",)),
+    "debian-image": Need(includes=("docker",), missing=lambda: _docker() or _debian_image()),
     "dockerd": Need(
         ("dockerd", "docker"),
         includes=("docker", "namespaces"),

@@ -204,6 +204,8 @@ def test_registry() -> None:
         "membership",
         "step",
         "request",
+        "restart",
+        "lose-reply",
     ]
     with pytest.raises(UnknownNameError):
         get("")

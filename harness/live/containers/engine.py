@@ -99,11 +99,11 @@ class Engine:
 
 
 @asynccontextmanager
-async def held(nodes: int) -> AsyncIterator[Engine]:
+async def held(nodes: int, *, removes: bool = True) -> AsyncIterator[Engine]:
     """Connect to Docker for a run of ``nodes`` containers.
 
-    Orphans of dead harness processes are removed on entry, and this process's containers and networks on exit.
-    Raises UsageError if Docker is unreachable.
+    Orphans of dead harness processes are removed on entry, and this process's containers and networks on exit,
+    unless ``removes`` is false. Raises UsageError if Docker is unreachable.
     """
     engine = Engine()
     # The default thread pool is too small to make blocking calls to all containers concurrently.
@@ -116,7 +116,8 @@ async def held(nodes: int) -> AsyncIterator[Engine]:
         yield engine
     finally:
         with suppress(*TROUBLE):
-            await asyncio.to_thread(remove_own, engine.client)
+            if removes:
+                await asyncio.to_thread(remove_own, engine.client)
         engine.close()
 
 
@@ -125,7 +126,7 @@ def labels(**more: str) -> dict[str, str]:
 
 
 def sweep(client: Any) -> Swept:
-    """Remove the containers, networks and temporary folders left by dead harness processes."""
+    """Remove the containers, networks, volumes and temporary folders left by dead harness processes."""
     containers = networks = 0
     for container in client.containers.list(all=True, filters={"label": LABEL}, ignore_removed=True):
         if gone(container.labels[LABEL], container.labels.get(MACHINE)):
@@ -136,6 +137,9 @@ def sweep(client: Any) -> Swept:
         if gone(marks[LABEL], marks.get(MACHINE)):
             remove(network.remove)
             networks += 1
+    for volume in client.volumes.list(filters={"label": LABEL}):
+        if gone(volume.attrs["Labels"][LABEL], volume.attrs["Labels"].get(MACHINE)):
+            remove(volume.remove)
     return Swept(containers, networks, sweep_files())
 
 

@@ -29,7 +29,8 @@ _RULE = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} -s ([0-9.]+)(?:/32)?(?: -p tcp -m
 class Firewall:
     """The iptables rules that partition the nodes.
 
-    ``remotes`` maps each node to a root shell in its network namespace, and ``addresses`` to its IP address.
+    ``remotes`` maps each node to a root shell in its network namespace, and ``addresses`` to its IP address, or
+    to several with commas between them.
 
     If ``port`` (the nodes' listening port) is given, only packets to that port are dropped, which allows one-way
     partitions. This works only if nodes send all messages over connections that they initiated. Without ``port``, TCP
@@ -41,7 +42,7 @@ class Firewall:
     ) -> None:
         self._remotes = remotes
         self._addresses = addresses
-        self._names = {address: name for name, address in addresses.items()}
+        self._names = {at: name for name, several in addresses.items() for at in several.split(",")}
         self._cuts: dict[int, list[Link]] = {}
         self._last_handle = 0
         self._in_force: dict[str, list[str]] = {name: [] for name in addresses}
@@ -109,7 +110,7 @@ class Firewall:
             return now
 
     def _wanted(self) -> dict[str, list[str]]:
-        cut = {link for links in self._cuts.values() for link in links}
+        cut = {link for links in self._cuts.values() for link in links if link[0] in self._addresses}
         return {node: sorted(src for src, dst in cut if dst == node) for node in self._in_force}
 
     def _sources(self, nodes: Iterable[str]) -> list[str]:
@@ -136,9 +137,10 @@ class Firewall:
         )
         for node, text in listing.items():
             if node not in self._gone:
-                self._seen[node] = {
-                    (self._names[address], node): int(packets) for packets, address in _RULE.findall(text)
-                }
+                seen = self._seen[node] = {}
+                for packets, address in _RULE.findall(text):
+                    link = (self._names[address], node)
+                    seen[link] = seen.get(link, 0) + int(packets)
 
     async def _everywhere(self, scripts: Mapping[str, str]) -> dict[str, str]:
         nodes = [node for node in scripts if node not in self._gone]

@@ -3,7 +3,7 @@
 Each node's network namespace gets a TUN device owned by the harness. While a link has a fault, its packets are
 routed through these devices in both directions, and the harness delays, drops, duplicates, reorders, corrupts or
 throttles them. Addresses are unchanged, so TCP connections survive and retransmit. Traffic on other links stays in
-the kernel.
+the kernel. Lost replies (lost_replies.py) use the same path.
 
 This needs root and /dev/net/tun, but no kernel module for traffic control (netem).
 """
@@ -21,6 +21,7 @@ from functools import partial
 from pathlib import Path
 
 from harness.errors import UsageError
+from harness.live.links.lost_replies import LostReplies
 from harness.live.links.namespace_proxy import inside
 from harness.live.links.stdio_network import Latency
 from harness.live.links.wires import US, Wire, Wires, apply_rules
@@ -59,10 +60,13 @@ class Packets(Wires):
         self._space = space
         self._latency = latency
         self._devices: dict[str, int] = {}
+        self._senders: dict[str, Callable[[bytes], object]] = {}
+        """node -> the function that hands it a packet"""
         self._diverted: set[frozenset[str]] = set()
         """pairs of nodes whose packets the harness carries"""
         self._turn = asyncio.Lock()
         self.in_flight = 0
+        self.replies = LostReplies()
 
     async def settle(self) -> None:
         """Update the nodes' routes so that only links with faults or added latency go through the harness. Raises
@@ -70,18 +74,22 @@ class Packets(Wires):
         """
         async with self._turn:
             wanted = {frozenset(link) for link, wire in self._wires.items() if wire.rules}
+            wanted |= {frozenset(link) for loss in self.replies.losses for link in loss.links}
+            wanted = {pair for pair in wanted if pair <= self._addresses.keys()}
             if self._latency.mean_us:
                 wanted = {frozenset((a, b)) for a in self._addresses for b in self._addresses if a != b}
             lines: dict[str, list[str]] = {}
             for pair in wanted ^ self._diverted:
                 for node in pair:
                     (peer,) = pair - {node}
-                    at, own = self._addresses[peer], self._addresses[node]
-                    change = f"replace {at}/32 dev {DEVICE} src {own}" if pair in wanted else f"del {at}/32"
-                    lines.setdefault(node, []).append(f"route {change}")
+                    for own, at in self._routes(node, peer):
+                        change = (
+                            f"replace {at}/32 dev {DEVICE} src {own}" if pair in wanted else f"del {at}/32"
+                        )
+                        lines.setdefault(node, []).append(f"route {change}")
             for node, text in lines.items():
-                if node not in self._devices:
-                    self._open(node)
+                if node not in self._senders:
+                    self._senders[node] = await self._open(node)
                     text.insert(0, f"link set {DEVICE} up")
             self._diverted = wanted
             await asyncio.gather(*(asyncio.to_thread(self._ip, node, text) for node, text in lines.items()))
@@ -93,9 +101,15 @@ class Packets(Wires):
                 asyncio.get_running_loop().remove_reader(device)
             os.close(device)
         self._devices.clear()
+        self._senders.clear()
         self._diverted.clear()
 
-    def _open(self, node: str) -> None:
+    def _routes(self, node: str, peer: str) -> list[tuple[str, str]]:
+        """Return the addresses of ``node`` and of ``peer`` in each network that they share."""
+        return [(self._addresses[node], self._addresses[peer])]
+
+    async def _open(self, node: str) -> Callable[[bytes], object]:
+        """Create the node's device, pass its packets to ``_route``, and return the function that writes to it."""
         space = os.open(self._space(node), os.O_RDONLY | os.O_CLOEXEC)
         try:
             with inside(space):
@@ -109,6 +123,7 @@ class Packets(Wires):
             os.close(space)
         self._devices[node] = device
         asyncio.get_running_loop().add_reader(device, self._read, node, device)
+        return partial(os.write, device)
 
     def _ip(self, node: str, lines: list[str]) -> None:
         command = ["nsenter", f"--net={self._space(node)}", "--", "ip", "-batch", "-"]
@@ -122,9 +137,13 @@ class Packets(Wires):
                 packet = os.read(device, PACKET_MAX)
             except OSError:  # no packet is left, or the node's network is gone
                 return
-            dst = self._names.get(packet[TARGET]) if packet[0] >> 4 == IPV4 else None
-            if dst is not None:
-                self._carry(self.wire((src, dst)), packet)
+            self._route(src, packet)
+
+    def _route(self, src: str, packet: bytes) -> None:
+        dst = self._names.get(packet[TARGET]) if packet[0] >> 4 == IPV4 else None
+        if dst is not None:
+            for link, carried in self.replies.instead((src, dst), packet) or [((src, dst), packet)]:
+                self._carry(self.wire(link), carried)
 
     def _carry(self, wire: Wire, packet: bytes) -> None:
         delay = self._latency.draw(wire.stream) if self._latency.mean_us else 0
@@ -152,9 +171,9 @@ class Packets(Wires):
 
     def _land(self, wire: Wire, packet: bytes) -> None:
         self.in_flight -= 1
-        device = self._devices.get(wire.dst)
-        if device is None:
+        send = self._senders.get(wire.dst)
+        if send is None:
             return
         with suppress(OSError):  # the device's queue is full, and the packet is lost
-            os.write(device, packet)
+            send(packet)
             wire.count.delivered += 1

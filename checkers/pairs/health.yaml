@@ -1,0 +1,6 @@
+- anomaly: unhealthy
+  ops: []
+  trace:
+    - [n0, started, {}]
+    - [n0, health, {healthy: true}]
+  twin_trace: {1: [n0, health, {healthy: false, why: exited with status 1}]}

@@ -1,0 +1,15 @@
+"""Runs the services of a Compose file as the nodes of a cluster (docs/compose.md).
+
+Each replica runs in the network namespace of a *pod*: a container of Splitbrain's own image that owns the replica's
+addresses, names and packet filters. They survive restarts, and faults need nothing from the user's images or host.
+
+| module | what |
+|---|---|
+| `environment` | the environment: which faults it has, and how it opens a cluster |
+| `rewrite` | turns the user's project into a private one with pods |
+| `stack` | starts that project with Docker Compose |
+| `cleanup` | removes it, even if the harness was killed |
+| `pod`, `agent` | a pod as the harness sees it, and the program that runs in it |
+| `service` | one replica of a service as a node |
+| `cluster` | a cluster of such nodes |
+"""

@@ -1,0 +1,193 @@
+"""A cluster whose nodes are the services of a Compose file."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from harness.errors import UsageError, one_line
+from harness.live.cluster import Hear
+from harness.live.compose.pod import PodPackets
+from harness.live.compose.service import ServiceMember
+from harness.live.compose.stack import LOG, Stack
+from harness.live.containers.container import Watch
+from harness.live.containers.engine import HERE, TROUBLE
+from harness.live.errors import StartError
+from harness.live.faults.firewall import Firewall
+from harness.live.links.client_proxies import Streams
+from harness.live.links.packets import Packets
+from harness.live.members.member import OnExit, OnLine
+from harness.live.members.state import MemberState
+from harness.live.remote.port import RemoteError
+from harness.live.settings import latency
+from harness.live.third_party.cluster import AdapterMember, Failed, ForeignCluster
+from harness.live.third_party.sdk_output import SdkOutput
+from harness.planning.subject import Subject
+from harness.systems.compose.adapter import ComposeAdapter
+from harness.systems.port import Adapter, Place
+from nemeses.lose_reply import CLIENTS
+from nemeses.port import NodeState
+
+START_S, RECOVER_S = 180.0, 60.0
+"""how long the stack may take to start, and to be healthy again after the last fault, without ``init_timeout_s``"""
+POLL_S = 0.2
+BACK_OFF_S, BACK_OFF_MAX_S, STABLE_S = 0.1, 5.0, 10.0
+"""As with the engine, the wait before a restart doubles until a container has run for ``STABLE_S``."""
+
+
+class Services:
+    """Creates the members of a stack (``MemberBackend``)."""
+
+    def __init__(self, subject: Subject, stack: Stack, watch: Watch) -> None:
+        self.stack = stack
+        self.members: dict[str, ServiceMember] = {}
+        pods = {node: stack.pods[node] for node in subject.spec.node_names() if node in stack.pods}
+        addresses = {node: ",".join(pod.addresses.values()) for node, pod in pods.items()}
+        self.firewall: Firewall | None = Firewall({node: pod.remote for node, pod in pods.items()}, addresses)
+        self.packets: Packets | None = PodPackets(pods, subject.streams, latency(subject.spec))
+        self._addresses = {
+            node: next(iter(pod.addresses.values())) if (pod := stack.pod_for(node)) else HERE
+            for node in subject.spec.node_names()
+        }
+        self._watch = watch
+
+    def place(self, name: str, folder: Path, config: Mapping[str, Any]) -> Place:
+        return Place(name, self._addresses, folder, config, contained=True)
+
+    def member(
+        self, adapter: Adapter, place: Place, on_line: OnLine, on_exit: OnExit, failed: Failed
+    ) -> AdapterMember:
+        assert isinstance(adapter, ComposeAdapter)
+        member = ServiceMember(adapter, place, self.stack, self._watch, on_line, on_exit, failed)
+        self.members[place.name] = member
+        return member
+
+    async def dial(self, node: str, port: int) -> Streams:
+        if (pod := self.stack.pod_for(node)) is not None:
+            return await pod.dial(port)
+        if self.stack.project.services[self.stack.replicas[node].service].get("network_mode") != "host":
+            raise ConnectionRefusedError(f"{node} has no network")
+        return await asyncio.open_connection(HERE, port)
+
+
+class ComposeCluster(ForeignCluster):
+    """Compose starts the services. From then on the harness stops and starts them, and applies restart policies."""
+
+    def __init__(
+        self, subject: Subject, folder: Path, able: frozenset[str], services: Services, hear: Hear
+    ) -> None:
+        super().__init__(subject, folder, able, services, hear, services.dial)
+        self._stack, self._services = services.stack, services.members
+        self._folder = folder.absolute()
+        everyone = {node: self._folder / "nodes" / node for node in self._stack.replicas}
+        self._sdk_output = SdkOutput(self._folder, everyone)  # one-shot services may assert too
+        is_stated = "init_timeout_s" in subject.spec.options
+        self._start_s = self._init_timeout_s if is_stated else START_S
+        self._init_timeout_s = self._init_timeout_s if is_stated else RECOVER_S
+        self._finished: set[str] = set()
+        """nodes that exited with status 0 while the stack started, and turned out to be one-shot services"""
+        self._crashes: dict[str, list[float]] = {node: [] for node in self.nodes}
+        self._received: dict[str, int] = {}
+        self._traffic: dict[str, Any] = {}
+
+    async def start_all(self) -> None:
+        """Start the stack, and wait until all services are ready. Raises StartError."""
+        try:
+            async with asyncio.timeout(self._start_s):
+                await self._stack.start()
+                await asyncio.gather(*map(self._await_first_start, self.nodes))
+        except TimeoutError:
+            raise StartError(await self._overdue()) from None
+        except TROUBLE as e:
+            raise StartError(one_line(f"docker: {e}")) from e
+        for node in self._finished:
+            self._roster.kept_down.add(node)
+            self._note(node, "started", {})
+        await super().start_all()
+
+    async def _await_first_start(self, node: str) -> None:
+        member = self._services[node]
+        while why := await member.trouble():
+            state = await member.state()
+            if state["Status"] == "exited" and state["ExitCode"]:
+                clues = await asyncio.to_thread(self._stack.clues, node)
+                raise StartError(one_line(f"{node} {why} while the stack started; {clues}"))
+            if state["Status"] == "exited":
+                self._finished.add(node)
+                return
+            await asyncio.sleep(POLL_S)
+
+    async def _overdue(self) -> str:
+        waited = (
+            f"after {self._start_s:g} s (to wait longer, use --option init_timeout_s={2 * self._start_s:g})"
+        )
+        for node, member in self._services.items():
+            if (await member.state())["Running"] and (why := await member.trouble()):
+                clues = await asyncio.to_thread(self._stack.clues, node)
+                return one_line(f"{node} {why} {waited}; {clues}")
+        return f"docker compose has not started all services {waited}; see {self._folder / LOG}"
+
+    async def _observe(self, state: MemberState) -> NodeState:
+        """Also count the traffic that has reached a paused node's pod since it was last observed in this pause."""
+        node, observed = state.member.name, await super()._observe(state)
+        before = self._received.pop(node, None)
+        if observed.paused and (pod := self._stack.pod_for(node)) is not None:
+            now = self._received[node] = await asyncio.to_thread(pod.segments_received)
+            state.stalled += 0 if before is None else max(0, now - before)
+            observed.stalled = state.stalled
+        return observed
+
+    async def stop(self, node: str) -> None:
+        state = self._states[node]
+        async with state.changing:
+            if state.member.up:
+                state.killing = True
+                await self._services[node].stop()
+
+    def _ended_by_itself(self, state: MemberState) -> None:
+        member = self._services[state.member.name]
+        crashes, limit = self._crashes[member.name], member.policy.get("MaximumRetryCount")
+        crashes.append(time.monotonic())
+        failed = member.exit_status and (not limit or len(crashes) <= limit)
+        if member.policy["Name"] in ("always", "unless-stopped") or (
+            member.policy["Name"] == "on-failure" and failed
+        ):
+            recent = sum(crashes[-1] - crash < STABLE_S for crash in crashes[:-1])
+            self.spawn(self._restart(member.name, min(BACK_OFF_MAX_S, BACK_OFF_S * 2**recent)))
+
+    async def tend(self) -> None:
+        """Wait until every service is healthy again, and record in the trace whether it is."""
+        deadline = time.monotonic() + self._init_timeout_s
+        nodes = [node for node in self.nodes if node not in self._roster.kept_down]
+        try:
+            await asyncio.gather(*(self._await_health(node, deadline) for node in nodes))
+        except TROUBLE as e:
+            raise UsageError(one_line(f"docker: {e}")) from e
+        await self._repair()
+
+    async def _await_health(self, node: str, deadline: float) -> None:
+        member = self._services[node]
+        checked = await member.last_check()
+        while (why := await member.trouble(checked)) and time.monotonic() < deadline:
+            if not member.up and member.policy["Name"] in ("", "no"):
+                break
+            await asyncio.sleep(POLL_S)
+        self._note(node, "health", {"healthy": not why, **({"why": why} if why else {})})
+
+    def figures(self) -> dict[str, Any]:
+        return {**super().figures(), **self._traffic}
+
+    async def close(self) -> None:
+        with suppress(RemoteError):
+            self._traffic = await asyncio.to_thread(self._stack.traffic)
+            called = {(CLIENTS, self._stack.replicas[node].service) for node in self._clients.reached}
+            self._traffic["connections"] += sorted(called)
+        await super().close()
+        for node in self._stack.replicas:
+            if node not in self._states or not self._states[node].incarnation:
+                with suppress(*TROUBLE):
+                    await asyncio.to_thread(self._stack.save_log, node)

@@ -1,0 +1,61 @@
+"""The ``docker`` environment for a Compose file."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing
+from functools import partial
+from pathlib import Path
+
+from harness.errors import UsageError
+from harness.live.cluster import Hear, LiveCluster
+from harness.live.compose.cluster import ComposeCluster, Services
+from harness.live.compose.stack import created
+from harness.live.containers.engine import Engine
+from harness.live.containers.environment import Exits
+from harness.live.drive import drive
+from harness.live.settings import latency
+from harness.planning.environment import Environment
+from harness.planning.subject import Subject
+from harness.systems.compose import project, safety
+from harness.systems.compose.adapter import ComposeAdapter
+
+FAULTS = frozenset({"kill", "restart", "pause", "partition", "link", "lose-reply"})
+
+
+def check(subject: Subject) -> None:
+    """Raise UsageError if the stack cannot run here."""
+    spec, adapter = subject.spec, subject.adapter
+    assert isinstance(adapter, ComposeAdapter)
+    safety.check(adapter.project)
+    if spec.env != "docker":
+        raise UsageError(f"env: a Compose file runs in `docker`, not in `{spec.env}`")
+    if spec.options.get("image"):
+        raise UsageError("options.image: the images of a Compose file are named in that file")
+    latency(spec)
+    try:
+        adapter.check(subject.config)
+    except ValueError as e:
+        raise UsageError(str(e)) from e
+    with closing(Engine()) as host:
+        if not host.here:
+            raise UsageError(f"docker: {spec.system} needs a local Docker engine, not the one at {host.url}")
+
+
+@asynccontextmanager
+async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[LiveCluster]:
+    """Yield a cluster whose services have not started yet, and remove the stack on exit."""
+    spec, adapter = subject.spec, subject.adapter
+    assert isinstance(adapter, ComposeAdapter)
+    # Planning may have read the project long ago, before an `env_file` or an included file was edited.
+    current = await asyncio.to_thread(project.read, adapter.project.files, adapter.project.settings)
+    safety.check(current)
+    needs_tun = subject.may_have("link") or subject.may_have("lose-reply") or bool(latency(spec).mean_us)
+    base, folder = spec.options.get("base_image"), await asyncio.to_thread(folder.absolute)
+    async with created(current, spec.groups, folder, base, needs_tun=needs_tun) as (stack, client):
+        with closing(Exits(client, asyncio.get_running_loop())) as exits:
+            yield ComposeCluster(subject, folder, FAULTS, Services(subject, stack, exits.watch), hear)
+
+
+ENVIRONMENT = Environment(lambda _: FAULTS, check, partial(drive, opened))

@@ -1,0 +1,129 @@
+"""One replica of a Compose service as a node. It keeps its container, and so its files, across restarts."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import Any
+
+from harness.live.compose.stack import Stack
+from harness.live.containers.container import ContainerMember, Watch
+from harness.live.containers.engine import TROUBLE, one_line
+from harness.live.members.member import OnExit, OnLine, last_error
+from harness.live.third_party.cluster import Failed
+from harness.live.third_party.conversation import Conversation
+from harness.live.third_party.pods import exec_in
+from harness.systems.compose.adapter import ComposeAdapter
+from harness.systems.port import Place
+
+
+class ServiceMember(ContainerMember):
+    """A container that Compose has created, and starts for the first time. The harness then takes over."""
+
+    def __init__(
+        self,
+        adapter: ComposeAdapter,
+        place: Place,
+        stack: Stack,
+        watch: Watch,
+        on_line: OnLine,
+        on_exit: OnExit,
+        failed: Failed,
+    ) -> None:
+        super().__init__(place.name, place.folder.parent, watch, on_exit)
+        self.place = place
+        self.container = stack.containers[place.name]
+        self.talk = Conversation(
+            adapter, place, on_line, lambda: self.up, self.paused, failed, self._is_ready
+        )
+        self.policy: dict[str, Any] = self.container.attrs["HostConfig"]["RestartPolicy"]
+        """the restart policy that Compose gave the container"""
+        self._pod = stack.pod_for(place.name)
+        assert self.talk.group is not None
+        self._ports = adapter.awaited_ports(self.talk.group)
+
+    async def spawn(self, incarnation: int) -> None:
+        await self._settled()
+        await self.talk.close()
+        self.talk.write_to(self.folder / f"trace-{incarnation}.jsonl")
+
+        async def begin() -> None:
+            if incarnation == 1:  # restarts by the engine would race with faults
+                await asyncio.to_thread(self.container.update, restart_policy={"Name": "no"})
+            self._attend()
+            await asyncio.to_thread(self.container.start)
+
+        if await self._begun(begin):
+            self.talk.open()
+
+    async def stop(self) -> None:
+        """Stop the container with its own signal and grace period."""
+        if self.up:
+            with suppress(*TROUBLE):  # it has exited already, or the grace period outlasts our request
+                await asyncio.to_thread(self.container.stop)
+            await self._ended.wait()
+
+    async def state(self) -> dict[str, Any]:
+        """Return the container's state, as the engine has it."""
+        found: dict[str, Any] = await asyncio.to_thread(
+            self.container.client.api.inspect_container, self.container.id
+        )
+        return dict(found["State"])
+
+    async def trouble(self, checked_after: str = "") -> str:
+        """Say why the service is not ready; "" if it is.
+
+        It must run, pass its health check, and listen on one of its ports. The check must have begun later than
+        ``checked_after``, a time as the engine writes it.
+        """
+        state = await self.state()
+        if state["Status"] != "running":
+            return f"is {state['Status']}" if state["Running"] else f"exited with status {state['ExitCode']}"
+        if health := state.get("Health"):
+            last = (health.get("Log") or [{}])[-1]
+            if last.get("ExitCode"):
+                return f"fails its health check: {one_line(last['Output']) or 'no output'}"
+            if health["Status"] != "healthy" or last.get("Start", "") <= checked_after:
+                return "has not passed its health check yet"
+        if self._pod is None or not self._ports:
+            return ""
+        for port in self._ports:
+            with suppress(OSError):
+                (await self._pod.dial(port))[1].close()
+                return ""
+        return f"does not listen on port {' or '.join(map(str, self._ports))}"
+
+    async def last_check(self) -> str:
+        """Return when the latest health check began; "" if none has."""
+        checks = ((await self.state()).get("Health") or {}).get("Log") or [{}]
+        return str(checks[-1].get("Start", ""))
+
+    async def _is_ready(self) -> bool:
+        try:
+            return not await self.trouble()
+        except TROUBLE:
+            return False
+
+    def exec(self, argv: list[str]) -> str:
+        return exec_in(self.container, self.name, argv)
+
+    def write(self, line: bytes) -> None:
+        self.talk.write(line)
+
+    def last_words(self) -> str:
+        return last_error(self.folder / "stderr.log")
+
+    def network_pid(self) -> int | None:
+        """Return None: the network may be in another machine, as with Docker Desktop."""
+        return None
+
+    async def settle(self) -> None:
+        """Do nothing: there is no power loss."""
+
+    async def unmount(self) -> None:
+        """Do nothing: the data are in volumes."""
+
+    async def discard(self) -> None:
+        """Keep the container, which is removed with the stack."""
+        await self._settled()
+        await self.talk.close()

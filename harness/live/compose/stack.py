@@ -1,0 +1,189 @@
+"""Starts a run's private copy of a Compose project, and removes it afterwards."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+import signal
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.errors import UsageError
+from harness.live.compose import cleanup, rewrite
+from harness.live.compose.pod import Pod, pod_image
+from harness.live.compose.rewrite import Private, Replica, pod_of
+from harness.live.containers import engine
+from harness.live.containers.engine import TROUBLE, one_line
+from harness.live.errors import StartError
+from harness.live.members.member import last_error
+from harness.live.reaper import Reaper
+from harness.systems.compose.project import Project, complaint, program
+
+SERVICE = "com.docker.compose.service"
+LOG = "compose.log"
+"""the file in a run's directory that has Compose's own output"""
+
+
+class Stack:
+    """The containers of one run. ``containers`` and ``pods`` are keyed by node, and include one-shot services."""
+
+    def __init__(
+        self, project: Project, nodes: Mapping[str, Sequence[str]], run: Private, client: Any, reaper: Reaper
+    ) -> None:
+        self.project = project
+        self.replicas = {replica.node: replica for replica in rewrite.replicas_of(project, nodes)}
+        self.containers: dict[str, Any] = {}
+        self.pods: dict[str, Pod] = {}
+        self.was_cut_short = False
+        """whether Compose was killed, so that the engine may still be working for it"""
+        self._run = run
+        self._client = client
+        self._reaper = reaper
+        self._model = rewrite.rewrite(project, list(self.replicas.values()), run)
+
+    async def create(self) -> None:
+        """Build or pull the images, create all containers, and start the pods. No service runs yet."""
+        for node in self.replicas:
+            file = rewrite.assertions_file(self._run.nodes, node)
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_bytes(b"")
+            file.chmod(0o666)  # the service may run as any user
+        await self._compose("up", "--no-start", "--build")
+        own = {"label": f"{cleanup.PROJECT}={self._run.name}"}
+        listed = await asyncio.to_thread(self._client.containers.list, all=True, filters=own)
+        found = {container.labels[SERVICE]: container for container in listed}
+        self.containers = {node: found[replica.name] for node, replica in self.replicas.items()}
+
+        def start(replica: Replica) -> None:
+            self.pods[replica.node] = Pod(replica.node, found[pod_of(replica.name)], self._run.token)
+
+        owners = [replica for replica in self.replicas.values() if pod_of(replica.name) in found]
+        await asyncio.gather(*(asyncio.to_thread(start, replica) for replica in owners))
+        await asyncio.gather(*(asyncio.to_thread(self._prepare, replica) for replica in owners))
+
+    def _prepare(self, replica: Replica) -> None:
+        pod = self.pods[replica.node]
+        peers = [
+            at for other in self.pods.values() for net, at in other.addresses.items() if net in pod.addresses
+        ]
+        pod.prepare(peers, may_leave=rewrite.may_leave(self.project, replica.service))
+
+    async def start(self) -> None:
+        """Start the services in the order of their dependencies. Raises StartError."""
+        await self._compose("up", "--detach", "--no-recreate", "--no-build")
+
+    def pod_for(self, node: str) -> Pod | None:
+        """Return the pod whose network a node uses: its own, or another service's. None if it has none."""
+        mode = self.project.services[self.replicas[node].service].get("network_mode", "")
+        shared = [other for other, replica in self.replicas.items() if mode == f"service:{replica.name}"]
+        return self.pod_for(shared[0]) if shared else self.pods.get(node)
+
+    def traffic(self) -> dict[str, Any]:
+        """Return the (client, server) pairs of services that connected, and each service's blocked connections."""
+        services = {
+            at: self.replicas[n].service for n, pod in self.pods.items() for at in pod.addresses.values()
+        }
+        lasting = self.project.services.keys() - self.project.one_shot
+        pairs, blocked = set(), dict[str, int]()
+        for node, pod in self.pods.items():
+            service, opened = self.replicas[node].service, pod.connections()
+            pairs |= {(service, services[address]) for address in opened if address}
+            blocked |= {service: blocked.get(service, 0) + opened[""]} if "" in opened else {}
+        return {"connections": sorted(pair for pair in pairs if lasting.issuperset(pair)), "blocked": blocked}
+
+    def save_log(self, node: str) -> Path:
+        log = self._run.nodes / node / "stderr.log"
+        log.write_bytes(self.containers[node].logs())
+        return log
+
+    def clues(self, node: str) -> str:
+        """Say what may explain why a container did not start: its output, and its attempts to reach the outside."""
+        clue, pod = f"{node} logged: {last_error(self.save_log(node)) or 'nothing'}", self.pod_for(node)
+        if pod is not None and (
+            tried := pod.denied_names() or ["an outside address"] * ("" in pod.connections())
+        ):
+            option = f"--option 'compose={{allow: [outbound:{self.replicas[node].service}]}}'"
+            return f"it may not reach {tried[0]} without {option}; {clue}"
+        return clue
+
+    def _failed_service(self) -> str:
+        """Describe the first container that has failed, if any has."""
+        for node, container in self.containers.items():
+            container.reload()
+            state = container.attrs["State"]
+            if state["ExitCode"] or (state.get("Health") or {}).get("Status") == "unhealthy":
+                return f"; {self.clues(node)}"
+        return ""
+
+    async def _compose(self, *words: str) -> None:
+        """Run Compose. The project comes through a pipe, so that its secrets are never written to a file."""
+        log = self._run.nodes.parent / LOG
+        directory = f"--project-directory={self.project.files[0].parent}"
+        env_files = [f"--env-file={name}" for name in self.project.settings.env_files]
+        command = [*program(), "--ansi=never", f"--project-name={self._run.name}", directory, *env_files]
+        with log.open("ab") as output:
+            process = await asyncio.create_subprocess_exec(
+                *command,
+                "--file=-",
+                *words,
+                stdin=subprocess.PIPE,
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
+            )
+        self._reaper.watch(process.pid)
+        try:
+            await process.communicate(msgspec.json.encode(self._model))
+        finally:
+            if process.returncode is None:
+                self.was_cut_short = True
+                with suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+                await process.wait()
+            self._reaper.forget(process.pid)
+        if process.returncode:
+            why = complaint(log.read_bytes()).replace(f"{self._run.name}-", "")
+            raise StartError(f"docker compose: {why}{await asyncio.to_thread(self._failed_service)} ({log})")
+
+
+@asynccontextmanager
+async def created(
+    project: Project, nodes: Mapping[str, Sequence[str]], folder: Path, base: str | None, *, needs_tun: bool
+) -> AsyncIterator[tuple[Stack, Any]]:
+    """Yield a stack whose pods run, and the engine's client. ``folder`` is absolute. Raises UsageError.
+
+    If the harness dies, or is interrupted again while it cleans up, the reaper removes the stack.
+    """
+    name = f"splitbrain-{os.getpid()}-{secrets.token_hex(3)}"
+    async with AsyncExitStack() as leaving:
+        size = sum(map(len, nodes.values())) + len(project.one_shot)
+        client = (await leaving.enter_async_context(engine.held(size, removes=False))).client
+        reaper = Reaper()
+        leaving.callback(reaper.close)
+        reaper.run_at_end([sys.executable, "-P", "-m", cleanup.__name__, name])
+        try:
+            image = await asyncio.to_thread(pod_image, client, base)
+            labels = engine.labels(**{engine.RUN: str(folder).replace("$", "$$")})
+            run = Private(name, labels, image, secrets.token_hex(16), folder / "nodes", needs_tun)
+            stack = Stack(project, nodes, run, client, reaper)
+            leaving.callback(_remove, stack, client, name, reaper)
+            await stack.create()
+        except TROUBLE as e:
+            raise UsageError(f"docker: {one_line(e)}") from e
+        yield stack, client
+
+
+def _remove(stack: Stack, client: Any, name: str, reaper: Reaper) -> None:
+    with suppress(*TROUBLE):  # the reaper then tries again
+        cleanup.remove_project(client, name)
+        if not stack.was_cut_short:
+            reaper.run_at_end([])
+    for pod in stack.pods.values():
+        pod.remote.close()

@@ -1,0 +1,122 @@
+"""Proxies on the loopback interface, through which the harness's clients reach nodes. They can drop replies."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import struct
+import threading
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import suppress
+from functools import partial
+
+from nemeses.lose_reply import CLIENTS, Exchange, ReplyLoss
+
+HOST = "127.0.0.1"
+CHUNK = 1 << 16
+
+Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+Dial = Callable[[str, int], Awaitable[Streams]]
+"""connects to a port of a node; raises OSError or EOFError"""
+
+
+class _AnyPort(Mapping[int, tuple[str, int]]):
+    """Opens a port's endpoint when it is first looked up. Only such ports are listed."""
+
+    def __init__(self, endpoint: Callable[[int], tuple[str, int]]) -> None:
+        self._endpoint = endpoint
+        self._known: dict[int, tuple[str, int]] = {}
+
+    def __getitem__(self, port: int) -> tuple[str, int]:
+        return self._known.setdefault(port, self._endpoint(port))
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._known)
+
+    def __len__(self) -> int:
+        return len(self._known)
+
+
+class ClientProxies:
+    """One listener for each port of a node that clients ask for. It stays the same while the node restarts."""
+
+    def __init__(self, dial: Dial) -> None:
+        self.losses: list[ReplyLoss] = []
+        self.reached: set[str] = set()
+        """the nodes to which a client has connected"""
+        self._dial = dial
+        self._loop = asyncio.get_running_loop()
+        self._lock = threading.Lock()
+        self._listeners: dict[tuple[str, int], socket.socket] = {}
+        self._servers: list[asyncio.Server] = []
+        self._writers: set[asyncio.StreamWriter] = set()
+
+    def endpoint(self, node: str, port: int) -> tuple[str, int]:
+        """Return where to connect in order to reach ``port`` of ``node``. Any thread may call this."""
+        with self._lock:
+            if (node, port) not in self._listeners:
+                listener = self._listeners[node, port] = socket.create_server((HOST, 0), backlog=1024)
+                asyncio.run_coroutine_threadsafe(self._listen(listener, node, port), self._loop)
+            return HOST, self._listeners[node, port].getsockname()[1]
+
+    def endpoints(self, node: str) -> Mapping[int, tuple[str, int]]:
+        """Return a mapping that has an ``endpoint`` for any port of ``node``."""
+        return _AnyPort(partial(self.endpoint, node))
+
+    def close(self) -> None:
+        for server in self._servers:
+            server.close()
+        for listener in self._listeners.values():
+            listener.close()
+        for writer in self._writers:
+            _reset(writer)
+
+    async def _listen(self, listener: socket.socket, node: str, port: int) -> None:
+        self._servers.append(await asyncio.start_server(partial(self._serve, node, port), sock=listener))
+
+    async def _serve(
+        self, node: str, port: int, requests: asyncio.StreamReader, client: asyncio.StreamWriter
+    ) -> None:
+        exchange, writers = Exchange((node, CLIENTS)), [client]
+
+        def check_reply(data: bytes) -> None:
+            is_new, exchange.is_answered = not exchange.is_answered, True
+            if is_new and any(loss.drops(exchange, data) for loss in self.losses):
+                raise ConnectionResetError
+
+        self._writers.add(client)
+        try:
+            replies, server = await self._dial(node, port)
+            writers.append(server)
+            self.reached.add(node)
+            await asyncio.gather(_copy(requests, server, exchange.asked), _copy(replies, client, check_reply))
+        except (
+            OSError,
+            EOFError,
+            asyncio.CancelledError,
+        ):  # asyncio would log a cancelled handler as an error
+            for writer in writers:
+                _reset(writer)
+        finally:
+            self._writers.discard(client)
+            for writer in writers:
+                writer.close()
+
+
+async def _copy(
+    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, see: Callable[[bytes], None]
+) -> None:
+    while data := await reader.read(CHUNK):
+        see(data)
+        writer.write(data)
+        await writer.drain()
+    if not writer.is_closing():
+        writer.write_eof()
+
+
+def _reset(writer: asyncio.StreamWriter) -> None:
+    with suppress(OSError):
+        writer.get_extra_info("socket").setsockopt(
+            socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0)
+        )
+    writer.transport.abort()

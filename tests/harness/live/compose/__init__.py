@@ -1,0 +1,1 @@
+"""Tests of ``harness/live/third_party/``."""
