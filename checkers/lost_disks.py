@@ -14,7 +14,8 @@ that stored it have lost their disks, however far apart in time.
 
 In an eventually consistent system (option ``eventual``), an update is also gone if only nodes hold it that permanent
 faults keep away. If the trace does not show who holds what, that may be true of an update that such a node accepted,
-unless a remaining node returned it, or ``replication_s`` without faults passed before the node went away.
+unless a remaining node returned it, or ``replication_s`` without faults passed before the node went away. Even if the
+trace shows that no other node has an add, it is not excused if its node passed nothing on for that long.
 """
 
 from __future__ import annotations
@@ -41,7 +42,8 @@ FAULT = "disk:lost"
 EXCUSES = WIPED, STRANDED = "lost with a wiped disk", "possibly stored only on a node that never came back"
 """the errors of operations that succeeded, and whose outcome was made unknown"""
 FOREVER = 1 << 62
-WRITES = frozenset({"add", "broadcast", "write"})
+ADDS = frozenset({"add", "broadcast"})
+WRITES = ADDS | {"write"}
 NOT_ABOUT_DATA = frozenset({"availability", "bite", "progress", "stats", "well-formed"})
 
 
@@ -53,6 +55,8 @@ class _Holder(msgspec.Struct, gc=False):
     until: int | None = None
     unsynced_at: int | None = None
     """when the node lost unsynced data that may have included the update"""
+    adds: bool = False
+    """whether the node accepted the update as an add, which no other node's update can overwrite"""
 
 
 class _UpdateTracker:
@@ -80,7 +84,7 @@ class _UpdateTracker:
                     self._earlier.append((self._holders.pop(name), self._removed.pop(name, None)))
                 if event.data.get("f") == "remove":
                     self._removed[name] = _element(event.data.get("key"), event.data.get("value"))
-                holder = _Holder(event.node, event.time)
+                holder = _Holder(event.node, event.time, adds=event.data.get("f") in ADDS)
                 self._holders.setdefault(name, []).append(holder)
                 self._unsynced.setdefault(event.node, []).append((event.index, holder))
             elif event.kind == "synced" and type(durable := event.data.get("events")) is int:
@@ -122,14 +126,49 @@ class _UpdateTracker:
         """The nodes that stay away, if the trace does not show which updates they passed on."""
         return frozenset() if self._holders else self.away
 
-    def gone(self) -> list[tuple[list[_Holder], bytes | None]]:
-        """Return the updates that no node stores any more.
+    def gone(self, time: _TimeToReplicate) -> list[tuple[list[_Holder], bytes | None]]:
+        """Return the updates that no node stores any more, except adds that their node kept to itself for too long.
 
         Each is a pair: the nodes that once stored it (its origin first), and the element it removed, if it is a
         remove.
         """
         latest = [(holders, self._removed.get(name)) for name, holders in self._holders.items()]
-        return [one for one in (*self._earlier, *latest) if all(h.until is not None for h in one[0])]
+        passed: dict[
+            tuple[str, int | None], int
+        ] = {}  # (node, end of its disk) -> when it last passed something on
+        for (origin, *others), _ in latest:
+            if others:
+                disk = origin.node, origin.until
+                passed[disk] = max(passed.get(disk, 0), others[0].since)
+
+        def is_withheld(origin: _Holder, *others: _Holder) -> bool:
+            since = max(origin.since, passed.get((origin.node, origin.until), 0))
+            return origin.adds and not others and since < time.last_chance(origin.node, origin.until or 0)
+
+        return [
+            (holders, element)
+            for holders, element in (*self._earlier, *latest)
+            if all(holder.until is not None for holder in holders) and not is_withheld(*holders)
+        ]
+
+
+class _TimeToReplicate:
+    """The periods without faults that were long enough for a node to pass its updates on."""
+
+    def __init__(self, record: Record) -> None:
+        limit = MAX_CONVERGENCE_S if MAX_CONVERGENCE_S.name in record.options else REPLICATION_S
+        self.needed = int(limit.value_in(record.options) * SECOND)
+        self.nemesis = Disturbances()
+        for op in record.history:
+            self.nemesis.observe(op)
+        self._ends: dict[str, list[int]] = {}
+
+    def last_chance(self, node: str, before: int = FOREVER) -> int:
+        """Return when the node's last such period began, of those that ended by ``before``; 0 if it had none."""
+        if node not in self._ends:
+            spans = pairwise([(0, 0), *self.nemesis.spans(FOREVER, among=[node])])
+            self._ends[node] = [start for (_, stop), (start, _) in spans if start - stop >= self.needed]
+        return max((end - self.needed for end in self._ends[node] if end <= before), default=0)
 
 
 def _element(key: object, value: object) -> bytes:
@@ -150,7 +189,8 @@ def excused(record: Record) -> Record:
     account.strand(stranded)
     if not account.losses and not stranded:
         return record
-    history = _Rewriter(account, _Unreplicated(record, account.untraced)).apply(record.history)
+    time = _TimeToReplicate(record)
+    history = _Rewriter(account, _Unreplicated(record, account.untraced, time), time).apply(record.history)
     served = [op for op in history if op.type == "ok" or op.error in EXCUSES]
     totals = Counter(map(_unit, served))
     counts = Counter((_unit(op), op.error) for op in served if op.type != "ok")
@@ -190,33 +230,24 @@ def inputs(record: Record, sees: Mapping[str, Callable[[Op], bool]]) -> Callable
 class _Unreplicated:
     """The updates that ``nodes`` may not have passed on before they went away, judged without a trace."""
 
-    def __init__(self, record: Record, nodes: frozenset[str]) -> None:
-        self.since: dict[str, int] = {}
+    def __init__(self, record: Record, nodes: frozenset[str], time: _TimeToReplicate) -> None:
+        self.since = {node: time.last_chance(node) for node in sorted(nodes)}
         """node -> the time from which the updates that it acknowledged may be on no other node"""
         self.shown: dict[str, list[tuple[int, int]]] = {}
         """node -> from when to when it may have shown such an update without keeping it"""
         self._replicated: set[bytes] = set()
-        if not nodes:
-            return
-        limit = MAX_CONVERGENCE_S if MAX_CONVERGENCE_S.name in record.options else REPLICATION_S
-        needed = int(limit.value_in(record.options) * SECOND)
-        nemesis = Disturbances()
-        for op in record.history:
-            nemesis.observe(op)
-        for node in sorted(nodes):
-            spans = [(0, 0), *nemesis.spans(FOREVER, among=[node])]
-            calm_until = [start for (_, stop), (start, _) in pairwise(spans) if start - stop >= needed]
-            self.since[node] = max(calm_until, default=needed) - needed
         if not any(
             op.f != "read" and op.time >= self.since.get(op.node or "", FOREVER) for op in record.history
         ):
             return
         first = min(self.since.values())
         self.shown = {node: [(first, FOREVER)] for node in nodes}
-        for fault in nemesis.faults():
+        for fault in time.nemesis.faults():
             if fault.since >= first and (LIFE in fault.takes or STABILITY in fault.takes):
                 for node in fault.targets:  # a crash may take a copy that is not yet durable
-                    self.shown.setdefault(node, []).append((max(first, fault.since - needed), fault.since))
+                    self.shown.setdefault(node, []).append(
+                        (max(first, fault.since - time.needed), fault.since)
+                    )
         self._find_replicated(record.history, first)
 
     def _find_replicated(self, history: Sequence[Op], first: int) -> None:
@@ -244,7 +275,7 @@ class _Rewriter:
     A client gets a new process id after such an operation, and after its node has lost its disk.
     """
 
-    def __init__(self, account: _UpdateTracker, unreplicated: _Unreplicated) -> None:
+    def __init__(self, account: _UpdateTracker, unreplicated: _Unreplicated, time: _TimeToReplicate) -> None:
         self._losses, self._away = account.losses, account.away
         self._unreplicated = unreplicated
         self._updates: dict[str, list[int]] = {}
@@ -255,7 +286,7 @@ class _Rewriter:
         """member and element -> the times (from, to) in which the member had removed the element by an update that
         was lost later
         """
-        for holders, element in account.gone():
+        for holders, element in account.gone(time):
             self._updates.setdefault(holders[0].node, []).append(holders[0].since)
             for holder in holders:
                 span = (holder.since, holder.until or 0)

@@ -426,7 +426,11 @@ class Kafka(Running):
         unknown = ""
         if not self._counts["messages_polled"]:
             unknown = "no message was polled"
-        return conclude(self.name, self.anomalies, found, coverage, unknown)
+        result = conclude(self.name, self.anomalies, found, coverage, unknown)
+        if result.verdict == "valid" and tolerated:
+            counts = ", ".join(f"{count} {kind}" for kind, count in sorted(tolerated.items()))
+            result.why = f"the option `allow` excused {counts}"
+        return result
 
 
 def _offset(log: Log, message: Message) -> int | None:

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from checkers.exemptions import Exemption
 from checkers.formatting import listing, plural, seconds
-from checkers.liveness.quorums import Health, Quorum
+from checkers.liveness.quorums import CONTESTED, Health, Quorum
 from checkers.liveness.streaks import SHED, UNCODED, Failure, Streak, error_text
 from checkers.liveness.timeline import Timeline
 from checkers.runs.stats import refused
@@ -90,7 +90,7 @@ class Rule:
         served either, so one overdue request at any node is proof.
         """
         failures = sorted(streak.failures, key=lambda failure: failure.op)
-        if streak.is_open and streak.since <= self._faults.calm:  # no conflict lasts for ever
+        if streak.is_open and not streak.is_narrow and streak.since <= self._faults.calm:  # no conflict lasts
             failures = [f._replace(excuse="") if f.excuse == UNCODED else f for f in failures]
         begin = max(begin, streak.since)
         unexcused = next((f.sent for f in failures if not f.excuse), failures[-1].ended)
@@ -107,8 +107,11 @@ class Rule:
             first = self._health.extended(failure.sent - self._allowance, failure.sent)
             owing = self._owing(streak, failure, first) if first >= counted else []
             quorum = None if failure.excuse else self._ready(owing, failure, first)
+            if quorum is None and owing and not failure.excuse:
+                first -= CONTESTED * self._allowance
+                quorum = self._stuck(streak, failure, first) if first >= counted else None
             if quorum is None:
-                if failure.excuse or failure.sent - self._allowance >= counted:
+                if not streak.is_narrow and (failure.excuse or failure.sent - self._allowance >= counted):
                     why = self._excused[failure.op] = failure.excuse or (UNREADY if owing else ELECTING)
                     if streak.node is None and streak.key is None:
                         self._gaps.append(((previous or failure).sent, failure.ended, why))
@@ -130,9 +133,10 @@ class Rule:
 
     def _owing(self, streak: Streak, failure: Failure, first: int) -> list[Quorum]:
         """Return the quorums that should have served a request, having been healthy since ``first``."""
-        if streak.key is not None and not 0 <= failure.others >= failure.sent - self._allowance:
-            return []  # its node served no other key either
-        alone = streak.node is not None or streak.key is not None
+        is_part = streak.key is not None or streak.is_narrow
+        if is_part and not 0 <= failure.others >= failure.sent - self._allowance:
+            return []  # its node served no other key or operation either
+        alone = streak.node is not None or is_part
         quorums = self.quorums(first, failure.ended, streak.needs)
         # Spares and removed nodes may reject requests, and so may a node whose own group is not needed.
         may_reject = refused(failure.error) and (streak.node is not None or not self.options.get("groups"))
@@ -155,6 +159,21 @@ class Rule:
                 and not self._may_wait(ready, failure)
             ):
                 return ready
+        return None
+
+    def _stuck(self, streak: Streak, failure: Failure, first: int) -> Quorum | None:
+        """Return a quorum whose nodes took turns to be unready since ``first``, or flapped, without catching up.
+
+        A node that stays unready throughout is left to ``never-ready``.
+        """
+        health, last = self._health, failure.ended
+        for quorum in self._owing(streak, failure, first):
+            spells = sum(len(health.unready.within(node, first, last)) for node in quorum.nodes)
+            starts = range(first, failure.sent, self._allowance // 2)
+            if spells > 1 and not any(
+                health.positions.catching_up(quorum.nodes, at, at + self._allowance) for at in starts
+            ):
+                return quorum
         return None
 
     def _may_wait(self, quorum: Quorum, failure: Failure) -> bool:

@@ -203,13 +203,17 @@ class Progress(Running):
 
     def _is_total(self, streak: Streak, faults: Timeline) -> bool:
         """Return whether this streak of the cluster belongs to a run that served nothing after all faults healed."""
-        is_whole = streak.is_open and streak.node is None and streak.key is None
+        is_whole = streak.is_open and streak.node is None and streak.key is None and not streak.is_narrow
         return is_whole and self._heal is not None and faults.is_healed and self._last_served < faults.calm
 
     def _is_suspect(self, streak: Streak, faults: Timeline) -> bool:
         """Return whether a streak may be an outage, as far as the history alone shows."""
         if self._main is None and not (streak.is_open and streak.since <= faults.calm):
             return False  # a history without phases may not show its faults
+        if streak.is_narrow and (
+            self._main is None or (None not in (streak.node, streak.key) and not self._is_final(streak))
+        ):
+            return False  # too few requests go to one key at one node, unless the final reads repeat them
         failures = streak.failures
         is_long = failures[-1].ended > failures[0].sent + self._allowance
         return self._is_total(streak, faults) or (
@@ -219,10 +223,12 @@ class Progress(Running):
     def _outages(self, streaks: list[Streak], rule: Rule, faults: Timeline) -> list[Anomaly]:
         """Return the outages of the cluster, or else those of nodes and keys."""
         begin = (faults.calm or self._begin) if self._main is None else self._main
-        found = []
-        for streak in streaks:
+        found: list[Outage] = []
+        for streak in sorted(streaks, key=lambda streak: streak.is_narrow):
+            if streak.is_narrow and any(_covers(outage.streak, streak) for outage in found):
+                continue
             total = self._is_total(streak, faults)
-            idle = total or (self._is_final(streak) and streak.since <= faults.calm)
+            idle = total or (self._is_final(streak) and streak.since <= faults.calm and not streak.is_narrow)
             if outage := rule.outage(streak, begin, idle=idle, total=total):
                 found.append(outage)
         keys = [outage for outage in found if outage.streak.key is not None]
@@ -236,7 +242,9 @@ class Progress(Running):
     def _anomaly(self, outage: Outage, rule: Rule, faults: Timeline) -> Anomaly:
         streak, data = outage.streak, outage.facts()
         recovered = faults.calm + self._allowance
-        for_good = streak.is_open and faults.is_healed and data["until_ns"] > recovered
+        for_good = (
+            streak.is_open and not streak.is_narrow and faults.is_healed and data["until_ns"] > recovered
+        )
         requests = f"{streak.kind} that need {listing(streak.needs)}" if streak.needs else streak.kind
         subject = f"{streak.node or 'the cluster'} served no {requests}"
         if streak.key is not None:
@@ -278,7 +286,7 @@ class Progress(Running):
                 return f"no operations were invoked {since}"
             return f"no operation succeeded {since}; {advice}"
         for streak in filter(self._is_final, streaks):
-            if rule.is_failing(streak, max(faults.calm, self._final or 0)):
+            if not streak.is_narrow and rule.is_failing(streak, max(faults.calm, self._final or 0)):
                 where = f" at {streak.node}" if streak.node else ""
                 where += "" if streak.key is None else f" on key {canonical(streak.failures[0].key).decode()}"
                 return f"the last {streak.kind}{where} failed; {advice}"
@@ -329,3 +337,9 @@ class Progress(Running):
         text = f"{fault.describe()} was healed at {seconds(heal)}, and {when}; the limit is {seconds(limit)}"
         data = {"fault": fault.number, "stop_ns": heal}
         return Anomaly("slow-recovery", [fault.stop.index], explanation=text, data=data)
+
+
+def _covers(reported: Streak, narrow: Streak) -> bool:
+    """Return whether a narrow streak may only repeat an outage that was found already."""
+    is_other_key = None not in (reported.key, narrow.key) and reported.key != narrow.key
+    return not (reported.is_narrow and (is_other_key or (reported.key is None and narrow.key is not None)))

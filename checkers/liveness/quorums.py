@@ -181,7 +181,7 @@ class Health:
         others = [f for f in active if f.sides is None and f.family != MEMBERSHIP]
         degraded = liars.union(*(f.targets for f in others if f.family not in STOPPING))
         # A founder that never reported a start is not excused, and neither is a crash after the last fault.
-        up = (self.lives if active or first < faults.calm else self._duties).throughout(first, last)
+        up = (self.lives if first < faults.calm else self._duties).throughout(first, last)
         healthy = up.union(self.founders - self.lives.keys()).difference(
             degraded, *(f.targets for f in others)
         )

@@ -51,7 +51,7 @@ from checkers.operations import Operation
 from checkers.replicas.in_flight import TAKES_EFFECT_S, InFlight, differ_by, separates
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.running import Running
-from checkers.runs.stats import refused
+from checkers.runs.stats import NO_SUCH_KEY, error_code, refused
 from checkers.stepwise import SECOND, number
 
 NODES_MIN = 2
@@ -182,6 +182,8 @@ class Convergence(Running):
                 self._excused.add(invoke.index)
         elif invoke.f != "read" and op.type == "ok" and self._final is not None:
             self._during[canonical(invoke.key)].append(InFlight(invoke, op.time))
+        if invoke.f == "read" and self._final is not None and error_code(op.error) == NO_SUCH_KEY:
+            op = msgspec.structs.replace(op, type="ok", value=None)  # the node's answer, not a rejection
         if op.type != "ok":
             if invoke.f == "read" and self._final is not None and invoke.node is not None:
                 self._refuses[invoke.node] = refused(op.error)
@@ -327,6 +329,11 @@ class Convergence(Running):
                 f"{NODES_MIN}"
             )
             return Result("unknown", self.name, why=why, coverage=coverage)
+        if rejecting := sorted(
+            {node for node, refuses in self._refuses.items() if refuses}.difference(nodes)
+        ):
+            unread = f"not checked: the data of {listing(rejecting)}, which rejected the final reads"
+            note = f"{unread}; {note}" if note else unread
         return Result("valid", self.name, why=note, coverage=coverage)
 
     def _alone(self, node: str) -> str:

@@ -154,7 +154,8 @@ class RaftInvariants(ElectionRules):
             return Result("unknown", self.name, why=self._gap, coverage=coverage)
         if not self._events:
             return Result("unknown", self.name, why="the trace has no Raft events", coverage=coverage)
-        return Result("valid", self.name, coverage=coverage)
+        note = "" if self._one_clock else f"not checked: {coverage['not_judged']}"
+        return Result("valid", self.name, why=note, coverage=coverage)
 
     def check(self, record: Record) -> Result:
         """Check ``record.trace``. If ``record.nodes`` is empty, every node that logged a Raft event is a member."""

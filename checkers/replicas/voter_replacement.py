@@ -282,7 +282,9 @@ class VoterReplacement(Stepwise):
         ]
         even = not len(t.voters) % 2
         small = len(t.voters) < self.option("voters") and len(spares) > 1 and t.voters <= {*up}
-        is_able = spares and t.learners <= {*up} and 2 * len(t.voters.intersection(up)) > len(t.voters)
+        # A learner that is down must be dropped. Only one that is disturbed may hold up the change.
+        learners = {node for node in t.learners if not self._held((UP, node), False, first, last)}
+        is_able = spares and learners <= {*up} and 2 * len(t.voters.intersection(up)) > len(t.voters)
         if not (is_able and (dead or even or small)):
             return None
         voters = f"{'too few' if small else 'an even number of'} voters ({len(t.voters)})"

@@ -16,7 +16,8 @@ from checkers.result import Result
 
 MIN_OK_FRACTION = 0.1
 
-ANSWERS = frozenset({20, 21, 22})
+NO_SUCH_KEY = 20
+ANSWERS = frozenset({NO_SUCH_KEY, 21, 22})
 """error codes with which the system answered the request: no such key, key exists, precondition failed"""
 
 NO_NODE = 1

@@ -10,8 +10,9 @@ from typing import Any
 from checkers import check
 from checkers import options as of_checkers
 from checkers import registry as checkers
+from checkers.exemptions import Exemption, with_exemptions
 from checkers.history import Op
-from checkers.honest_trace import ByzantineFilter
+from checkers.honest_trace import ByzantineFilter, liars
 from checkers.lost_disks import checked
 from checkers.record import Checker, Record, TraceEvent
 from checkers.requests import resolved
@@ -64,9 +65,10 @@ def judge(names: Sequence[str], record: Record, monitors: Sequence[Stepwise]) ->
     distinct = dict.fromkeys(checkers.RELEASED_NAMES.get(name, name) for name in names)
     found: list[Checker] = [checkers.create(name) for name in distinct if name not in watching]
     results = [judged(checker.name, partial(_checked, checker, record)) for checker in found]
-    return results + [
-        judged(monitor.name, partial(_concluded, monitor, record.history)) for monitor in monitors
-    ]
+    concluded = [judged(monitor.name, partial(_concluded, monitor, record.history)) for monitor in monitors]
+    lying = liars(record.history) if monitors else ()
+    ignored = Exemption(len(lying), len({*record.nodes, *lying}), "node trace", "the node was made Byzantine")
+    return results + [with_exemptions(result, ignored) for result in concluded]
 
 
 def _checked(checker: Checker, record: Record) -> Result:

@@ -24,12 +24,13 @@ from harness.running.functions import Functions
 from harness.running.leader_routing import LeaderRouting
 from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
-from harness.running.recovery_wait import await_allowance, repeat_failed_reads
+from harness.running.recovery_wait import await_allowance, repeat_failed_reads, retry_writes
 from harness.running.request_needs import RequestNeeds
 from harness.running.self_checks.audit import Attempts, Outcomes, raise_on, unhealed
 from harness.running.self_checks.ledger import Ledger
 from nemeses.membership import UNFINISHED
 from workloads.generators import time_limit
+from workloads.generators.timing import TimeLimit
 
 SETUP_PROCESS = 1_000_000_000
 """Process number of the client that sends setup requests. They are not recorded in the history."""
@@ -124,7 +125,7 @@ async def take(
         main = UntilWell(early, main)
     elif not spec.short_ns:  # the recorded operations of a short run continue after its time limit
         main = time_limit(int(spec.time_limit * SECOND), main)
-    await interpreter.run(Until(guard.over, main))
+    rest = cast("Until", await interpreter.run(Until(guard.over, main))).gen
     await cluster.receive(faults, None)
     gone = away(recorded_faults(ledger.faults))
     if spec.short_ns:  # its few final requests are not spent on spares
@@ -132,6 +133,8 @@ async def take(
     if routing is not None:
         routing.end(gone)
     await cluster.tend()
+    if isinstance(rest, TimeLimit) and not (gone or spec.operations or spec.drivers):
+        await retry_writes(planned, cluster, ledger, interpreter, Until(guard.over, rest.gen))
     await cluster.sleep_until(cluster.now() + int((settle_s if early else quiet_s)(planned) * SECOND))
     if spec.short_ns:
         await await_backlog(cast("Simulated", cluster), spec.short_ns)

@@ -1,16 +1,19 @@
 """Keeps a run from ending before failing requests have had the allowance to recover (docs/liveness.md).
 
-Nothing happens here unless requests failed after the last fault, and were not served again.
+Nothing happens here unless requests failed, and were not served again after the last fault.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
+from itertools import takewhile
 
-from checkers.history import Op
+import msgspec
+
+from checkers.history import NEMESIS, Op
 from checkers.liveness.outages import OVERDUE_MIN
 from checkers.liveness.quorums import CONTESTED, STEPS
-from checkers.liveness.streaks import Streaks, is_served
+from checkers.liveness.streaks import Streaks, is_served, only_reads
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.planning.subject import role_options
@@ -18,14 +21,52 @@ from harness.planning.timeouts import allowance_s
 from harness.running.client_threads import Interpreter
 from harness.running.self_checks.ledger import Ledger
 from harness.runtime import Runtime
-from workloads.generators import script
+from workloads.generators import Context, Emission, Gen, script, time_limit
 from workloads.invocation import Invocation
+
+
+class _UntilWritten(msgspec.Struct, frozen=True):
+    """A generator that yields the operations of ``gen`` until a write is served."""
+
+    reads: frozenset[str]
+    gen: Gen
+    is_over: bool = False
+
+    def op(self, ctx: Context) -> Emission:
+        answer = None if self.is_over else self.gen.op(ctx)
+        return None if answer is None else (answer[0], _UntilWritten(self.reads, answer[1]))
+
+    def update(self, ctx: Context, op: Op) -> Gen:
+        is_over = self.is_over or _is_written(op, self.reads)
+        return _UntilWritten(self.reads, self.gen.update(ctx, op), is_over)
+
+
+def _is_written(op: Op, reads: frozenset[str]) -> bool:
+    return is_served(op) and not only_reads(op, reads)
+
+
+async def retry_writes(
+    planned: Plan, runtime: Runtime, ledger: Ledger, interpreter: Interpreter, main: Gen
+) -> None:
+    """Resume the generator ``main`` if requests failed after the last write, and that was before the last fault.
+
+    The final requests only read, so a system that comes back read-only would otherwise pass.
+    """
+    reads = planned.workload.reads
+    if any(_is_written(op, reads) for op in ledger.since_last_fault):
+        return
+    since_written = takewhile(lambda op: not _is_written(op, reads), reversed(ledger.ops))
+    if all(op.process == NEMESIS or op.type == "invoke" or is_served(op) for op in since_written):
+        return
+    due = ledger.last_fault_ns + int(2 * (allowance_s(planned) + planned.spec.op_timeout) * SECOND)
+    if runtime.now() < due:
+        await interpreter.run(time_limit(due - runtime.now(), _UntilWritten(reads, main)))
 
 
 async def await_allowance(planned: Plan, runtime: Runtime, ledger: Ledger, gone: Collection[str]) -> None:
     """Delay the final requests until the allowance has passed, if the main phase ended in failures."""
     due = ledger.last_fault_ns + int(allowance_s(planned) * SECOND)
-    if runtime.now() < due and _unserved(planned, ledger, gone):
+    if runtime.now() < due and _unserved(planned, ledger, gone, narrow=False):
         await runtime.sleep_until(due)
 
 
@@ -46,7 +87,7 @@ async def repeat_failed_reads(
     while overdue < OVERDUE_MIN:
         reads = [
             op
-            for op in _unserved(planned, ledger, gone)
+            for op in _unserved(planned, ledger, gone, narrow=True)
             if op.index > final and op.f in planned.workload.reads
         ]
         if not reads:
@@ -64,8 +105,11 @@ async def repeat_failed_reads(
         await interpreter.run(script(again, runtime.now()))
 
 
-def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str]) -> list[Op]:
-    """Return an invocation for each node and key whose requests have been failing since they were last served."""
+def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str], *, narrow: bool) -> list[Op]:
+    """Return an invocation for each node and key whose requests have been failing since they were last served.
+
+    ``narrow``: also for a key that fails at one node only.
+    """
     ops = ledger.since_last_fault
     if all(op.type == "invoke" or is_served(op) for op in ops):
         return []
@@ -84,6 +128,7 @@ def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str]) -> list[Op]:
     latest = {
         (streak.kind, failure.node, streak.key): failure.op
         for streak in streaks.all()
+        if not streak.is_narrow or (narrow and None not in (streak.node, streak.key))
         for failure in streak.failures
         # A backup may reject everything, as long as another node serves.
         if streak.is_open

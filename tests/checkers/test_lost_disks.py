@@ -217,3 +217,24 @@ def test_a_run_whose_updates_were_mostly_excused_is_unknown() -> None:
     run = added(29_000)
     run.done(2, "add", 6)
     assert after_a_death(run, SetFull(), [1]).reason == MOSTLY_EXCUSED
+
+
+@pytest.mark.parametrize("is_wiped", [False, True])
+@pytest.mark.parametrize(
+    ("at_ms", "passed_ms", "found"),
+    [(28_100, 0, []), (27_900, 0, ["lost"]), (1000, 28_100, []), (1000, 27_900, ["lost"])],
+)
+def test_a_trace_does_not_excuse_a_node_that_passed_nothing_on(is_wiped, at_ms, passed_ms, found) -> None:
+    run = added(at_ms)
+    events = [("n2", "update", {"id": "n2:1", "f": "add"}, 0), ("n0", "learned", {"id": "n2:1"}, passed_ms)]
+    events.append(("n2", "update", {"id": "n2:2", "f": "add"}, at_ms))
+    if is_wiped:
+        run.nemesis("disk", {**LOSS, "targets": ["n2"]}, at_ms=30_000)
+        events.append(("n2", "disk_lost", {}, 30_000))
+    else:
+        run.permanent("kill", "n2", at_ms=30_000)
+    run.phase("final", at_ms=40_000)
+    run.done(0, "read", None, [1])
+    ordered = trace(*sorted(events, key=lambda event: event[-1]))
+    record = Record(run.ops, ordered, options={"eventual": True, "replication_s": 2})
+    assert types(SetFull().check(excused(record))) == found

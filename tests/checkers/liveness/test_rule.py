@@ -307,3 +307,65 @@ def test_a_delay_excuses_elections_only_around_it(healed_ms, found) -> None:
         events += [("n2", "role", {"role": "candidate", "term": 2 + n}, 3050 + 100 * n)]
     ops = taking("timely messages", "n2", 1000, healed_ms)
     assert types(run(Leadership(), ops, *events, patience_s=1)) == found
+
+
+def as_requests(outcome: Outcome, *requests: tuple[str, Any, Any], **options: Any) -> Result:
+    """Check a history whose writes to the key ``k`` are replaced by the (f, key, value) at ``requests[k]``."""
+    ops = history(outcome, (), NODES, keys=len(requests))
+    for op in ops:
+        if op.f == "write":
+            op.f, op.key, op.value = requests[op.key]
+    return run(Progress(), ops, **options)
+
+
+def first_fails(last: int, nodes: Sequence[str] = NODES, error: Any = REJECTED) -> Outcome:
+    return lambda node, key, ms: error if key == 0 and node in nodes and 1000 < ms < last else None
+
+
+@pytest.mark.parametrize(("nodes", "anomaly"), [(NODES, "quorum-unavailable"), (["n1"], "node-unavailable")])
+def test_other_writes_do_not_hide_an_operation_that_fails(nodes, anomaly) -> None:
+    requests = ("cas", 0, None), ("write", 0, None)
+    result = as_requests(first_fails(3000, nodes), *requests, leader="")
+    assert (types(result), result.anomalies[0].data["requests"]) == ([anomaly], "`cas` requests")
+    assert as_requests(first_fails(2000, nodes), *requests, leader="").verdict == "valid"
+
+
+@pytest.mark.parametrize(
+    ("other", "anomaly"), [(["r", 7, None], "quorum-unavailable"), (["append", 8, 1], "dead-key")]
+)
+def test_other_transactions_do_not_hide_those_that_fail(other, anomaly) -> None:
+    requests = ("txn", None, [["append", 7, 1]]), ("txn", None, [other])
+    assert types(as_requests(first_fails(3000), *requests)) == [anomaly]
+    assert as_requests(first_fails(2000), *requests).verdict == "valid"
+
+
+@pytest.mark.parametrize(("last", "found"), [(10_000, ["dead-key"]), (8000, [])])
+def test_a_key_that_one_node_never_reads_again_is_reported(last, found) -> None:
+    outcome = first_fails(last, ["n1"], TIMEOUT)
+    assert types(as_requests(outcome, ("read", 0, None), ("read", 1, None))) == found
+
+
+@pytest.mark.parametrize("code", [10, 12])
+def test_a_node_cannot_disown_an_operation_that_it_has_served(code: int) -> None:
+    error = [code, "what?"]
+    assert types(check(down(1000, nodes=["n1"], error=error), leader="")) == ["dead-node"]
+    assert check(down(0, nodes=["n1"], error=error), leader="").verdict == "valid"
+
+
+@pytest.mark.parametrize(("error", "verdict"), [("RuntimeError", "invalid"), ("timed out", "valid")])
+def test_only_a_timeout_can_be_impatient(error: str, verdict: str) -> None:
+    assert check(down(1000, nodes=["n1"], error=error), fault("kill", ["n2"], 500, 1200)).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("last", "counts", "found"), [(8000, [], ["node-unavailable"]), (5000, [], []), (8000, range(9), [])]
+)
+def test_readiness_that_flaps_does_not_excuse_for_long(last, counts, found) -> None:
+    flaps = [event for ms in range(1000, last, 800) for event in unready("n1", ms, ms + 10)]
+    assert types(check(down(1000, last, ["n1"]), (), *flaps, *counting(counts))) == found
+
+
+def test_a_permanent_fault_does_not_excuse_the_crash_of_another_node() -> None:
+    crash: Event = ("n1", "panic", {}, 3000)
+    assert types(check(down(3000), dies("n2"), crash)) == ["quorum-unavailable"]
+    assert check(down(3000), dies("n2"), crash, may_fail=0).verdict == "valid"

@@ -305,3 +305,15 @@ def test_nodes_without_a_final_read_are_excused_visibly(second: list[int], silen
         h.op(process, "info", "read", error=[0, "timed out"])
     result = h.judge(Convergence())
     assert (result.verdict, excused(result)) == (verdict, [(silent, 2 + silent)])
+
+
+@pytest.mark.parametrize(
+    ("others", "code", "verdict", "is_noted"),
+    [([1], 20, "invalid", False), ([], 20, "valid", False), ([1], 11, "valid", True)],
+)
+def test_a_missing_key_is_an_answer_and_a_rejection_is_noted(others, code, verdict, is_noted) -> None:
+    h = final((0, others), (2, others))
+    h.invoke(1, "read")
+    h.op(1, "fail", "read", None, error=[code, "no"])
+    result = h.judge(Convergence())
+    assert (result.verdict, "n1" in result.why) == (verdict, is_noted)

@@ -83,3 +83,14 @@ def test_a_leader_that_commits_slowly_has_a_quorum(committed_ms: int, found: boo
         ("n0", "members", {"index": 5, "voters": ["n0", "n1"]}, 3500),
     )
     assert ("removal-without-quorum" in types(result)) == found
+
+
+@pytest.mark.parametrize(("dropped_ms", "found"), [(3900, False), (4200, True)])
+def test_a_dead_learner_must_be_dropped(dropped_ms: int, found: bool) -> None:
+    voters = ["n0", "n1", "n2"]
+    events: list[Event] = [
+        ("n0", "members", {"index": 1, "voters": voters, "learners": ["n4"]}, 1010),
+        ("n4", "killed", {}, 1020),
+        ("n0", "members", {"index": 2, "voters": voters}, dropped_ms),
+    ]
+    assert types(down_until(5000, *events)) == ["voter-not-replaced"] * found

@@ -17,6 +17,8 @@ SECOND = 10**9
 class Config(Struct):
     starts_s: float = 0.0
     says: bool = False
+    reads: bool = False
+    """whether it serves reads while it starts"""
 
 
 class Unused(Message, frozen=True, tag="unused"):
@@ -42,7 +44,8 @@ class SlowStarter:
         if not isinstance(event, Request):
             return []
         if not self.is_ready and now.monotonic_ns < self.ready_ns:
-            return [Reply(event.client, event.msg_id, error(11, "starting"))]
+            is_served = self.config.reads and event.body["type"] == "read"
+            return [Reply(event.client, event.msg_id, error(20 if is_served else 11, "starting"))]
         said = [Trace("ready", {"ready": True})] * (self.config.says and not self.is_ready)
         self.is_ready = True
         return [*said, Reply(event.client, event.msg_id, error(20, "no such key"))]
@@ -63,7 +66,8 @@ SLOW = System(
     ("starts_s", "says", "found"),
     [
         (2.3, False, set()),
-        (12, False, {"no-progress-after-heal"}),
+        (12, False, {"quorum-unavailable"}),
+        (99, False, {"no-progress-after-heal"}),
         (12, True, set()),
         (99, True, {"never-ready"}),
     ],
@@ -84,6 +88,14 @@ def test_a_slow_start_after_the_last_fault(tmp_path, healed_ms, starts_s, says, 
     results = {result.checker: result for result in run.results}
     assert {a.type for result in run.results for a in result.anomalies} == found
     assert found or results["progress"].verdict == "valid"
+
+
+@pytest.mark.parametrize(("starts_s", "found"), [(2, set()), (99, {"quorum-unavailable"})])
+def test_writes_must_work_again_after_a_fault_that_ends_with_the_main_phase(tmp_path, starts_s, found):
+    kill = {"start_ms": 2000, "stop_ms": 4000, "family": "kill", "shape": "explicit", "target": ["n0"]}
+    options = {"config": {"starts_s": starts_s, "reads": True}}
+    run = splitbrain.run(SLOW, nodes=1, time_limit=4, rate=10, faults=[kill], options=options, store=tmp_path)
+    assert {a.type for result in run.results for a in result.anomalies} == found
 
 
 def test_gossip_says_when_its_initial_sync_is_over(tmp_path):

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from checkers import honest_trace
+from checkers.exemptions import exemptions
 from checkers.history import read
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
@@ -39,7 +40,9 @@ def test_what_looks_like_a_bad_network_raft_bears(tmp_path: Path, shape: str) ->
 
 
 def test_a_liar_is_no_witness(tmp_path: Path) -> None:
-    run(tmp_path, "byzantine:delay", liars=2)
+    outcome = run(tmp_path, "byzantine:delay", liars=2)
+    (invariants,) = (result for result in outcome.results if result.checker == "raft-invariants")
+    assert [(one.count, one.unit) for one in exemptions(invariants)] == [(2, "node trace")]
     names = honest_trace.liars(read(tmp_path / "history.jsonl"))
     assert len(names) == 2
     trace = TraceFile(tmp_path / "trace.jsonl")
