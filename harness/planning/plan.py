@@ -187,6 +187,10 @@ def _check_system(subject: Subject) -> None:
     asked = subject.workload_options
     spared = {request for request, less in subject.workload.spare.items() if less.items() <= asked.items()}
     missing = sorted(set(subject.workload.requests) - subject.sut.requests - spared)
+    if missing and subject.sut.is_application:
+        raise UsageError(
+            f"workload: {spec.workload!r} needs a client file; name it with --option 'compose={{client: FILE}}'"
+        )
     if missing and not subject.sut.requests:
         raise UsageError(f"system: {spec.system} has no class `Client`; define one, or pass --checks FILE.py")
     if missing:
