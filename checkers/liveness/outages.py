@@ -109,7 +109,7 @@ class Rule:
             quorum = None if failure.excuse else self._ready(owing, failure, first)
             if quorum is None and owing and not failure.excuse:
                 first -= CONTESTED * self._allowance
-                quorum = self._stuck(streak, failure, first) if first >= counted else None
+                quorum = self._flapping(streak, failure, first) if first >= counted else None
             if quorum is None:
                 if not streak.is_narrow and (failure.excuse or failure.sent - self._allowance >= counted):
                     why = self._excused[failure.op] = failure.excuse or (UNREADY if owing else ELECTING)
@@ -161,19 +161,22 @@ class Rule:
                 return ready
         return None
 
-    def _stuck(self, streak: Streak, failure: Failure, first: int) -> Quorum | None:
-        """Return a quorum whose nodes took turns to be unready since ``first``, or flapped, without catching up.
+    def _flapping(self, streak: Streak, failure: Failure, first: int) -> Quorum | None:
+        """Return a quorum that said it was ready for a request, and whose readiness had flapped since ``first``.
 
-        A node that stays unready throughout is left to ``never-ready``.
+        A node that catches up is excused, and one that stays unready is left to ``never-ready``.
         """
         health, last = self._health, failure.ended
         for quorum in self._owing(streak, failure, first):
-            spells = sum(len(health.unready.within(node, first, last)) for node in quorum.nodes)
+            ready = health.ready(quorum, failure.sent, failure.sent + 1)
+            if not (ready and (self._asks_all or failure.node in ready.nodes)):
+                continue
+            spells = max(len(health.unready.within(node, first, last)) for node in quorum.nodes)
             starts = range(first, failure.sent, self._allowance // 2)
             if spells > 1 and not any(
                 health.positions.catching_up(quorum.nodes, at, at + self._allowance) for at in starts
             ):
-                return quorum
+                return ready
         return None
 
     def _may_wait(self, quorum: Quorum, failure: Failure) -> bool:

@@ -365,6 +365,11 @@ def test_readiness_that_flaps_does_not_excuse_for_long(last, counts, found) -> N
     assert types(check(down(1000, last, ["n1"]), (), *flaps, *counting(counts))) == found
 
 
+def test_several_nodes_that_stay_unready_do_not_flap() -> None:
+    waiting = [event for node in NODES for event in unready(node, 1000)]
+    assert check(down(1000), (), *waiting).verdict == "unknown"
+
+
 def test_a_permanent_fault_does_not_excuse_the_crash_of_another_node() -> None:
     crash: Event = ("n1", "panic", {}, 3000)
     assert types(check(down(3000), dies("n2"), crash)) == ["quorum-unavailable"]
