@@ -71,14 +71,15 @@ def operations(
                 f"operations: sampling requires the simulator; set `env` to `sim` instead of `{spec.env}`"
             )
         sample = replace(spec, nemesis=[], faults=[], heal="all", time_limit=1.0, rate=3.0 * max_size)
-        recording = Recording(plan_of(sample), None)
+        planned = plan_of(sample)
+        recording = Recording(planned, None)
         recording.make(None)
     pool = [op for op in recording.history if op.type == "invoke" and isinstance(op.process, int)]
     one = st.tuples(
         st.integers(0, int(spec.time_limit * 1_000_000) - 1),
         st.integers(0, len(pool) - 1),
         st.integers(0, spec.clients() - 1),
-        st.sampled_from(spec.member_names()),
+        st.sampled_from([node for node in spec.member_names() if node in planned.served]),
     )
     return st.lists(one, min_size=1, max_size=max_size, unique_by=lambda drawn: drawn[1]).map(
         lambda drawn: [

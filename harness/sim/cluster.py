@@ -121,7 +121,8 @@ class SimCluster:
         self._nodes: dict[str, SimNode] = {}
         self._pace = Pace(limit(spec), self.world.trace)
         self._traps = Traps(self.world, self._start)
-        self._prompts = Prompts(self.world, system, self.nodes, self._request)
+        served = tuple(node for group in system.groups if group.serves for node in group.nodes)
+        self._prompts = Prompts(self.world, system, served or self.nodes, self._request)
         self.examples: dict[str, dict[str, Any]] = {}
         """type of request -> the first one that a client sent"""
         self._armed: list[Armed] = []

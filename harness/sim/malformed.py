@@ -37,7 +37,7 @@ WRONG: tuple[Any, ...] = (
 
 
 async def send_malformed(subject: Subject, cluster: SimCluster, count: int) -> None:
-    """Send ``count`` malformed requests, each to all nodes, and make the nodes read their logs again."""
+    """Send ``count`` malformed requests, each to all serving nodes, and make the nodes read their logs again."""
     system, draws = subject.system, subject.streams.stream("malformed")
     assert system is not None
     cluster.world.only = panics.KIND
@@ -48,7 +48,8 @@ async def send_malformed(subject: Subject, cluster: SimCluster, count: int) -> N
         if system.sign is not None:
             body = system.sign(subject.config, CLIENT, msg_id, body)
         with suppress(CallTimeoutError):
-            await cluster.ask_all(CLIENT, cluster.members, body, msg_id, patience_ns, lambda _, reply: reply)
+            asked = [node for node in cluster.members if node in subject.served]
+            await cluster.ask_all(CLIENT, asked, body, msg_id, patience_ns, lambda _, reply: reply)
     await cluster.sleep_until(cluster.now() + patience_ns)
     for node in cluster.nodes:
         if cluster.up(node):

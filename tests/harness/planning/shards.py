@@ -18,6 +18,7 @@ from splitbrain import (
     Start,
     System,
     builder,
+    error,
 )
 
 SHARDS = Group("shard", 3, serves=False)
@@ -58,6 +59,8 @@ class Node:
                     self.data.apply(record.body)
             case Request(client, msg_id, body):
                 assert self.id not in SHARDS.nodes
+                if type(body.get("key")) is not int or self.data.refuse(body):
+                    return [Reply(client, msg_id, error(12, "malformed request"))]
                 return [Send(owner(body), Ask(client, msg_id, body))]
             case Receive(gateway, Ask(client, msg_id, body)):
                 self.writes += 1

@@ -205,3 +205,9 @@ def test_a_pause_of_the_database_takes_effect_through_failed_requests(tmp_path):
     found = splitbrain.run(tmp_path / "app.py", workload="echo", faults=[pause], store=tmp_path, **timing)
     assert [result.coverage["bit"] for result in found.results if result.checker == "bite"] == [1]
     assert "failed meanwhile" in found.report.read_text()
+
+
+def test_malformed_requests_spare_the_groups_that_do_not_serve(tmp_path):
+    found = splitbrain.run(FILE, time_limit=0.3, rate=20, options={"malformed": 8}, store=tmp_path)
+    events = map(json.loads, (found.directory / "trace.jsonl").read_text().splitlines())
+    assert not [event for event in events if "AssertionError" in str(event["data"])]
