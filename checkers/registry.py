@@ -41,7 +41,7 @@ BUILT_IN: dict[str, str] = {
     "echo": "checkers.collections.echo:Echo",
     "elections": "checkers.liveness.elections:Elections",
     "fault-effect": "checkers.runs.fault_effect:FaultEffect",
-    "health": "checkers.liveness.health:Health",
+    "health": "checkers.liveness.health:ServiceHealth",
     "invariants": "checkers.replicas.invariants:Invariants",
     "leadership": "checkers.replicas.leadership:Leadership",
     "leases": "checkers.coordination.leases:Leases",

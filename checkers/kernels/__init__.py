@@ -22,8 +22,8 @@ so it also runs uncompiled, with the same results, only slower.
 | packing | Python objects to columns |
 | text, json_ops, edn_ops | JSON and EDN to columns |
 | slots, configurations, memo | shared parts of the searches |
-| pending, steps, moves, register_search_loop | the linearizability search for registers; each module builds on
-the one before | | parts | parts of a register's history that can be judged alone |
+| pending, steps, moves, register_search_loop | the linearizability search for registers; each builds on the last |
+| parts | parts of a register's history that can be checked alone |
 | zones | a linear-time check for registers with unique writes |
 | pieces, growth, witness | linearizability of string puts, appends and reads, with minimal counterexamples |
 | deadlines, lifo, smallest | locks and counters, stacks, and priority queues, without a search |

@@ -15,7 +15,7 @@ from checkers.result import Result
 from checkers.stepwise import Stepwise
 
 
-class Health(Stepwise):
+class ServiceHealth(Stepwise):
     name = "health"
     summary = "Is every service healthy again after the last fault?"
     guarantee = "Services recover from faults by themselves."

@@ -139,7 +139,7 @@ def test_a_read_of_an_unwritten_value_gets_a_hint(wrote, read, end):
 
 def test_what_a_key_is_called_says_nothing_of_values():
     (anomaly,) = check(history([("write", 1, None, 0, 1), ("read", None, 2, 2, 3)], key="2")).anomalies
-    assert anomaly.explanation.endswith("cas-register")
+    assert anomaly.explanation.endswith("model.")  # no hint about the type of the value follows
 
 
 def on_nodes(steps, nodes):
