@@ -153,7 +153,7 @@ class Rest(Stepwise):
         for idle, end in self._idle:
             due = max([idle, *(last for first, last in faults if first < end)]) + self._grace
             earlier = bisect_left(self._work, (end,))
-            if due < end:
+            if end - due >= SECOND:  # a shorter one cannot be checked, so nothing in it is excused
                 yield due, max(due, self._work[earlier - 1][1] if earlier else 0), end
 
     def _judge(self, node: str, first: _Usage, last: _Usage) -> None:

@@ -72,3 +72,13 @@ GROWS = [usage(10_000), usage(20_000, log=99_000)]
 def test_who_is_not_at_rest_is_not_judged(events: list[Event], ops: list[Op]) -> None:
     result = judge(Rest(), *BEGIN, *events, ops=ops)
     assert (result.verdict, result.why.partition(":")[0]) == ("valid", "not checked")
+
+
+@pytest.mark.parametrize(("gap_ms", "verdict"), [(500, "valid"), (5000, "unknown")])
+def test_replication_is_excused_only_in_gaps_that_could_be_checked(gap_ms: int, verdict: str) -> None:
+    h = History()
+    for at_ms in range(0, 10_001, gap_ms):
+        h.done(0, "write", 1, at_ms=at_ms)
+    work: list[Event] = [("n0", "apply", {}, at_ms) for at_ms in range(0, 10_001, 500)]
+    result = judge(Rest(), *BEGIN, *work, ops=h.ops, settle_s=0)
+    assert (result.verdict, "excused" in result.coverage) == (verdict, verdict == "unknown")
