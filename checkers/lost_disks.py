@@ -10,7 +10,8 @@ A node that lost its disk restarts empty under its old name. In the rewritten hi
 
 The trace events ``update`` and ``learned`` show which node stored which update (docs/formats.md). Without a trace the
 history is left unchanged. An overwritten update is not sent to an empty node, so it counts as lost once all nodes
-that stored it have lost their disks, however far apart in time.
+that stored it have lost their disks, however far apart in time. But a register's write is not lost if a write that
+replaced it survives.
 
 In an eventually consistent system (option ``eventual``), an update is also gone if only nodes hold it that permanent
 faults keep away. If the trace does not show who holds what, that may be true of an update that such a node accepted,
@@ -20,6 +21,7 @@ trace shows that no other node has an add, it is not excused if its node passed 
 
 from __future__ import annotations
 
+from bisect import bisect_right, insort
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
@@ -44,6 +46,8 @@ EXCUSES = WIPED, STRANDED = "lost with a wiped disk", "possibly stored only on a
 FOREVER = 1 << 62
 ADDS = frozenset({"add", "broadcast"})
 WRITES = ADDS | {"write"}
+OVERWRITES = frozenset({"write", "assign"})
+"""the ``f`` of traced updates that replace all values of their key that their node has"""
 NOT_ABOUT_DATA = frozenset({"availability", "bite", "progress", "stats", "well-formed"})
 
 
@@ -72,6 +76,8 @@ class _UpdateTracker:
         self._holders: dict[str, list[_Holder]] = {}
         self._removed: dict[str, bytes] = {}
         """id of an update that removed an element -> the element"""
+        self._written: dict[str, bytes] = {}
+        """id of a register's write -> its key, in the order of the trace"""
         self._earlier: list[tuple[list[_Holder], bytes | None]] = []
         """updates whose ids were used again, as ``gone`` returns them"""
 
@@ -82,6 +88,9 @@ class _UpdateTracker:
                 if event.kind == "update" and name in self._holders:
                     # A crash before the sync frees an id. Losing the disk later does not excuse its first use.
                     self._earlier.append((self._holders.pop(name), self._removed.pop(name, None)))
+                    self._written.pop(name, None)
+                if event.data.get("f") in OVERWRITES:
+                    self._written[name] = canonical(event.data.get("key"))
                 if event.data.get("f") == "remove":
                     self._removed[name] = _element(event.data.get("key"), event.data.get("value"))
                 holder = _Holder(event.node, event.time, adds=event.data.get("f") in ADDS)
@@ -126,17 +135,34 @@ class _UpdateTracker:
         """The nodes that stay away, if the trace does not show which updates they passed on."""
         return frozenset() if self._holders else self.away
 
+    def _surviving_writes(self) -> set[str]:
+        """Return the writes that a node still stores, or that were replaced by a surviving write."""
+        found = set()
+        accepted: dict[tuple[str, bytes], list[int]] = {}  # (node, key) -> when it accepted surviving writes
+        for name, key in reversed(self._written.items()):
+            holders = self._holders[name]
+            if any(h.until is None or self._replaces(h, accepted.get((h.node, key), ())) for h in holders):
+                found.add(name)
+                insort(accepted.setdefault((holders[0].node, key), []), holders[0].since)
+        return found
+
+    def _replaces(self, holder: _Holder, writes: Sequence[int]) -> bool:
+        """Return whether a node certainly had its copy at one of the times in ``writes``, which are sorted."""
+        if holder.unsynced_at is not None or (holder.node, holder.since) in self._crashes:
+            return False
+        return bisect_right(writes, holder.since) < bisect_right(writes, (holder.until or FOREVER) - 1)
+
     def gone(self, time: _TimeToReplicate) -> list[tuple[list[_Holder], bytes | None]]:
         """Return the updates that no node stores any more, except adds that their node kept to itself for too long.
 
         Each is a pair: the nodes that once stored it (its origin first), and the element it removed, if it is a
         remove.
         """
-        latest = [(holders, self._removed.get(name)) for name, holders in self._holders.items()]
+        latest = {name: (holders, self._removed.get(name)) for name, holders in self._holders.items()}
         passed: dict[
             tuple[str, int | None], int
         ] = {}  # (node, end of its disk) -> when it last passed something on
-        for (origin, *others), _ in latest:
+        for (origin, *others), _ in latest.values():
             if others:
                 disk = origin.node, origin.until
                 passed[disk] = max(passed.get(disk, 0), others[0].since)
@@ -145,9 +171,11 @@ class _UpdateTracker:
             since = max(origin.since, passed.get((origin.node, origin.until), 0))
             return origin.adds and not others and since < time.last_chance(origin.node, origin.until or 0)
 
+        surviving = self._surviving_writes()
+        candidates = [update for name, update in latest.items() if name not in surviving]
         return [
             (holders, element)
-            for holders, element in (*self._earlier, *latest)
+            for holders, element in (*self._earlier, *candidates)
             if all(holder.until is not None for holder in holders) and not is_withheld(*holders)
         ]
 

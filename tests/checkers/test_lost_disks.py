@@ -80,6 +80,33 @@ def test_a_member_that_lost_its_disk_has_new_clients() -> None:
     assert types(Sessions().check(excused(Record(run.ops, events)))) == []
 
 
+@pytest.mark.parametrize(
+    ("first", "second", "heard_ms", "count"),
+    [
+        ({}, {}, 6, 0),
+        ({}, {}, 12, 1),  # the writes were concurrent, so the first may have won
+        ({}, {"key": "y"}, 6, 1),
+        ({"f": "assign"}, {"f": "assign"}, 6, 0),
+        ({"f": "count"}, {"f": "count"}, 6, 1),
+    ],
+)
+def test_a_write_is_not_lost_if_its_replacement_survives(first, second, heard_ms, count) -> None:
+    run = History()
+    run.done(0, "write", 1, key="x", at_ms=5)
+    run.done(1, "write", 2, key=second.get("key", "x"), at_ms=10)
+    run.nemesis("disk", {**LOSS, "targets": ["n0", "n1"]}, at_ms=20)
+    events = [
+        ("n0", "update", {"id": "n0:1", "f": "write", "key": "x", **first}, 5),
+        ("n1", "learned", {"id": "n0:1"}, heard_ms),
+        ("n1", "update", {"id": "n1:1", "f": "write", "key": "x", **second}, 10),
+        ("n2", "learned", {"id": "n1:1"}, 15),
+        ("n0", "disk_lost", {}, 20),
+        ("n1", "disk_lost", {}, 20),
+    ]
+    record = excused(Record(run.ops, trace(*sorted(events, key=lambda event: event[-1]))))
+    assert sum(one.count for one in record.excused) == count
+
+
 def test_a_record_without_lost_disks_stays_as_it_is() -> None:
     run = History()
     run.done(0, "add", 1)
