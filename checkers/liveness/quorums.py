@@ -141,9 +141,12 @@ class Health:
         elif kind == "members":
             self.voters.observe(event)
         elif kind == "started" or kind in ENDS:
-            for spans in (self.lives, self._tenures, self.unready):
+            # A program is probed as soon as it runs, so it may say that it is not ready before it has started.
+            if kind in ENDS or self.lives.within(node, time, NEVER):
+                self.unready.set(node, time, on=False)
+                self._parts.pop(node, None)
+            for spans in (self.lives, self._tenures):
                 spans.set(node, time, on=False)
-            self._parts.pop(node, None)
             self._duties.set(node, time, on=kind in ("started", "panic"))
             if kind == "started":
                 self.lives.set(node, time, on=True)

@@ -24,7 +24,7 @@ from checkers.faults import MAIN, phase_position
 from checkers.formatting import listing, seconds
 from checkers.history import Op
 from checkers.honest_trace import LYING
-from checkers.liveness.positions import SCALES, Stall
+from checkers.liveness.positions import NEVER, SCALES, Stall
 from checkers.liveness.quorums import CONTESTED, KINDS, STEPS, Health, allowance_ns
 from checkers.liveness.startup import OUTSIDE
 from checkers.liveness.timeline import Timeline
@@ -86,6 +86,8 @@ class CatchUp(Stepwise):
             self._health.observe(event)
             if kind in ("started", "ready") and "progress" not in event.data:
                 self._reports[node, event.time] = event.index
+            if kind == "started" and self._health.unready.within(node, event.time, NEVER):
+                self._silent.discard(node)  # it has said that it is not ready, which need not be repeated
 
     def violated(self) -> bool:
         """Return False: no violation is certain before the run ends, because faults may be recorded with a delay."""

@@ -230,6 +230,27 @@ def test_a_group_may_tolerate_the_loss_of_all_its_nodes() -> None:
     assert check(down(1000, 6000), fault("kill", ["n0"]), groups=groups, leader="").verdict == "valid"
 
 
+def restarts_unready(node: str, ready_ms: int) -> list[Event]:
+    """Return the events of a program that is killed at 1 s, and is probed before it listens on its port again."""
+    return [(node, "killed", {}, 1000), *unready(node, 1400, ready_ms), (node, "started", {}, 1500)]
+
+
+@pytest.mark.parametrize(("served_ms", "found"), [(4200, []), (6000, ["quorum-unavailable"])])
+def test_a_database_may_be_unready_from_before_its_start(served_ms, found) -> None:
+    groups = {
+        "api": {"nodes": ["n0"], "may_fail": 0},
+        "db": {"nodes": ["n1"], "may_fail": 0, "serves": False},
+    }
+    ops = history(down(1000, served_ms, error=REJECTED), fault("kill", ["n1"], 1000, 1500), ["n0"])
+    assert types(run(Progress(), ops, *restarts_unready("n1", 4000), groups=groups)) == found
+
+
+@pytest.mark.parametrize(("ready_ms", "found"), [(4000, []), (20_000, ["never-ready"])])
+def test_a_node_that_starts_unready_may_not_stay_so(ready_ms, found) -> None:
+    ops = history(down(0, 0), fault("kill", ["n1"], 1000, 1500), ["n0"], keys=1)
+    assert types(run(CatchUp(), ops, *restarts_unready("n1", ready_ms), settle_s=1)) == found
+
+
 def test_backups_that_reject_the_last_requests_are_no_outage() -> None:
     ops = history(down(0, nodes=["n1", "n2"], error=REJECTED), (), NODES)
     ops = [op for op in ops if op.node != "n0" or op.time < 9000 * MS]
