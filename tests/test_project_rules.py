@@ -230,7 +230,6 @@ def test_modules_say_what_may_live_in_them() -> None:
 
 
 PHRASE = re.compile(r"(?:(?<![\w=-])[A-Za-z][a-z']*[,:;.]? ){4}[A-Za-z][a-z']*")
-STILL_QUOTING = ("tests/checkers/liveness", "tests/checkers/replicas/test_catch_up.py")
 
 
 def expectations(node: ast.AST) -> list[ast.expr]:
@@ -258,8 +257,7 @@ def phrases(source: str) -> list[int]:
 
 def test_no_test_depends_on_the_wording_of_a_message() -> None:
     """Assert fields, or the words that matter (tests/text.py). Mark input and stable formats with ``# data``."""
-    checked = [path for path in sources("tests") if not inside(path, STILL_QUOTING)]
-    assert [f"{path}:{line}" for path in checked for line in phrases(path.read_text())] == []
+    assert [f"{path}:{line}" for path in sources("tests") for line in phrases(path.read_text())] == []
 
 
 @pytest.mark.parametrize(

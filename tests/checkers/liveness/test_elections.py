@@ -10,6 +10,7 @@ from checkers.history import Op
 from checkers.liveness.elections import Elections
 from tests.checkers.histories import History, types
 from tests.checkers.traces import Event, judge
+from tests.text import mentions
 
 
 def role(node: str, what: str, term: int, at_ms: int) -> Event:
@@ -76,7 +77,7 @@ def test_no_leader_at_the_end(kind: str) -> None:
     events: list[Event] = [lead("n0", 1, 10), ("n0", kind, data, 7000)]
     (anomaly,) = judge(Elections(), *events, ops=ops()).anomalies
     assert anomaly.type == "no-leader"
-    assert "The last leader was lost at 7.000000 s" in anomaly.explanation
+    assert mentions(anomaly.explanation, "lost at 7.000000 s")
     assert types(judge(Elections(), *events, ops=ops(end=8500))) == []  # not for long enough
     assert types(judge(Elections(), *events, lead("n1", 3, 7500), ops=ops())) == []
     assert types(judge(Elections(), *events, ops=ops((6900, None)))) == []  # a fault is in force

@@ -13,6 +13,7 @@ from checkers.liveness.quorums import allowance_s
 from checkers.result import Result
 from tests.checkers.histories import types
 from tests.checkers.traces import MS, Event, judge
+from tests.text import mentions
 
 NODES = ("n0", "n1", "n2")
 OPTIONS = {"nodes": NODES, "may_fail": 1, "allowance_s": 1, "half_connected": True, "simulated": True}
@@ -316,6 +317,5 @@ def test_an_excused_rejection_still_shows_that_a_node_is_alive() -> None:
 
 def test_the_explanation_says_when_the_grace_period_ended() -> None:
     (outage,) = check(failing(fs="write")).anomalies
-    assert (
-        "since at least 1.010000 s. The grace period of 1.000000 s ended at 2.010000 s" in outage.explanation
-    )
+    assert (outage.data["healthy_since_ns"], outage.data["allowance_ns"]) == (1010 * MS, 1000 * MS)
+    assert mentions(outage.explanation, "1.010000 s", "1.000000 s", "ended at 2.010000 s")

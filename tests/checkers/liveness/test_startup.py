@@ -11,6 +11,7 @@ from checkers.liveness.startup import Startup
 from checkers.record import TraceEvent
 from tests.checkers.histories import History, types
 from tests.checkers.traces import Event, judge
+from tests.text import mentions
 
 NODES = ["n0", "n1"]
 
@@ -83,9 +84,7 @@ def test_panics() -> None:
     never_up = [panic("n0", 10 * i) for i in range(3)]  # a log that cannot even be read
     (anomaly,) = judge(Startup(), *never_up).anomalies
     assert (anomaly.type, anomaly.trace_indexes) == ("panic-loop", [0, 1, 2])
-    assert anomaly.explanation.endswith(
-        "without making progress, most recently at 0.020000 s: the log is torn"
-    )
+    assert mentions(anomaly.explanation, "0.020000 s", "the log is torn")
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,11 @@ from typing import Any
 import pytest
 
 from checkers.replicas.catch_up import CatchUp
+from checkers.result import NOT_CHECKED
 from tests.checkers.histories import types
 from tests.checkers.replicas.test_membership import ops
 from tests.checkers.traces import Event, judge
+from tests.text import mentions
 
 STARTED: list[Event] = [(node, "started", {}, 0) for node in ("n0", "n1", "n2")]
 CUT = ops(("partition", ["n2"], 1000, 20_000))
@@ -30,10 +32,7 @@ def found(*events: Event, **options: Any) -> list[str]:
 
 def test_who_stands_behind_the_others_is_named() -> None:
     result = judge(CatchUp(), *STARTED, at("n2", 54, 900), *AHEAD, ops=CUT)
-    assert result.why == (
-        "n2 had applied up to 54, while n0 had reached 900. n2 made no progress from 20.000000 s to the end "
-        "(60.000000 s), although no fault was active"
-    )
+    assert mentions(result.why, "n2", "54", "n0", "900", "20.000000 s", "60.000000 s", "no fault")
     assert result.anomalies[0].data == {
         "member": "n2",
         "kind": "apply",
@@ -92,10 +91,8 @@ def test_a_gossiping_member_has_as_many_updates_as_the_others() -> None:
 
 def test_a_run_that_ends_soon_is_not_judged() -> None:
     result = judge(CatchUp(), *STARTED, at("n2", 54, 900), *AHEAD, ops=ops(("pause", ["n2"], 1000, 55_000)))
-    assert (result.verdict, result.why) == (
-        "valid",
-        "not checked: the history ends less than 10.000000 s after the last fault",
-    )
+    assert (result.verdict, result.reason) == ("valid", NOT_CHECKED)
+    assert mentions(result.why, "10.000000 s", "last fault")
 
 
 def test_what_was_lost_with_a_disk_is_nothing_to_catch_up_with() -> None:
