@@ -14,7 +14,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from nemeses import lose_reply
-from nemeses.family import PAIR, Family, Series, Shape, Slot
+from nemeses.family import MESSAGES, PAIR, Family, Series, Shape, Slot
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
 from nemeses.registry import UnknownNameError, parse
@@ -121,6 +121,8 @@ def _series(aimed: Aim, series: Series, family: str, shape: Shape, slot: Slot) -
         if isinstance(fault.target, str):
             order = stream.shuffle(aimed.nodes)
             is_whole = aimed.shape is None and len(order) > 1 and set(aimed.others).isdisjoint(order)
+            if MESSAGES in aimed.family.takes and len(order) == len(slot.nodes):
+                is_whole = False  # no node would be left on the other side
             way = "all" if is_whole and not stream.below(3) else fault.target
             chosen = WAYS.get(way, WAYS["one"])(order, order[0], max(1, (len(order) - 1) // 2))
             if way != fault.target and not fault.parameters and aimed.family.shape(EXPLICIT):

@@ -102,6 +102,10 @@ def minority(n: int) -> int:
     return (n - 1) // 2
 
 
+def constant(value: Any) -> Callable[..., Any]:
+    return lambda *_: value
+
+
 def nobody(n: int) -> int:
     """Return 0: no Byzantine nodes are tolerated. The default of ``System.may_lie``."""
     del n
@@ -306,6 +310,15 @@ class System(msgspec.Struct, frozen=True):
 
     def __post_init__(self) -> None:
         alias_fields(self, tolerates="bears", checker_options="judging", defaults="usual")
+        for name in (
+            "may_fail",
+            "may_lie",
+            "answers",
+            "recovery_s",
+            "lease_s",
+        ):  # a number stands for a constant
+            if type(value := getattr(self, name)) in (int, float):
+                msgspec.structs.force_setattr(self, name, constant(value))
 
     def core(
         self,

@@ -355,11 +355,14 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
             _, _, what = str(e).removeprefix(": ").partition(": ")
             got = "" if what.startswith("unknown") else f", got {value!r}"
             raise UsageError(f"{command}: {FLAGS[field]}: {what or e}{got}") from e
+    from harness.planning import long_fault  # noqa: PLC0415
     from harness.planning.functions import with_functions  # noqa: PLC0415
     from harness.planning.system_registry import under_test, with_groups  # noqa: PLC0415 (imports every system)
 
     spec = decode(fields, RunSpec, command, known)
     sut = under_test(spec)
+    if "time_limit" not in fields and spec.nemesis and long_fault.dispensable(sut):
+        spec.time_limit = long_fault.TIME_LIMIT_S
     return with_functions(with_groups(spec, fields, sut), fields, sut)
 
 

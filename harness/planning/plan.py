@@ -12,6 +12,7 @@ from checkers import registry as checkers
 from harness.errors import UsageError, nearest
 from harness.planning.environment import Environment, environment_of
 from harness.planning.functions import check_functions, with_functions, without_requests, workload_for
+from harness.planning.long_fault import long_fault
 from harness.planning.options import check_options
 from harness.planning.promises import check_workload
 from harness.planning.random_streams import Streams
@@ -21,7 +22,7 @@ from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from nemeses import lose_reply
 from nemeses import registry as nemeses
-from nemeses.aiming import aim, with_nodes
+from nemeses.aiming import Aim, aim, needs_leader, with_nodes
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
 from nemeses.permanent import permanent_faults
@@ -147,7 +148,8 @@ def _check_groups(planned: Plan) -> None:
     """Raise UsageError for a declaration about groups that would have no effect."""
     spec, sut = planned.spec, planned.sut
     if sut.needs is not None and not (callable(sut.needs) and sut.groups):
-        raise UsageError(f"system: {spec.system}: needs: expected a function needs(request), beside `groups`")
+        why = "expected a function needs(request)" if sut.groups else "it has no effect without `groups`"
+        raise UsageError(f"system: {spec.system}: needs: {why}")
     if sut.groups and (sut.helpers or sut.membership is not None or spec.spares):
         raise UsageError(
             f"system: {spec.system}: groups cannot be combined with `helpers`, `membership` or spares"
@@ -237,10 +239,14 @@ def _check_nemesis(planned: Plan) -> None:
     able = planned.environment.faults(planned)
     for name in planned.spec.nemesis:
         try:
-            found = aim(name, planned.places).family
+            found, shape, *_ = aim(name, planned.places)
         except ValueError as e:
             raise UsageError(f"nemesis: {e}") from e
         family = found.name
+        if shape is not None and needs_leader(shape) and planned.sut.groups and not planned.sut.has_leader:
+            raise UsageError(
+                f"nemesis: {name} needs a leader, but {planned.spec.system} reports none; name a group"
+            )
         if found.visits and planned.adapter is None:
             raise UsageError(
                 f"nemesis: {name} sends client requests to the nodes, but {planned.spec.system} has no "
@@ -268,6 +274,10 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
     limit_ms = int(spec.time_limit * 1000)
     if spec.heal == "quorum":
         limit_ms = limit_ms * FAULTY_PERCENT // 100
+    wanted = [aim(name, places) for name in nemesis]
+    last = long_fault(subject, wanted, streams.stream("long-fault")) if sut.groups else None
+    if last is not None:
+        limit_ms = last.start_ms * 9 // 10  # the nodes of earlier faults must be back
     draw = partial(
         plan,
         nemesis,
@@ -286,23 +296,30 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         take_turns=sut.is_application,
     )
     # Faults of one family can crowd out all those of another, and the run would then be unknown for certain.
-    schedule, wanted = draw(), [aim(name, places) for name in nemesis]
+    schedule = draw()
     drawn = chain([schedule], (draw() for _ in range(REDRAWS)))
     schedule = next((one for one in drawn if all(any(map(a.covers, one.faults)) for a in wanted)), schedule)
+    if last is not None:
+        schedule = Schedule(faults=[*schedule.faults, last])
     if spec.heal == "quorum":
         lying = liars if any(a.family.liars for a in wanted) else 0
-        faults = [*schedule.faults, *_permanent(subject, streams, lying, limit_ms)]
+        faults = [*schedule.faults, *_permanent(subject, streams, lying, limit_ms, wanted)]
         schedule = Schedule(faults=sorted(faults, key=lambda fault: fault.start_ms))
     return nemesis, schedule
 
 
-def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int) -> list[Fault]:
+def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int, aims: list[Aim]) -> list[Fault]:
     """Plan the permanent faults of ``heal: quorum``. Byzantine nodes count among those that may fail."""
     spec, stream = planned.spec, streams.stream("permanent")
     members = [node for node in spec.member_names() if node in planned.served]
     may_fail = planned.may_fail(len(members))
     if groups := planned.sut.groups:
-        members = [node for group in groups for node in stream.shuffle(group.nodes)[: group.may_fail]]
+        named = {node for one in aims for node in one.nodes}
+        orders = [sorted(stream.shuffle(group.nodes), key=lambda node: node not in named) for group in groups]
+        members = [
+            node for group, order in zip(groups, orders, strict=True) for node in order[: group.may_fail]
+        ]
+        members = [node for node in members if node in named] or members
         if not members:
             raise UsageError(
                 f"`heal: quorum` leaves some nodes down, but no group of {spec.system} tolerates a failure; state "

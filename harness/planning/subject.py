@@ -108,7 +108,9 @@ class Subject(msgspec.Struct, kw_only=True):
             given = self.sut.needs(request)
             names = None if given is None else (given,) if isinstance(given, str) else tuple(given)
         except Exception as e:
-            raise UserCodeError(one_line(f"system {self.sut.name}: {blame(f'needs {request!r}', e)}")) from e
+            raise UserCodeError(
+                one_line(f"system {self.sut.name}: {blame('needs', e)}, for the request {request!r}")
+            ) from e
         places = self.places
         for name in names or ():
             if not isinstance(name, str) or name not in places:

@@ -12,7 +12,7 @@ from msgspec.structs import asdict, replace
 
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.port import Adapter, groups_of
-from nodes.description import Roles, System, minority
+from nodes.description import Roles, System, constant, minority
 from nodes.promises import Group, Promises, check_groups
 from workloads import drivers
 
@@ -99,7 +99,7 @@ def of_protocol(system: System) -> SystemUnderTest:
 
 def of_adapter(adapter: Adapter) -> SystemUnderTest:
     """Describe a third-party system, given by an adapter or a client file."""
-    recovery_s = adapter.recovery_s
+    recovery_s, may_fail = adapter.recovery_s, adapter.may_fail
     groups, promises = groups_of(adapter), adapter.promises
     stated = {"may_fail": groups or adapter.may_fail, "recovery_s": recovery_s, "restart": recovery_s}
     return of_program(
@@ -109,11 +109,11 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
         requests=frozenset(adapter.requests),
         tolerates=frozenset(adapter.bears or _fault_names(adapter.tolerates)),
         membership=adapter.membership,
-        **_of_groups(groups, adapter.may_fail or minority),
+        **_of_groups(groups, constant(may_fail) if isinstance(may_fail, int) else may_fail or minority),
         needs=adapter.needs if groups else None,
         promises=promises if isinstance(promises, Promises) else Promises(),
         has_leader=adapter.reports_leader(),
-        recovery_s=None if recovery_s is None else lambda _config: recovery_s,
+        recovery_s=None if recovery_s is None else constant(recovery_s),
         stated=frozenset(name for name, value in stated.items() if value is not None),
         helpers=adapter.helpers,
         max_clusters=adapter.max_clusters,

@@ -109,8 +109,7 @@ class ClientFileAdapter(Adapter):
         self.promises = namespace.get("promises", Promises())
         self.tolerates = frozenset(namespace.get("tolerates", ()))
         self.recovery_s = namespace.get("recovery_s", self.recovery_s)
-        may_fail = namespace.get("may_fail")
-        self.may_fail = (lambda _n: may_fail) if isinstance(may_fail, int) else may_fail
+        self.may_fail = namespace.get("may_fail", type(self).may_fail)
         if self.needs is not None and not self.groups:
             raise ValueError("needs: it has no effect without `groups`")
 

@@ -1,6 +1,7 @@
 """Named groups of nodes, and faults that are aimed at them."""
 
 import json
+from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
@@ -21,6 +22,12 @@ FILE, SHARDS = shards.__file__, set(shards.SHARDS.nodes)
 def faults(*nemesis, system=FILE, seeds=8, **fields):
     specs = (RunSpec(system=system, nemesis=list(nemesis), seed=seed, **fields) for seed in range(seeds))
     return [fault for spec in specs for fault in make_plan(spec).schedule.faults]
+
+
+def changed(directory, old, new):
+    path = directory / "changed.py"
+    path.write_text(Path(FILE).read_text().replace(old, new))
+    return str(path)
 
 
 def test_a_run_uses_the_names_and_asks_only_the_groups_that_serve(tmp_path):
@@ -114,7 +121,8 @@ def test_permanent_faults_stay_within_what_each_group_tolerates(tmp_path):
         ({}, {"nemesis": ["kill:minorty"]}, "kill:minority"),
         ({}, {"nemesis": ["kill:shard/coordinator"]}, "partition:A/B"),
         ({}, {"nemesis": ["partition:shard0/shard0"]}, "itself"),
-        ({}, {"nemesis": ["kill:leader:shard"]}, "aimed"),
+        ({}, {"nemesis": ["kill:random:shard"]}, "aimed"),
+        ({}, {"nemesis": ["kill:leader"]}, "leader"),
         ({}, {"nodes": 5}, "3 shard"),
         ({}, {"heal": "quorum"}, "may_fail"),
         ({"groups": ["shard"]}, {}, "splitbrain.Group"),
@@ -211,3 +219,28 @@ def test_malformed_requests_spare_the_groups_that_do_not_serve(tmp_path):
     found = splitbrain.run(FILE, time_limit=0.3, rate=20, options={"malformed": 8}, store=tmp_path)
     events = map(json.loads, (found.directory / "trace.jsonl").read_text().splitlines())
     assert not [event for event in events if "AssertionError" in str(event["data"])]
+
+
+@pytest.mark.parametrize(
+    ("needed", "verdict"), [("owner", "valid"), ('lambda _request: "coordinator"', "invalid")]
+)
+def test_a_default_run_tests_whether_the_healthy_part_keeps_serving(tmp_path, needed, verdict):
+    """If requests need only the coordinator, they must be served while a shard is down."""
+    system = changed(tmp_path, "needs=owner", f"needs={needed}")
+    found = splitbrain.run(system, nemesis=["kill:shard0"], rate=15, store=tmp_path)
+    assert [result.verdict for result in found.results if result.checker == "progress"] == [verdict]
+
+
+def test_a_partition_of_the_only_group_leaves_two_sides(tmp_path):
+    system = changed(tmp_path, '(Group("coordinator"), SHARDS)', '(Group("shard", 3),)')
+    assert {len(fault.target) for fault in faults("partition:shard", system=system)} == {1}
+
+
+def test_permanent_faults_prefer_the_named_nodes(tmp_path):
+    system = changed(tmp_path, "serves=False", "serves=False, may_fail=1")
+    assert {fault.target for fault in faults("kill:shard1", system=system, heal="quorum")} == {("shard1",)}
+
+
+def test_a_number_stands_for_a_constant_function():
+    system = replace(shards.SYSTEM, may_fail=2, recovery_s=0.5)
+    assert (system.may_fail(5), system.recovery_s({})) == (2, 0.5)
