@@ -15,10 +15,11 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from harness.errors import UsageError
 from harness.live.compose import agent
 from harness.live.third_party import sdk_output
 from harness.systems.compose import safety
-from harness.systems.compose.project import Project, replicas
+from harness.systems.compose.project import Project, host_path, replicas
 
 OF_POD = ("hostname", "domainname", "dns", "dns_search", "dns_opt", "extra_hosts", "mac_address")
 """keys that belong to the owner of a network namespace"""
@@ -28,6 +29,7 @@ DROPPED = (
     "links",
     "external_links",
     "container_name",
+    "label_file",
     "profiles",
     "logging",
     "develop",
@@ -64,11 +66,20 @@ class Private(NamedTuple):
 
 
 def replicas_of(project: Project, nodes: Mapping[str, Sequence[str]]) -> list[Replica]:
-    """List all containers. ``nodes`` has the node names of each service, except the one-shot services."""
+    """List all containers. ``nodes`` has the node names of each service, except the one-shot services.
+
+    Raises UsageError if a service has the name that the copy needs for a replica or a pod.
+    """
     found = []
     for service, definition in project.services.items():
         names = [service, *(f"{service}--{number + 1}" for number in range(1, replicas(definition)))]
         found += [Replica(service, *pair) for pair in zip(nodes.get(service, names), names, strict=True)]
+    for replica in found:
+        for name in {replica.name, pod_of(replica.name)} & project.services.keys() - {replica.service}:
+            raise UsageError(
+                f"system: {project.files[0].name}: the name {name!r} is needed for a container of "
+                f"{replica.service}; rename that service"
+            )
     return found
 
 
@@ -120,7 +131,7 @@ def _volume(project: Project, name: str, volume: dict[str, Any], run: Private) -
     """Keep an outside volume only if it is read-only or allowed for all who mount it. Others are new and empty."""
     is_outside = safety.is_outside(volume)
     is_kept = is_outside and all(
-        mount.get("read_only") or project.settings.allows(safety.EXTERNAL_VOLUMES, user)
+        project.settings.allows(safety.EXTERNAL_VOLUMES, user) or safety.is_only_read(mount, volume)
         for user, service in project.services.items()
         for mount in service.get("volumes", ())
         if mount.get("source") == name
@@ -138,9 +149,11 @@ def _pod(project: Project, replica: Replica, service: dict[str, Any], run: Priva
     linked = (link.partition(":") for other in project.services.values() for link in other.get("links", ()))
     names = [
         *(replica.service, replica.node, service.get("container_name"), pod.get("hostname")),
-        f"{project.model['name']}-{replica.service}-{replica.name.partition('--')[2] or 1}",
+        f"{project.model['name']}-{replica.service}-{replica.name.removeprefix(replica.service)[2:] or 1}",
         *(alias for target, _, alias in linked if target == replica.service),
     ]
+    for key in [key for key in sysctls if key.endswith(".disable_ipv6")]:
+        del sysctls[key]  # the outbound filter is for IPv4, so the interfaces must stay without IPv6
     networks = {name: at or {} for name, at in (service.pop("networks", None) or {"default": {}}).items()}
     for at in networks.values():
         at.pop("ipv6_address", None)
@@ -175,8 +188,10 @@ def _detach(project: Project, service: dict[str, Any], run: Private) -> None:
         service.pop(key, None)
     (service.get("deploy") or {}).pop("replicas", None)
     # A proxy such as Traefik sends real traffic to any container with its labels. Keep them for the stack's own one.
-    is_read = any(project.settings.allows(safety.PRIVILEGED, name) for name in project.services)
+    is_read = any(map(safety.sees_engine, project.services.values()))
     service["labels"] = {**(service.get("labels", {}) if is_read else {}), **run.labels}
+    if not is_read:
+        service.get("build", {}).pop("labels", None)  # a container inherits those of its image
     service["logging"] = {"driver": "json-file"}
     service["environment"] = {**service.get("environment", {}), sdk_output.VARIABLE: ASSERTIONS}
 
@@ -187,7 +202,8 @@ def _built_images(project: Project) -> dict[str, str]:
     for name, service in project.services.items():
         if "build" in service:
             digest = blake2b(msgspec.json.encode(service["build"], order="sorted"), digest_size=8).hexdigest()
-            images[name] = images[_tagged(service.get("image", name))] = f"splitbrain-build:{digest}"
+            own = _tagged(service.get("image", f"{project.model['name']}-{name}"))
+            images[name] = images[own] = f"splitbrain-build:{digest}"
     return images
 
 
@@ -213,14 +229,15 @@ def _copies(project: Project) -> dict[str, str]:
     """Map the sources of bind mounts that are replaced by volumes to the names of these.
 
     They are the directories that do not exist, which Docker would create, and those that ``isolate`` copies.
+    The copy of a socket leads nowhere.
     """
     sources = [
-        source
+        mount["source"]
         for name, service in project.services.items()
         for mount in service.get("volumes", ())
-        if mount["type"] == "bind" and not safety.is_socket(Path(source := mount["source"]))
+        if mount["type"] == "bind" and not safety.is_socket(path := host_path(mount["source"]))
         if not project.settings.allows(safety.BIND_MOUNTS, name)
-        if not Path(source).exists() or (Path(source).is_dir() and not mount.get("read_only"))
+        if not path.exists() or (path.is_dir() and not safety.is_only_read(mount))
     ]
     return {source: f"splitbrain-copy-{number}" for number, source in enumerate(dict.fromkeys(sources))}
 
@@ -229,7 +246,7 @@ def _copy_mounts(copies: Mapping[str, str]) -> list[dict[str, Any]]:
     return [
         mount
         for source, name in copies.items()
-        if Path(source).exists()
+        if host_path(source).exists()
         for mount in (
             {"type": "bind", "source": source, "target": f"{COPIES}/{name}/from", "read_only": True},
             {"type": "volume", "source": name, "target": f"{COPIES}/{name}/to"},
@@ -242,6 +259,10 @@ def _mount(
 ) -> None:
     mounts = service.setdefault("volumes", [])
     for mount in mounts:
+        volume = project.model.get("volumes", {}).get(mount.get("source")) or {}
+        if mount.get("read_only") and safety.is_outside(volume):
+            # Even for a read-only mount, the engine fills an empty volume with the image's files.
+            mount["volume"] = {**mount.get("volume", {}), "nocopy": True}
         if mount["type"] != "bind" or project.settings.allows(safety.BIND_MOUNTS, replica.service):
             continue
         if mount["source"] in copies:

@@ -53,7 +53,10 @@ class ComposeAdapter(Adapter):
         if not self._services:
             raise UsageError(f"system: {project.files[0].name} has no service that keeps running")
         self.name = project.model["name"]
-        self.groups = self._groups()
+        try:
+            self.groups = self._groups()
+        except ValueError as e:  # Compose accepts a few names that a directory or a fault cannot have
+            raise UsageError(f"system: {project.files[0].name}: {e}") from e
         self._served = {node for group in self.groups if group.serves for node in group.nodes}
         self.requests, self.settings, self.recovery_s = client.requests, client.settings, client.recovery_s
         self.needs, self.promises = client.needs, client.promises

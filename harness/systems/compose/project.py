@@ -85,6 +85,11 @@ def replicas(service: dict[str, Any]) -> int:
     return int(service.get("scale", (service.get("deploy") or {}).get("replicas", 1)))
 
 
+def host_path(text: str) -> Path:
+    """Return the path that a text of the model names. Compose's output has ``$$`` for each ``$``."""
+    return Path(text.replace("$$", "$"))
+
+
 def tcp_ports(service: dict[str, Any]) -> tuple[int, ...]:
     """Return the container's TCP ports that the service publishes or exposes."""
     published = [port["target"] for port in service.get("ports", ()) if port.get("protocol", "tcp") == "tcp"]

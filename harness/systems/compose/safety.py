@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import os
+import stat
+from collections import deque
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import yaml
 
 from harness.errors import UsageError, nearest
-from harness.systems.compose.project import Project
+from harness.systems.compose.project import Project, host_path
 from nemeses.phrases import count
 
 OUTBOUND = "outbound"
@@ -19,9 +23,15 @@ HOST_NETWORK, PRIVILEGED = "host-network", "privileged"
 PERMISSIONS = (OUTBOUND, BIND_MOUNTS, EXTERNAL_VOLUMES, HOST_NETWORK, PRIVILEGED)
 ISOLATED = (BIND_MOUNTS, EXTERNAL_VOLUMES)
 """the dangers that the setting ``isolate`` removes"""
-CAPABILITIES = frozenset({"ALL", "NET_ADMIN", "SYS_ADMIN", "SYS_MODULE", "SYS_RAWIO", "SYS_TIME", "SYS_BOOT"})
+CAPABILITIES = frozenset(
+    {"ALL", "NET_ADMIN", "SYS_ADMIN", "SYS_MODULE", "SYS_RAWIO", "SYS_TIME", "SYS_BOOT", "DAC_READ_SEARCH"}
+)
 """capabilities with which a service can lift the outbound block or change the machine"""
 SOCKETS = (Path("/run/docker.sock"), Path("/var/run/docker.sock"))
+PRIVATE_MODES = ("", "bridge", "default", "none", "service")
+"""the kinds of ``network_mode`` that stay inside the test. Any other word names a network of the engine"""
+ENTRIES = 5000
+"""how many entries of a mounted directory are searched for a socket, beginning with the shallowest"""
 DEPTH = 10
 """how many ``include`` and ``extends`` are followed in search of a line"""
 
@@ -80,7 +90,7 @@ def dangers(project: Project) -> list[Danger]:
 def is_outside(volume: dict[str, Any]) -> bool:
     """Return whether a top-level volume holds data that outlive the project: it is external, or a device."""
     options = volume.get("driver_opts", {})
-    is_mounted = "device" in options and options.get("type") != "tmpfs"
+    is_mounted = "device" in options and (options.get("type") != "tmpfs" or "bind" in options.get("o", ""))
     return bool(volume.get("external")) or is_mounted or volume.get("driver", "local") != "local"
 
 
@@ -89,17 +99,60 @@ def is_socket(source: Path) -> bool:
     return source.suffix == ".sock" or source.is_socket() or any(s.is_relative_to(source) for s in SOCKETS)
 
 
+def socket_in(directory: Path) -> Path | None:
+    """Return a socket below a directory, such as that of the user's own database in ``/run/postgresql``."""
+    return next((path for path in islice(_walk(directory), ENTRIES) if _is_own_socket(path)), None)
+
+
+def _is_own_socket(path: Path) -> bool:
+    with suppress(OSError):
+        return stat.S_ISSOCK(path.lstat().st_mode)
+    return False
+
+
+def _walk(directory: Path) -> Iterator[Path]:
+    """Yield what is below a directory, level by level, without following links."""
+    waiting = deque([directory])
+    while waiting:
+        with suppress(OSError), os.scandir(waiting.popleft()) as entries:
+            for entry in entries:
+                yield Path(entry.path)
+                if entry.is_dir(follow_symlinks=False):
+                    waiting.append(Path(entry.path))
+
+
+def is_only_read(mount: dict[str, Any], volume: dict[str, Any] | None = None) -> bool:
+    """Return whether a mount, of a path or of this volume, is read-only and has no socket to write through."""
+    source = mount["source"] if volume is None else volume.get("driver_opts", {}).get("device", "")
+    path = host_path(source)
+    return bool(mount.get("read_only")) and not (path.is_absolute() and (is_socket(path) or socket_in(path)))
+
+
+def sees_engine(service: dict[str, Any]) -> bool:
+    """Return whether a service may be talking to the Docker engine, and so reading containers' labels."""
+    binds = (mount["source"] for mount in service.get("volumes", ()) if mount["type"] == "bind")
+    return bool(service.get("use_api_socket")) or any(is_socket(host_path(source)) for source in binds)
+
+
 def _privileges(name: str, service: dict[str, Any]) -> Iterator[Danger]:
     def danger(permission: str, key: str, what: str) -> Danger:
         return Danger(permission, name, what, ("services", name, key))
 
-    for key in ("network_mode", "pid", "ipc", "cgroup", "userns_mode"):
+    if (mode := service.get("network_mode", "")).partition(":")[0] not in PRIVATE_MODES:
+        what = f"has `network_mode: {mode}`, which reaches outside the test"
+        yield danger(HOST_NETWORK, "network_mode", what)
+    for key in ("pid", "ipc", "cgroup", "userns_mode"):
         if str(value := service.get(key, "")).partition(":")[0] in ("host", "container"):
-            permission = HOST_NETWORK if key == "network_mode" else PRIVILEGED
-            yield danger(permission, key, f"has `{key}: {value}`, which reaches outside the test")
-    for key in ("privileged", "devices", "use_api_socket", "provider", "models"):
+            yield danger(PRIVILEGED, key, f"has `{key}: {value}`, which reaches outside the test")
+    for key in ("privileged", "devices", "device_cgroup_rules", "use_api_socket", "provider", "models"):
         if service.get(key):
             yield danger(PRIVILEGED, key, f"has `{key}`, which gives it access to this machine")
+    for key in ("build", "pre_start", "post_start"):
+        steps = [service.get(key, {})] if key == "build" else service.get(key, ())
+        if any(
+            step.get("privileged") or "security.insecure" in step.get("entitlements", ()) for step in steps
+        ):
+            yield danger(PRIVILEGED, key, f"has a privileged `{key}`, which gives it access to this machine")
     for capability in service.get("cap_add", ()):
         if capability.upper().removeprefix("CAP_") in CAPABILITIES:
             yield danger(
@@ -113,15 +166,21 @@ def _privileges(name: str, service: dict[str, Any]) -> Iterator[Danger]:
 def _mounts(project: Project, name: str, service: dict[str, Any]) -> Iterator[Danger]:
     for mount in service.get("volumes", ()):
         source, where = mount.get("source", ""), (("services", name, "volumes"), mount["target"])
-        is_bind = mount["type"] == "bind"
-        if is_bind and is_socket(Path(source)):
-            yield Danger(PRIVILEGED, name, f"mounts {source}, which gives it access to this machine", *where)
-        elif mount.get("read_only"):
-            continue
-        elif is_bind and Path(source).exists():
-            yield Danger(BIND_MOUNTS, name, f"can write to {source}", *where)
-        elif not is_bind and is_outside(project.model.get("volumes", {}).get(source) or {}):
-            yield Danger(EXTERNAL_VOLUMES, name, f"can write to the external volume {source}", *where)
+        verb = "can connect to a socket in" if mount.get("read_only") else "can write to"
+        if mount["type"] != "bind":
+            volume = project.model.get("volumes", {}).get(source) or {}
+            if is_outside(volume) and not is_only_read(mount, volume):
+                yield Danger(EXTERNAL_VOLUMES, name, f"{verb} the external volume {source}", *where)
+        elif is_socket(path := host_path(source)):
+            yield Danger(PRIVILEGED, name, f"mounts {path}, which gives it access to this machine", *where)
+        elif path.exists() and not is_only_read(mount):
+            yield Danger(BIND_MOUNTS, name, f"{verb} {path}", *where)
+    for kind in ("secrets", "configs"):  # their files are bind mounts too
+        for source in (used["source"] for used in service.get(kind, ())):
+            file = project.model.get(kind, {}).get(source, {}).get("file")
+            if file and (is_socket(path := host_path(file)) or socket_in(path)):
+                what = f"mounts {path}, which gives it access to this machine"
+                yield Danger(PRIVILEGED, name, what, ("services", name, kind), source)
 
 
 def locate(files: Sequence[Path], path: Sequence[str], word: str = "") -> str:

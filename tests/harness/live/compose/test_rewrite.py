@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from pathlib import Path
 from textwrap import dedent
 from typing import Any
@@ -11,6 +12,7 @@ import pytest
 from harness.errors import UsageError
 from harness.live.compose import rewrite
 from harness.systems.compose import project, safety
+from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.compose.project import Project
 
 pytestmark = pytest.mark.needs("compose")
@@ -36,6 +38,11 @@ def with_settings(found: Project, **option: Any) -> Project:
     ("line", "option"),
     [
         ("network_mode: host", {"allow": ["host-network:app"]}),
+        ("network_mode: shop_default", {"allow": ["host-network:app"]}),
+        ("device_cgroup_rules: ['b 8:* rmw']", {"allow": ["privileged:app"]}),
+        ("post_start: [{command: id, privileged: true}]", {"allow": ["privileged:app"]}),
+        ("build: {context: ., privileged: true}", {"allow": ["privileged:app"]}),
+        ("secrets: [agent]", {"allow": ["privileged:app"]}),
         ("privileged: true", {"allow": ["privileged:app"]}),
         ("cap_add: [NET_ADMIN]", {"allow": ["privileged:app"]}),
         ("volumes: ['/var/run/docker.sock:/docker.sock:ro']", {"allow": ["privileged:app"]}),
@@ -55,6 +62,7 @@ def test_a_danger_is_refused_with_its_line_and_the_option_that_accepts_it(
         volumes:
           theirs: {{external: true}}
           disk: {{driver_opts: {{type: none, o: bind, device: /srv}}}}
+        secrets: {{agent: {{file: agent.sock}}}}
     """
     found = read(tmp_path, text)
     with pytest.raises(UsageError, match=r"compose\.yaml:2: app") as refusal:
@@ -111,6 +119,73 @@ def test_nothing_is_shared_with_a_running_copy(tmp_path: Path) -> None:
         ("volume", None),
     ]
     assert "shop-app" in model["services"]["app--pod"]["networks"]["proxy"]["aliases"]
+
+
+def test_a_socket_in_a_read_only_directory_is_refused_or_left_behind(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "run" / "db").mkdir(parents=True)
+    text = f"""
+        services: {{app: {{image: app, volumes: ["./run:/a:ro", "disk:/b:ro"]}}}}
+        volumes: {{disk: {{driver_opts: {{type: none, o: bind, device: {tmp_path}/run}}}}}}
+    """
+    found = read(tmp_path, text)
+    model = rewritten(found)
+    bind, volume, _ = model["services"]["app"]["volumes"]
+    assert bind["type"] == "bind"
+    assert "driver_opts" in model["volumes"]["disk"]
+    assert volume["volume"]["nocopy"]  # or the engine would write the image's files into it
+
+    monkeypatch.chdir(tmp_path)  # a socket's path must be short
+    with socket.socket(socket.AF_UNIX) as server:
+        server.bind("run/db/.s.PGSQL.5432")
+    assert [danger.permission for danger in safety.dangers(found)] == ["bind-mounts", "external-volumes"]
+    model = rewritten(with_settings(found, isolate=True))
+    assert model["services"]["app"]["volumes"][0]["type"] == "volume"
+    assert "driver_opts" not in model["volumes"]["disk"]
+
+
+def test_a_path_with_a_dollar_sign_is_found(tmp_path: Path) -> None:
+    (tmp_path / "a$b").mkdir()
+    found = read(tmp_path, "services: {app: {image: app, volumes: ['./a$$b:/data']}}")
+    with pytest.raises(UsageError, match=r"/a\$b"):
+        safety.check(found)
+    pod = rewritten(with_settings(found, isolate=True))["services"]["app--pod"]
+    assert pod["volumes"][0]["source"].endswith("/a$$b")
+
+
+def test_labels_stay_only_for_a_proxy_in_the_stack_and_ipv6_stays_off(tmp_path: Path) -> None:
+    text = """
+        services:
+          app:
+            build: {context: ., labels: {routed: "yes"}}
+            labels: {routed: "yes"}
+            cap_add: [NET_ADMIN]
+            sysctls: {net.ipv6.conf.all.disable_ipv6: 0, net.core.somaxconn: 9}
+    """
+    found = read(tmp_path, text, allow=["privileged"])
+    found.services["app"]["label_file"] = ["labels"]  # older versions of Compose reject this key
+    services = rewritten(found)["services"]
+    assert "label_file" not in services["app"]
+    assert "labels" not in services["app"]["build"]
+    assert not services["app"]["labels"]
+    assert list(services["app--pod"]["sysctls"]) == ["net.core.somaxconn"]
+    found.services["app"]["volumes"] = [{"type": "bind", "source": "/run/docker.sock", "target": "/engine"}]
+    assert rewritten(found)["services"]["app"]["labels"]
+
+
+def test_a_build_without_an_image_name_replaces_only_the_name_that_compose_gives_it(tmp_path: Path) -> None:
+    text = "name: shop\nservices: {redis: {build: .}, same: {image: shop-redis}, cache: {image: redis}}"
+    services = rewritten(read(tmp_path, text))["services"]
+    assert services["same"]["image"] == services["redis"]["image"]
+    assert services["cache"]["image"] == "redis"
+
+
+@pytest.mark.parametrize("name", ["app--2", "app--pod", ".."])
+def test_a_service_name_that_the_copy_cannot_have_is_refused(tmp_path: Path, name: str) -> None:
+    found = read(tmp_path, f"services: {{app: {{image: app, scale: 2}}, '{name}': {{image: other}}}}")
+    with pytest.raises(UsageError, match=f"'{name}'"):
+        rewritten(ComposeAdapter(found, None).project)
 
 
 def test_profiles_variables_and_dependencies_on_replicas_are_honoured(tmp_path: Path) -> None:
