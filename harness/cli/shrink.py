@@ -15,7 +15,7 @@ import typer
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import first_of_each_kind
 from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, say
-from harness.cli.replay import run_folder
+from harness.cli.replay import in_original_directory, run_folder
 from harness.diagnosis.console import run_headline
 from harness.errors import VERDICT_CODES, HarnessError, UsageError
 from harness.live.cut_off import cut_off_when
@@ -42,17 +42,19 @@ def shrink(
     """Minimize a failed run. Save the result and a regression test in the run's ``shrunk/`` subfolder."""
     where = open_store(store)
     folder = run_folder(where.find(run), where)
-    whole, _ = load_spec(folder)
+    whole, made_by = load_spec(folder)
     if whole.env != "sim":
         say(
             f"shrinking on a real cluster: each candidate is run up to {REPEATS} times, "
             f"and each run takes at least {whole.time_limit + whole.quiet:g} s"
         )
-    with progress_reporter() as on_progress:
-        smallest, outcome = make_small(folder, jobs or os.cpu_count() or 1, on_progress)
+    absolute = folder.absolute()
+    with in_original_directory(made_by), progress_reporter() as on_progress:
+        smallest, outcome = make_small(absolute, jobs or os.cpu_count() or 1, on_progress)
     if smallest is None:
         say(f"found no smaller run that reproduces {outcome.sign} ({count(outcome.tried, 'run')} tried)")
         return VERDICT_CODES["unknown"]
+    smallest = folder / smallest.relative_to(absolute)
     spec, _ = load_spec(smallest)
     repeats = "" if outcome.repeats == 1 else f", each up to {outcome.repeats} times"
     say(f"{outcome.sign} still occurs with {size(spec)} ({count(outcome.tried, 'run')} tried{repeats})")

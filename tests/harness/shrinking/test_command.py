@@ -42,6 +42,21 @@ def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
     regression()
 
 
+def test_a_run_with_relative_paths_shrinks_from_another_directory(
+    call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("mine.py").write_text("def check(operations):\n    yield 'always', operations[:1], 'it fails'\n")
+    assert (
+        call("test", "--checker", "mine.py", "--time-limit", "1", "--seed", "1", "--store", "runs").code == 1
+    )
+    Path("elsewhere").mkdir()
+    monkeypatch.chdir("elsewhere")
+    called = call("shrink", "latest", "--store", "../runs", "--jobs", "1")
+    assert called.code == 0, called
+    assert Path(called.out.split()[-1]).is_file()
+
+
 def test_a_run_that_passed_cannot_shrink(call: Call) -> None:
     call("test", "--time-limit", "1", "--seed", "1")
     refused(call("shrink", "latest"), "no violation")
