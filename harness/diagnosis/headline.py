@@ -245,7 +245,8 @@ def _cause(case: Case, found: Findings) -> str:
     is_undated = is_assertion(incident.anomaly) and incident.anomaly.data["undated"]
     if is_undated and incident.operations and incident.suspects:
         near, call = incident.suspects[0], incident.operations[0].invoke
-        order = "before" if (near.start or 0) > call.time else "after" if near.gap(call.time) else "when"
+        side, gap = "before" if (near.start or 0) > call.time else "after", near.gap(call.time)
+        order = f"{prose.duration(gap)} {side}" if gap else "when"  # the fault's own times are rounded
         return f"The call {call.f}({call.value}) began at {prose.seconds(call.time)} s, {order} {descriptions[0]}."
     if earlier and (is_undated or incident.type in UNDATED) and found.suspicion.step is None:
         families = Counter(fault.family for fault in earlier)

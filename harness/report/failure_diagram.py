@@ -22,7 +22,9 @@ from harness.report.evidence_rows import operation_row
 from nemeses.family import EXECUTION, LIFE, MESSAGES
 
 WIDTH, LEFT, RIGHT = 1180, 60, 204
-"""width of the picture, and of its margins for the nodes' names and for their logs"""
+"""width of the picture, and of its margins for the nodes' names (at least) and for their logs"""
+NAME_CHAR = 9
+"""approximate width of a letter in a node's name, which is bold"""
 BAR, LINE, GAP = 20, 17, 14
 CHAR, TICK = 6.6, 90
 """approximate width of a letter, and of a time that is written at the axis"""
@@ -194,9 +196,11 @@ def scene(
     causes += [end_time(operations[index]) for index in suspicion.decisive if index in operations]
     start = min([start, *(max(0, time - AFTER_NS) for time in causes if moment - time < CAUSES_NS)])
 
+    left = min(max(LEFT, 12 + NAME_CHAR * max(map(len, roles.lanes))), WIDTH // 3)
+
     def x_of(time: int) -> int:
         inside = min(max(time, start), stop)
-        return LEFT + (inside - start) * (WIDTH - LEFT - RIGHT) // max(1, stop - start)
+        return left + (inside - start) * (WIDTH - left - RIGHT) // max(1, stop - start)
 
     shown = list(operations.values())
     messages, logs = _messages_and_logs(events, shown, start, moment, stop, suspicion.votes)

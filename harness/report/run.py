@@ -95,6 +95,13 @@ def _settings(spec: Mapping[str, Any]) -> Iterator[str]:
         yield f"--option {shlex.quote(f'{name}={prose.compact(value)}')}"
 
 
+def _checks(spec: Mapping[str, Any]) -> list[str]:
+    """Return the flag for the run's drivers and checks, if they all come from one file."""
+    references = (str(one) for kind in ("drivers", "always", "eventually") for one in spec.get(kind) or ())
+    files = [*{reference.rpartition(":")[0] for reference in references}]
+    return ["--checks", shlex.quote(files[0])] if len(files) == 1 and files[0].endswith(".py") else []
+
+
 def commands(run: Run) -> list[tuple[str, str]]:
     """Return (description, shell command) pairs that reproduce or recheck the run."""
     path = shlex.quote(shown_path(run.folder))
@@ -111,6 +118,7 @@ def commands(run: Run) -> list[tuple[str, str]]:
         if spec.get("bug"):
             parts += ["--bug", shlex.quote(str(spec["bug"]))]
         parts += ["--workload", shlex.quote(str(spec.get("workload", "register")))]
+        parts += _checks(spec)
         if spec.get("nemesis"):
             parts += ["--nemesis", shlex.quote(",".join(str(name) for name in spec["nemesis"]))]
         if spec.get("faults"):

@@ -84,7 +84,7 @@ function overviewHands() {
   const canvas = $("overview");
   let begun = null;
   const timeOf = (event) => {
-    const width = canvas.clientWidth, gutter = width < 600 ? 66 : 88;
+    const width = canvas.clientWidth, gutter = gutterOf(width);
     return ((place(event)[0] - gutter) / (width - gutter - PAD)) * (D.end - D.begin) + D.begin;
   };
   canvas.addEventListener("pointerdown", (event) => {

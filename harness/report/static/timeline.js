@@ -10,6 +10,17 @@ function readColours() {
 const FONT = "11px system-ui, sans-serif";
 const AXIS = 20, FAULT_ROW = 17, PAD = 10;
 
+// The column of labels is as wide as the longest node name, up to a third of the chart.
+let namesWidth = null;
+function gutterOf(width) {
+  if (namesWidth === null) {
+    const c = document.createElement("canvas").getContext("2d");
+    c.font = FONT;
+    namesWidth = Math.max(0, ...D.roles.map(([node]) => c.measureText(node).width));
+  }
+  return Math.max(width < 600 ? 66 : 88, Math.ceil(Math.min(namesWidth + 8, width / 3)));
+}
+
 function frame(canvas, height) {
   const width = canvas.clientWidth || 600;
   const scale = window.devicePixelRatio || 1;
@@ -25,12 +36,12 @@ function frame(canvas, height) {
   c.font = FONT;
   c.textBaseline = "middle";
   c.textAlign = "left";
-  const gutter = width < 600 ? 66 : 88;
+  const gutter = gutterOf(width);
   return { c, width, height, gutter, plot: width - gutter - PAD };
 }
 const xOf = (g, time) => g.gutter + ((time - V.from) / (V.to - V.from)) * g.plot;
 const timeAt = (canvas, px) => {
-  const width = canvas.clientWidth || 600, gutter = width < 600 ? 66 : 88;
+  const width = canvas.clientWidth || 600, gutter = gutterOf(width);
   return V.from + ((px - gutter) / (width - gutter - PAD)) * (V.to - V.from);
 };
 

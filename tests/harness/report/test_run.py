@@ -208,6 +208,27 @@ def test_the_command_from_parts_has_the_settings_that_are_not_the_usual_ones(tmp
     ]
 
 
+def test_the_command_names_the_file_of_the_drivers_and_checks(tmp_path):
+    synthetic.make(tmp_path, "cycle", 200)
+    spec = yaml.safe_load((tmp_path / "run.yaml").read_text())
+    functions = {"drivers": ["my checks.py:order"], "eventually": ["my checks.py:charged"]}
+    (tmp_path / "run.yaml").write_text(yaml.safe_dump(spec | functions))
+    command = next(part for part in report(tmp_path).text if part.startswith("splitbrain test "))
+    assert "--checks 'my checks.py'" in command
+
+
+def test_the_diagram_has_room_for_long_node_names(tmp_path):
+    name = "notification-worker1"
+    synthetic.make(tmp_path, "linearizability", 1000)
+    for file in (*tmp_path.glob("*.jsonl"), tmp_path / "results.json"):
+        file.write_text(file.read_text().replace('"n1"', f'"{name}"'))
+    (tmp_path / "history.npz").unlink(missing_ok=True)
+    report(tmp_path)
+    page = (tmp_path / "report.html").read_text()
+    starts = re.findall(rf'<title>{name}: [^<]*</title><rect x="(\d+)"', page)
+    assert min(map(int, starts)) > 8 * len(name)
+
+
 def test_faults_by_hand_are_named_and_played_again(tmp_path):
     synthetic.make(tmp_path, "cycle", 200)
     spec = yaml.safe_load((tmp_path / "run.yaml").read_text())
