@@ -80,12 +80,12 @@ def one_run(
         ),
     ] = None,
     nemesis: Annotated[
-        str,
+        list[str] | None,
         typer.Option(
-            help="Faults to inject, such as `partition,kill:leader`; see: splitbrain list nemeses.",
+            help="Faults to inject, such as `partition,kill:leader`; repeatable. See: splitbrain list nemeses.",
             metavar="NAMES",
         ),
-    ] = "",
+    ] = None,
     checker: Annotated[
         list[str] | None,
         typer.Option(help="Additional checker, by name or file; repeatable.", metavar="NAME"),
@@ -204,6 +204,7 @@ def one_run(
     ):
         if idle:
             raise UsageError(f"test: {flag} requires {partner}")
+    texts = [nemesis] if isinstance(nemesis, str) else nemesis or []
     promises = options(promise or [], "--promise")
     usual = defaults_of(system, binary, promises, options(option or []))
     if workload is None and checks is None:
@@ -216,7 +217,7 @@ def one_run(
         **({} if workload is None else {"workload": workload}),
         "checks": checks,
         "checkers": checker or [],
-        "nemesis": split_names(nemesis),
+        "nemesis": [name for text in texts for name in split_names(text)],
         "heal": heal,
         **({} if nodes is None else {"nodes": nodes}),
         "promises": promises,
@@ -238,7 +239,7 @@ def one_run(
     chosen = fields["options"]
     if "config" in usual and isinstance(chosen, dict) and isinstance(chosen.get("config", {}), dict):
         chosen["config"] = {**usual["config"], **chosen.get("config", {})}
-    if (nemesis, schedule, heal, time_limit) == ("", None, "all", None) and (
+    if (any(texts), schedule, heal, time_limit) == (False, None, "all", None) and (
         nodes is None or nodes >= FAULTY_NODES_MIN
     ):
         fields["faults"] = usual.get("faults", [])

@@ -33,6 +33,11 @@ def test_a_valid_run(call: Call) -> None:
     assert all((folder / name).is_file() for name in names)
 
 
+def test_faults_named_by_several_flags_add_up(call: Call) -> None:
+    call("test", "--seed", "3", "--time-limit", "0.3", "--nemesis", "kill,clock", "--nemesis", "pause")
+    assert "nemesis:\n- kill\n- clock\n- pause\n" in Path("store/latest/run.yaml").read_text()
+
+
 def test_the_build_says_which_it_is(call: Call) -> None:
     called = call("--version")
     assert called.code == 0, called
