@@ -33,6 +33,8 @@ Verdict = Literal["valid", "invalid", "unknown"]
 # a merged verdict is the most severe one
 SEVERITY: dict[Verdict, int] = {"valid": 0, "unknown": 1, "invalid": 2}
 
+SHORT_FAULTS = "short-faults"
+"""the ``reason`` of a valid result of ``progress`` if no fault outlasted the allowance"""
 NOT_CHECKED = "not-checked"
 """the ``reason`` of a valid result whose checker found nothing to check"""
 MOSTLY_EXCUSED = "mostly-excused"

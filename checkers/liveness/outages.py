@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from checkers.exemptions import Exemption
@@ -67,7 +67,7 @@ class Rule:
         self._allowance, self._health, self._faults = allowance, health, faults
         self._asks_all = bool(options.get("asks_all"))
         self._fails_over = not options.get("answers", True) and options.get("retries", True)
-        groups = options.get("groups") or {}
+        self._groups = groups = options.get("groups") or {}
         self._internal = {node for g in groups.values() if not g.get("serves", True) for node in g["nodes"]}
         self._changes = sorted([*health.changes, *faults.changes])
         self._known: dict[tuple[int, int, tuple[str, ...]], list[Quorum]] = {}
@@ -139,7 +139,7 @@ class Rule:
         alone = streak.node is not None or is_part
         quorums = self.quorums(first, failure.ended, streak.needs)
         # Spares and removed nodes may reject requests, and so may a node whose own group is not needed.
-        may_reject = refused(failure.error) and (streak.node is not None or not self.options.get("groups"))
+        may_reject = refused(failure.error) and (streak.node is not None or not self._groups)
         return [
             q
             for q in quorums
@@ -204,24 +204,43 @@ class Rule:
         return (self._fails_over and quorum.whole) or servers <= {failure.node for failure in overdue}
 
     def explanation(self, outage: Outage, subject: str) -> str:
-        """Describe an outage, and name the declarations behind it that were only assumed."""
-        facts, missing = outage.facts(), sorted(outage.quorum.missing)
+        """Describe an outage, and name the declarations that would change it."""
+        facts = outage.facts()
         healthy = f"{listing(facts['quorum'])} had been up, connected and fault-free"
         text = (
             f"{subject} from {seconds(facts['since_ns'])} to {seconds(facts['until_ns'])} "
             f"({plural(facts['failed'], 'request')} failed), although "
             f"{healthy if any(facts['quorum']) else 'no fault had been active'} since at least "
-            f"{seconds(outage.healthy)}. The grace period of {seconds(facts['allowance_ns'])} ended at "
+            f"{seconds(outage.healthy)}. The allowance of {seconds(facts['allowance_ns'])} ended at "
             f"{seconds(outage.overdue[0].sent)}{'; last error: ' if facts['error'] else ''}{facts['error']}"
         )
-        assumed = names(self.options, "assumed")
+        return ". ".join([text, *self._hints(outage)])
+
+    def absent(self, outage: Outage) -> list[str]:
+        """Return the nodes of groups that were still unhealthy or cut off when an outage was proved."""
+        last = outage.overdue[-1]
+        around = (q for q in self.quorums(last.sent, last.ended, outage.streak.needs) if last.node in q.nodes)
+        healthy = next(around, outage.quorum).nodes
+        return sorted(node for group in self._groups.values() for node in set(group["nodes"]) - healthy)
+
+    def _hints(self, outage: Outage) -> Iterator[str]:
+        """Yield a sentence for each declaration on which an outage rests, and that may be wrong."""
+        assumed, missing = names(self.options, "assumed"), outage.quorum.missing
+        for name, group in self._groups.items():
+            if lacking := sorted(missing.intersection(group["nodes"])):
+                yield f"If the system need not serve without {listing(lacking)}, lower `may_fail` of the group {name}"
+        absent = self.absent(outage)
+        needed = {node for group in outage.quorum.groups for node in group.nodes}
+        if left_out := [node for node in absent if node not in needed]:
+            yield f"If these requests also need {listing(left_out)}, say so in `needs`"
+        if absent:
+            return
         if missing and "may_fail" in assumed:
-            text += f". If the system need not serve without {listing(missing)}, declare `may_fail`"
-        if outage.quorum.disturbed and "half_connected" in assumed:
-            text += ". If a half-connected or degraded node may disrupt it, declare `half_connected=False`"
+            yield f"If the system need not serve without {listing(sorted(missing))}, declare `may_fail`"
+        if outage.quorum.disturbed and "half_connected" in assumed and not self._groups:
+            yield "If a half-connected or degraded node may disrupt it, declare `half_connected=False`"
         if "recovery_s" in assumed:
-            text += ". If it needs longer to recover, declare `recovery_s`"
-        return text
+            yield "If it needs longer to recover, declare `recovery_s`"
 
     def exemptions(self, requests: int, duration: int) -> list[Exemption]:
         """Return what was excused, out of the run's ``requests`` and its ``duration`` in ns."""

@@ -6,7 +6,7 @@ The trace is read only if some requests failed for long.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Hashable, Iterable, Mapping
 from typing import Any
 
 from checkers import options as shared
@@ -32,9 +32,9 @@ from checkers.liveness.quorums import KINDS, REAL_TIME_S, STEPS, Health
 from checkers.liveness.streaks import Streak, Streaks, is_served
 from checkers.liveness.timeline import Timeline
 from checkers.record import Record, TraceEvent
-from checkers.result import Anomaly, Result
+from checkers.result import SHORT_FAULTS, Anomaly, Result
 from checkers.running import Running
-from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, span
+from checkers.stepwise import KEPT_MAX, MS, SECOND, Disturbances, span
 
 NEEDS = OptionType(
     "a map from names to lists of op indexes",
@@ -160,6 +160,8 @@ class Progress(Running):
             "operations": self._operations,
             "answered": self._served,
             "faults": len(self._nemesis.faults()),
+            "longest_fault_ms": faults.longest(self._end) // MS,
+            "allowance_ms": self._allowance // MS,
             "first_ok_ms": {str(fault): ns / 1_000_000 for fault, ns in sorted(self._recoveries.items())},
             "invoked_since_heal": self._operations - self._at_heal[0],
             "answered_since_heal": self._served - self._at_heal[1],
@@ -170,7 +172,7 @@ class Progress(Running):
         demand = self._unmet_demand(faults)
         found = self._slow_recoveries()
         if not (found or streaks or demand) and self._last_served >= faults.calm:
-            return Result("valid", self.name, coverage=coverage)
+            return self._valid(faults, coverage)
         health = self._health(faults)
         rule = Rule(self.options, self._allowance, health, faults)
         found += self._outages(streaks, rule, faults) or self._slowness(demand, rule, health)
@@ -179,10 +181,23 @@ class Progress(Running):
         elif self._is_quorum_lost(streaks, rule, faults):
             note = "no progress was required at the end: the permanent faults left no healthy quorum"
             result = Result("valid" if self._served else "unknown", self.name, why=note, coverage=coverage)
+        elif why := self._why_unknown(streaks, rule, health, faults):
+            result = Result("unknown", self.name, why=why, coverage=coverage)
         else:
-            why = self._why_unknown(streaks, rule, health, faults)
-            result = Result("unknown" if why else "valid", self.name, why=why, coverage=coverage)
+            result = self._valid(faults, coverage)
         return with_exemptions(result, *rule.exemptions(self._operations, self._end - self._begin))
+
+    def _valid(self, faults: Timeline, coverage: dict[str, Any]) -> Result:
+        """Return a valid result, with a note if all faults were too short for an outage during them to count."""
+        longest = faults.longest(self._end)
+        if self._main is None or not 0 < longest <= self._allowance:
+            return Result("valid", self.name, coverage=coverage)
+        why = (
+            "service during faults was not tested, because no fault outlasted the allowance of "
+            f"{seconds(self._allowance)} (longest: {seconds(longest)}). For longer faults, increase `interval` and "
+            "`time_limit`"
+        )
+        return Result("valid", self.name, why=why, coverage=coverage, reason=SHORT_FAULTS)
 
     def _health(self, faults: Timeline) -> Health:
         health = Health(self.options, self._allowance // STEPS)
@@ -233,7 +248,7 @@ class Progress(Running):
                 found.append(outage)
         keys = [outage for outage in found if outage.streak.key is not None]
         dead = {outage.streak.key for outage in keys}
-        wider = [o for o in found if not all(identity(failure.key) in dead for failure in o.failed)]
+        wider = [outage for outage in found if _is_wider(outage, dead)]
         chosen = [outage for outage in wider if outage.streak.node is None] or [*wider, *keys]
         anomalies = [self._anomaly(outage, rule, faults) for outage in chosen[:KEPT_MAX]]
         stopped = [anomaly for anomaly in anomalies if anomaly.type == "no-progress-after-heal"]
@@ -245,12 +260,14 @@ class Progress(Running):
         for_good = (
             streak.is_open and not streak.is_narrow and faults.is_healed and data["until_ns"] > recovered
         )
+        if absent := rule.absent(outage):
+            data["absent"] = absent
         requests = f"{streak.kind} that need {listing(streak.needs)}" if streak.needs else streak.kind
         subject = f"{streak.node or 'the cluster'} served no {requests}"
         if streak.key is not None:
             key = outage.overdue[0].key
             kind, data["key"] = "dead-key", key if isinstance(key, str) else canonical(key).decode()
-            subject = f"while other keys worked, {subject} on key {data['key']}"
+            subject = f"while other keys were served, {subject} on key {data['key']}"
         elif for_good and self._heal is not None and self._last_served <= recovered:
             kind = "no-progress-after-heal"
         elif streak.node is not None:
@@ -275,7 +292,7 @@ class Progress(Running):
     def _why_unknown(self, streaks: list[Streak], rule: Rule, health: Health, faults: Timeline) -> str:
         """Return an explanation if the run ended before an outage could be proved or ruled out; otherwise ""."""
         advice = (
-            f"too few requests failed after the grace period of {seconds(self._allowance)} to prove an outage. If "
+            f"too few requests failed after the allowance of {seconds(self._allowance)} to prove an outage. If "
             "the system was still recovering, increase `quiet`"
         )
         if unready := health.unready.sometime(self._end - self._allowance, self._end):
@@ -339,7 +356,20 @@ class Progress(Running):
         return Anomaly("slow-recovery", [fault.stop.index], explanation=text, data=data)
 
 
+def _is_operation(streak: Streak) -> bool:
+    """Return whether a streak follows one operation in the whole cluster."""
+    return streak.is_narrow and streak.node is None and streak.key is None
+
+
+def _is_wider(outage: Outage, dead: set[Hashable]) -> bool:
+    """Return whether an outage shows more than that the keys ``dead`` failed."""
+    keys = {identity(failure.key) for failure in outage.failed}
+    return not keys <= dead or (_is_operation(outage.streak) and len(keys) > 1)
+
+
 def _covers(reported: Streak, narrow: Streak) -> bool:
     """Return whether a narrow streak may only repeat an outage that was found already."""
+    if reported.key is not None and not reported.is_narrow and _is_operation(narrow):
+        return False  # the other keys may have seen nothing but conflicts, while an operation failed on all of them
     is_other_key = None not in (reported.key, narrow.key) and reported.key != narrow.key
     return not (reported.is_narrow and (is_other_key or (reported.key is None and narrow.key is not None)))

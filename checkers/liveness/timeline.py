@@ -48,6 +48,15 @@ class Timeline:
         active = (f for f in (*near, *self._permanent) if overlaps(f, first, last))
         return sorted(active, key=lambda f: f.number)
 
+    def longest(self, end: int) -> int:
+        """Return the longest time before ``end`` throughout which some fault was active."""
+        longest = begin = until = 0
+        for fault in sorted((*self._healed, *self._permanent), key=lambda f: f.since):
+            begin = begin if fault.since <= until else fault.since
+            until = max(until, end if fault.stop is None else min(end, fault.stop.time))
+            longest = max(longest, until - begin)
+        return longest
+
     def last_heal(self, time: int) -> int:
         """Return when a fault was last healed, up to ``time``; 0 if none was."""
         healed = bisect_right(self._stops, time)

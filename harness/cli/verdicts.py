@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from textwrap import indent
 
 from checkers import exemptions
-from checkers.result import NOT_CHECKED, Result, Verdict
+from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Verdict
 from splitbrain_io.console import say
 
 EXPLANATIONS_MAX = 5
@@ -47,7 +47,7 @@ def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]
         yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
     for result in results:
         is_known = result.checker in _ABOUT_FAULTS or any(result.why in line for line in printed)
-        if result.why and result.reason != NOT_CHECKED and not is_known:
+        if result.why and result.reason not in (NOT_CHECKED, SHORT_FAULTS) and not is_known:
             yield f"note: {result.checker}: {result.why}"
 
 

@@ -41,7 +41,7 @@ def effects(faults: Sequence[Fault], incident: Incident, suspicion: Suspicion, r
         # The description of a crash already says that its targets went down.
         measured = [fault for fault in before if fault.bite == "bit" and LIFE not in fault.takes]
         clauses = [f"{fault.seen} during {_name(fault, faults)}" for fault in measured]
-    return sentence("; ".join(clauses)) if clauses else ""
+    return sentence("; ".join(clauses), run.case.nodes) if clauses else ""
 
 
 def _name(fault: Fault, faults: Sequence[Fault]) -> str:

@@ -46,21 +46,22 @@ class Headline(msgspec.Struct):
     """A warning that the faults in ``cause`` may be innocent; empty if that is settled."""
     effect: str
     """What the faults did before the failure."""
+    nodes: list[str]
 
     @property
     def also(self) -> list[str]:
         """Return a sentence for each anomaly type other than the worst."""
-        return [sentence(other) for other in self.broken[1:]]
+        return [sentence(other, self.nodes) for other in self.broken[1:]]
 
     def lines(self) -> list[str]:
         """Return the lines for a terminal."""
-        first, *others = self.broken
+        first, others = sentence(self.broken[0], self.nodes), self.broken[1:]
         rows = [
             ("Guarantee: ", self.promise),
-            ("", sentence(first)),
+            ("", first),
             ("", f"{self.cause} {self.caveat}".strip()),
             ("Effect: ", self.effect),
-            ("", "" if self.suspicion.how.rstrip(".") in sentence(first) else self.suspicion.how),
+            ("", "" if self.suspicion.how.rstrip(".") in first else self.suspicion.how),
             ("Suspect: ", self.suspicion.who),
             ("Likely defect: ", self.suspicion.defect),
             ("Planted bug: ", self.planted),
@@ -81,6 +82,7 @@ def headline(case: Case, found: Findings) -> Headline | None:
         case.defect,
         _caveat(case, found),
         found.effect,
+        case.nodes,
     )
 
 
@@ -184,9 +186,11 @@ def _describe_unavailability(case: Case, result: Result, incident: Incident) -> 
     if not found:
         return ""
     first = found[0].data
-    during = [a for a in found if a.data["since_ns"] <= first["until_ns"]]
+    groups = first.get("groups")
+    during = [a for a in found if a.data["since_ns"] <= first["until_ns"] and a.data.get("groups") == groups]
     nodes = sorted({a.data["node"] for a in during if "node" in a.data})
     kinds = " or ".join(sorted({a.data["requests"] for a in during}))
+    kinds += f" that need {prose.listing(groups)}" if groups else ""
     again = min((time for a in during if (time := served_again(case.history, a)) is not None), default=None)
     lasted = prose.duration((case.end if again is None else again) - incident.damaged)
     healthy = first.get("healthy_since_ns", 0)
@@ -196,6 +200,18 @@ def _describe_unavailability(case: Case, result: Result, incident: Incident) -> 
     if len(first["quorum"]) == 1:
         return f"{who} served no {kinds} for {lasted}, although {quorum} was up and free of faults{since}"
     return f"{who} served no {kinds} for {lasted}, although {quorum} were up, connected and free of faults{since}"
+
+
+def _describe_dead_key(_case: Case, result: Result, incident: Incident) -> str:
+    """Describe the first outage of a key, and count the other keys that had one."""
+    data = incident.anomaly.data
+    if "until_ns" not in data:
+        return ""
+    others = {a.data.get("key") for a in result.anomalies if a.type == incident.type} - {data["key"]}
+    return (
+        f"{data['requests']} on key {incident.key} kept failing for "
+        f"{prose.duration(data['until_ns'] - incident.damaged)}, at nodes that served other keys"
+    ) + (f"; {prose.count(len(others), 'more key')} failed too" if others else "")
 
 
 def _describe_standstill(_case: Case, _: Result, incident: Incident) -> str:
@@ -216,6 +232,7 @@ _EXTENT_FORMATTERS: dict[tuple[str, str], Callable[[Case, Result, Incident], str
     ("progress", "no-progress-after-heal"): _describe_outage,
     ("progress", "quorum-unavailable"): _describe_unavailability,
     ("progress", "node-unavailable"): _describe_unavailability,
+    ("progress", "dead-key"): _describe_dead_key,
     ("takeover", "standstill"): _describe_standstill,
 }
 """(checker, anomaly) -> a function that describes the damage with the checker's counts"""
@@ -285,7 +302,8 @@ def _caveat(case: Case, found: Findings) -> str:
     which = "this fault" if len(found.blamed) == 1 else "these faults"
     if case.is_shrunk:
         return f"Shrinking did not determine whether the failure depends on {which}."
-    slow = case.is_uncalibrated and found.incidents[0].type in SILENCES
+    worst = found.incidents[0]
+    slow = case.is_uncalibrated and worst.type in SILENCES and "absent" not in worst.anomaly.data
     advice = " If the system normally takes this long to recover, set --recovery-s." if slow else ""
     return f"It is not yet known whether the failure depends on {which}.{advice}"
 

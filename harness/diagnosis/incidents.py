@@ -74,6 +74,8 @@ class Incident(msgspec.Struct):
     keys: frozenset[str]
     suspects: list[Fault]
     """The faults blamed for the anomaly: those that shrinking proved necessary, or else the closest in time."""
+    nodes: list[str]
+    """All nodes of the run."""
 
     @property
     def ops(self) -> list[int]:
@@ -89,7 +91,7 @@ class Incident(msgspec.Struct):
     def quote(self) -> str:
         """Return the checker's own words as a sentence, or "" if it gave none."""
         text = prose.quote(self.anomaly)
-        return text and prose.sentence(text)
+        return text and prose.sentence(text, self.nodes)
 
     @property
     def when(self) -> str:
@@ -200,6 +202,7 @@ def _locate(
         written=_responding_nodes([o for o in ordered if o.invoke.index in _writer_and_reader(anomaly)[:-1]]),
         keys=_keys(anomaly),
         suspects=accountable,
+        nodes=case.nodes,
     )
 
 
@@ -311,5 +314,7 @@ def _key(anomaly: Anomaly, ordered: Sequence[Operation]) -> str:
     """Return the data key that the anomaly reports, falling back to the key shared by all its operations."""
     if (named := anomaly.data.get("key")) is not None:
         return prose.shorten(named if isinstance(named, str) else prose.compact(named), 80)
+    if anomaly.type in SILENCES:
+        return ""  # an outage cites only a few of its requests, which may share a key by chance
     keys = {prose.compact(o.invoke.key) for o in ordered if o.invoke.key is not None}
     return prose.shorten(min(keys).strip('"'), 80) if len(keys) == 1 else ""

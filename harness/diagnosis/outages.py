@@ -31,26 +31,29 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
 
     This is the time of the last successful operation, or the start of a fault that began between that operation and
     the next completion. Of several faults, it is the first that a request met, or else the last.
-    For a key on which nothing ever succeeded, it is the time of the first request.
+    For a key on which nothing ever succeeded, it is the time of the first request. Requests for one key are rare, so
+    without such a fault, the outage of a key that recovered begins with its first failure.
     """
     field = SILENCES.get(anomaly.type)
     if field is None:
         return None
-    never_ended = anomaly.type in ("no-progress-after-heal", "dead-node", "dead-key")
-    since = None if never_ended else anomaly.data.get("since_ns")
+    matching = _matching_lines(history, field, anomaly.data.get(field)) if field else None
+    since = None if anomaly.type in ("no-progress-after-heal", "dead-node") else anomaly.data.get("since_ns")
     if anomaly.type == "standstill" and since is None:  # earlier versions recorded only the fault
         since = next((f.start for f in faults if f.number == anomaly.data.get("fault")), None)
-    if type(since) is int and anomaly.type != "quorum-unavailable":
+    is_key = field == "key" and matching is not None and bool(matching.any())  # not so within transactions
+    if type(since) is int and anomaly.type != "quorum-unavailable" and not is_key:
         return since
     done = (history.process != NEMESIS) & (history.type != INVOKE)
-    if type(since) is int:  # the checker counts from when a quorum was healthy; the outage may be older
-        done &= _of_kind(history, anomaly) & (history.time <= since)
-    first = 0
-    if field:
-        matching = _matching_lines(history, field, anomaly.data.get(field))
+    if type(since) is int:
+        done &= _of_kind(history, anomaly)
+        if is_key and served_again(history, anomaly) is None:
+            since = None
+        else:  # the checker counts from when a quorum was healthy; the outage may be older
+            done &= history.time <= since
+    if matching is not None:
         done &= matching
-        if field == "key" and matching.any():
-            first = int(history.time[matching].min())
+    first = int(history.time[matching].min()) if is_key else 0
     good = history.time[done & (history.type == OK)]
     last = int(good.max()) if len(good) else first
     bad = history.time[done & (history.time > last)]
@@ -59,21 +62,22 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
     asked = int(invoked.min()) if len(invoked) else last
     began = [(f.start, f) for f in faults if f.start is not None and last < f.start <= noticed]
     met = [start for start, fault in began if fault.stop is None or fault.stop >= asked]
-    return min(met, default=max((start for start, _ in began), default=last))
+    otherwise = noticed if is_key and since is not None else last
+    return min(met, default=max((start for start, _ in began), default=otherwise))
 
 
 def served_again(history: History, anomaly: Anomaly) -> int | None:
     """Return when the first request succeeded after an outage of a healthy quorum, or None if none did."""
     good = (history.process != NEMESIS) & (history.type == OK) & _of_kind(history, anomaly)
-    if "node" in anomaly.data:
-        good &= _matching_lines(history, "node", anomaly.data["node"])
+    for field in anomaly.data.keys() & {"node", "key"}:
+        good &= _matching_lines(history, field, anomaly.data[field])
     later = history.time[good & (history.time >= anomaly.data["until_ns"])]
     return int(later.min()) if len(later) else None
 
 
 def _of_kind(history: History, anomaly: Anomaly) -> np.ndarray[tuple[int], np.dtype[np.bool_]]:
-    """Return for each line of the history whether it is one of the ``requests`` of an outage: reads or writes."""
-    if anomaly.data.get("requests") == "reads":
+    """Return for each line of the history whether it is one of the ``requests`` that an outage is about."""
+    if str(anomaly.data.get("requests")).startswith(("reads", "`")):  # as in "`cas` requests"
         return np.isin(history.f, history.f[np.isin(history.index, anomaly.op_indexes)])
     return np.not_equal(history.f, history.strings.index("read") if "read" in history.strings else -2)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Any
 
 import msgspec
@@ -162,8 +162,8 @@ def quote(anomaly: Anomaly) -> str:
     ).removesuffix(".")
 
 
-def sentence(text: str) -> str:
-    """Capitalize ``text`` and ensure that it ends in punctuation. A leading identifier such as n2 stays lowercase."""
+def sentence(text: str, names: Container[str] = ()) -> str:
+    """End ``text`` in punctuation and capitalize it, unless it begins with one of ``names`` or an identifier (n2)."""
     first = text.split(" ", 1)[0]
-    begun = text[0].upper() + text[1:] if first.isalpha() else text
+    begun = text[0].upper() + text[1:] if first.isalpha() and first not in names else text
     return begun if begun.endswith((".", "!", "?", ":", ";")) else f"{begun}."

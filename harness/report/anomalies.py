@@ -49,7 +49,9 @@ def card(incident: Incident, faults: Sequence[Fault]) -> Card:
     data = _details(
         incident.anomaly, exclude=("traceback",) if frames else () if drawn is None else ("cycle",)
     )
-    lines = [prose.sentence(line) for line in incident.anomaly.explanation.splitlines() if line]
+    lines = [
+        prose.sentence(line, incident.nodes) for line in incident.anomaly.explanation.splitlines() if line
+    ]
     return Card(incident, lines, shown, left_out, bands, ticks, is_compressed, data, drawn, frames)
 
 

@@ -15,7 +15,7 @@ from checkers.liveness.rest import Rest
 from checkers.liveness.startup import Startup
 from checkers.replicas.catch_up import CatchUp
 from checkers.replicas.leadership import Leadership
-from checkers.result import MOSTLY_EXCUSED, Result
+from checkers.result import MOSTLY_EXCUSED, SHORT_FAULTS, Result
 from tests.checkers.histories import types
 from tests.checkers.liveness.test_outages import (
     NODES,
@@ -174,7 +174,9 @@ GROUPS = {
 }
 
 
-def two_phase_commit(failing_keys: Sequence[int], faults: Sequence[Op], *, declared: bool = True) -> Result:
+def two_phase_commit(
+    failing_keys: Sequence[int], faults: Sequence[Op], *, declared: bool = True, **options: Any
+) -> Result:
     """Check a coordinator with key 0 on shard a and key 1 on shard b, where some keys fail from 1 to 6 s."""
     ops = history(
         lambda _n, key, ms: TIMEOUT if key in failing_keys and 1000 < ms < 6000 else None, faults, "c"
@@ -192,6 +194,7 @@ def two_phase_commit(failing_keys: Sequence[int], faults: Sequence[Op], *, decla
         needs=needs if declared else {},
         leader="",
         half_connected=False,
+        **options,
     )
 
 
@@ -395,3 +398,42 @@ def test_a_permanent_fault_does_not_excuse_the_crash_of_another_node() -> None:
     crash: Event = ("n1", "panic", {}, 3000)
     assert types(check(down(3000), dies("n2"), crash)) == ["quorum-unavailable"]
     assert check(down(3000), dies("n2"), crash, may_fail=0).verdict == "valid"
+
+
+@pytest.mark.parametrize(
+    ("failing_keys", "faults", "hint"),
+    [
+        ([1], fault("kill", ["b0"]), "`may_fail` of the group b"),
+        ([1], fault("disk", ["a0"]), "need a0, say so in `needs`"),
+        ([1], cut(["c"], ["a0"]), "need a0, say so in `needs`"),
+        ([1], fault("kill", ["c"], 900, 1100), "`recovery_s`"),
+    ],
+)
+def test_an_outage_names_the_declaration_behind_it(failing_keys, faults, hint) -> None:
+    why = two_phase_commit(failing_keys, faults, assumed=["recovery_s", "half_connected"]).why
+    assert hint in why
+    assert why.count(". If ") == 1
+
+
+@pytest.mark.parametrize(
+    ("faults", "longest_ms", "is_noted"),
+    [
+        ([], 0, False),
+        ([*fault("kill", ["n1"], 1000, 1900), *fault("kill", ["n1"], 2000, 2500)], 900, True),
+        ([*fault("kill", ["n1"], 1000, 1900), *fault("pause", ["n1"], 1800, 2500)], 1500, False),
+        (dies("n1", 7815), 2000, False),
+    ],
+)
+def test_a_result_says_if_no_fault_outlasted_the_allowance(faults, longest_ms, is_noted) -> None:
+    result = check(down(0, 0), faults)
+    assert (result.verdict, result.coverage["longest_fault_ms"]) == ("valid", longest_ms)
+    assert ("not tested" in result.why) == (result.reason == SHORT_FAULTS) == is_noted
+
+
+@pytest.mark.parametrize(("dead", "anomaly"), [([0, 1], "quorum-unavailable"), ([0], "dead-key")])
+def test_conflicts_on_another_key_do_not_make_an_outage_one_of_keys(dead, anomaly) -> None:
+    def outcome(_node: str, key: int, ms: int) -> Any:
+        return [22, "differs"] if key == 2 else REJECTED if key in dead and 1000 < ms < 4000 else None
+
+    result = as_requests(outcome, ("write", 0, None), ("write", 1, None), ("cas", 2, None))
+    assert types(result) == [anomaly]

@@ -195,6 +195,5 @@ def test_a_standstill_lasts_from_the_first_failure(failures_ms: list[int], found
 def test_no_failover_is_demanded_of_a_group_that_tolerates_no_failure(options, verdict) -> None:
     result = judge(Takeover(), LED, ops=ops(13_000), **options)
     assert result.verdict == verdict
-    assert ("may_fail" in options.get("assumed", ())) == any(
-        "may_fail" in a.explanation for a in result.anomalies
-    )
+    is_named = "may_fail" in options.get("assumed", ()) or ("groups" in options and verdict == "invalid")
+    assert is_named == any("may_fail" in a.explanation for a in result.anomalies)

@@ -441,3 +441,42 @@ def test_a_fault_that_unfinished_shrinking_left_is_named_however_early(tmp_path)
     cause = run.write(tmp_path, invalid("linearizability", found))[2]
     assert mentions(cause, "after shrinking", "n0", "partition")
     assert "1.000\u20131.120 s" in cause
+
+
+def outage(kind: str, folder: Any, **data: Any) -> list[str]:
+    """Return the summary of a run in which writes to key 7 fail during a partition, and work again later."""
+    run = Run()
+    run.does(100 * MS, 101 * MS, "n1", "write", 1)
+    run.fault(0, 1 * S, "start")
+    failed = run.does(1200 * MS, 2900 * MS, "n1", "write", 2, type_="info")
+    run.fault(0, 3 * S, "stop")
+    run.does(4 * S, 4 * S + MS, "n1", "write", 3)
+    run.does(20 * S, 20 * S + MS, "n1", "read", None, 3)
+    for op in run.ops:
+        op.key = None if op.process == NEMESIS else 7
+    facts = {"requests": "writes", "quorum": ["n1", "n2"], "since_ns": 1200 * MS, "until_ns": 2900 * MS}
+    return run.write(folder, invalid("progress", Anomaly(kind, failed, data=facts | data)))
+
+
+def test_the_outage_of_a_key_is_dated_from_its_beginning(tmp_path):
+    _, damage, cause, *_ = outage("dead-key", tmp_path, key="7")
+    assert mentions(damage, "key 7", "1.9 s")
+    assert mentions(cause, "began at 1.000 s", PARTITION)
+
+
+def test_an_outage_of_all_keys_names_none(tmp_path):
+    assert "key" not in outage("no-progress-after-heal", tmp_path)[1]
+
+
+def test_an_outage_of_some_requests_names_the_groups_that_they_need(tmp_path):
+    assert "writes that need api and db" in outage("quorum-unavailable", tmp_path, groups=["api", "db"])[1]
+
+
+def test_the_name_of_a_node_is_not_capitalized(tmp_path):
+    run = Run()
+    found = Anomaly("gone", run.does(1 * S, 2 * S, "db", "write", 1), explanation="db crashed")
+    run.write(tmp_path, invalid("mine", found))
+    (tmp_path / "run.yaml").write_text(yaml.safe_dump({"nodes": 1, "seed": 1, "groups": {"db": ["db"]}}))
+    text = " ".join([*run_headline(tmp_path), *Text(run_report(tmp_path).read_text("utf-8")).text])
+    assert "db crashed" in text
+    assert "Db" not in text
