@@ -250,8 +250,9 @@ class Startup(Stepwise):
             return None
         faults = Timeline(self._nemesis.faults())
         quorums = self._health.quorums(faults, self._end - self._patience, self._end)
+        # A node that some quorum lacks may be cut off from the leader, and so have nothing to do.
         if self._health.voters.is_outside(node) or not (
-            faults.is_healed or any(node in q.nodes for q in quorums)
+            faults.is_healed or (quorums and all(node in q.nodes for q in quorums))
         ):
             return None
         text = (

@@ -77,6 +77,8 @@ class Streaks:
         self._long: list[Streak] = []
         self.served: dict[Scope, int] = {}
         """when a request was last served"""
+        self._worked: dict[Scope, int] = {}
+        """the same, without the rejections that only may have been conflicts"""
         self._busy: dict[str | None, int] = {}
         """node, or None for any -> when it last served a request that needs a quorum"""
         self._supported: set[tuple[str, str | None]] = set()
@@ -120,6 +122,8 @@ class Streaks:
             self._busy[None] = self._busy[invoke.node] = op.time
         for scope in scopes:
             self.served[scope] = op.time
+        if is_served(op):
+            self._worked.update(dict.fromkeys(scopes, op.time))
         for scope in (*scopes, *narrow) if self._open else ():
             if scope in self._open:
                 self._close(scope)
@@ -143,7 +147,7 @@ class Streaks:
         elif op.type == "fail" and error_code(op.error) is None:
             excuse = UNCODED
         scopes, narrow = self._scopes(invoke)
-        others = self.served.get(scopes[-1] if scopes[-1][2] else scopes[0], -1)
+        others = self._worked.get(scopes[-1] if scopes[-1][2] else scopes[0], -1)
         failure = Failure(
             invoke.time, op.time, invoke.node or "", invoke.index, op.error, invoke.key, others, excuse
         )

@@ -437,3 +437,40 @@ def test_conflicts_on_another_key_do_not_make_an_outage_one_of_keys(dead, anomal
 
     result = as_requests(outcome, ("write", 0, None), ("write", 1, None), ("cas", 2, None))
     assert types(result) == [anomaly]
+
+
+@pytest.mark.parametrize(("apart", "bridge", "found"), [("n0", "n2", []), ("n2", "n0", ["stuck-startup"])])
+def test_an_idle_node_is_not_stuck_while_it_is_cut_off_from_a_node_of_some_quorum(
+    apart, bridge, found
+) -> None:
+    detail = {"shape": "partial", "groups": [["n1"], [apart], [bridge]]}
+    cut_for_good = nemesis(
+        1000,
+        "partition",
+        fault=0,
+        phase="start",
+        targets=["n1"],
+        detail=detail,
+        takes=["messages"],
+        permanent=True,
+    )
+    ops = history(down(0, 0), [cut_for_good], ["n1", "n2"])
+    assert types(run(Startup(), ops, startup_s=5, may_fail=1, half_connected=True)) == found
+
+
+@pytest.mark.parametrize(("error", "is_dead"), [(REJECTED, False), (None, True)])
+def test_a_rejection_that_may_be_a_conflict_does_not_show_that_a_node_serves_other_keys(
+    error, is_dead
+) -> None:
+    """n1 rejects lock 1. It either rejects lock 0 too, which n0's client holds, or releases it."""
+    ops = history(lambda _node, key, _ms: REJECTED if key else error, (), ["n1"])
+    for op in ops:
+        if op.f == "write":
+            op.f = "acquire" if op.key or error else "release"
+    holder = [
+        Op(-1, ms * MS, 10**6, kind, "acquire", 0, node="n0") for ms, kind in ((1, "invoke"), (2, "ok"))
+    ]
+    ops = sorted([*ops, *holder], key=lambda op: op.time)
+    for index, op in enumerate(ops):
+        op.index = index
+    assert ("dead-key" in types(run(Progress(), ops))) == is_dead
