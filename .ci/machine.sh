@@ -80,6 +80,13 @@ pythons() {
   newest=$(printf '%s\n' "${!found[@]}" | sort -V | tail -1)
 }
 
+# dependencies VERSION: a virtual environment with all that the lock names, made once. It does not touch this folder.
+dependencies() {
+  [ "$1" != "$oldest" ] && [ ! -e "$scratch/$1" ] || return 0
+  "${found[$1]}" -m venv "$scratch/$1"
+  "$scratch/$1/bin/python" -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
+}
+
 # environment VERSION: the path of a Python with all that the lock names and this folder, made once. Kernels are compiled
 # by make for all of them.
 environment() {
@@ -88,9 +95,8 @@ environment() {
     return
   fi
   local python=$scratch/$1/bin/python
-  if [ ! -x "$python" ]; then
-    "${found[$1]}" -m venv "$scratch/$1"
-    "$python" -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
+  if [ ! -x "$scratch/$1/bin/splitbrain" ]; then
+    dependencies "$1"
     CC=/bin/false "$python" -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
   fi
   echo "$python"

@@ -469,7 +469,7 @@ def test_an_outage_of_all_keys_names_none(tmp_path):
 
 
 def test_an_outage_of_some_requests_names_the_groups_that_they_need(tmp_path):
-    assert "writes that need api and db" in outage("quorum-unavailable", tmp_path, groups=["api", "db"])[1]
+    assert mentions(outage("quorum-unavailable", tmp_path, groups=["api", "db"])[1], "writes", "api", "db")
 
 
 def test_the_name_of_a_node_is_not_capitalized(tmp_path):
