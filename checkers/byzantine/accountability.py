@@ -40,8 +40,8 @@ class Accountability(HonestChecker):
     name = "accountability"
     summary = "Which nodes can be proved to be Byzantine?"
     guarantee = (
-        "Honest nodes follow the voting rules. Any node that breaks the rules is proven guilty, and no "
-        "honest node is accused."
+        "Honest nodes follow the voting rules. Any node that breaks the rules is identified with proof, and no "
+        "honest node is reported."
     )
     accepts = (shared.BYZANTINE,)
     anomalies = Anomalies(
@@ -54,7 +54,7 @@ class Accountability(HonestChecker):
         AnomalyType(
             "unproved", "an honest node accepted a proposal on the basis of votes that were never cast"
         ),
-        AnomalyType("framed", "an honest node accused another node without proof"),
+        AnomalyType("framed", "an honest node reported another node without proof"),
         AnomalyType("forged", "a node accepted a forged message"),
     )
 
