@@ -8,6 +8,9 @@ from msgspec.structs import replace
 
 import splitbrain
 from harness.errors import UsageError
+from harness.hunting.generate_long_run import drawn
+from harness.hunting.generate_short_run import short_run
+from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.storage import run_reader
@@ -148,12 +151,21 @@ def test_an_invalid_group_is_rejected(fields):
         Group(**{"name": "api", **fields})
 
 
-def test_a_hunt_keeps_the_groups(tmp_path):
+def test_a_hunt_of_a_grouped_system_gives_a_verdict(tmp_path):
     found = splitbrain.hunt(
         replace(shards.SYSTEM, tolerates=frozenset()), runs=12, shrink=False, store=tmp_path
     )
     assert found.verdict != "unknown"
     assert all(result.checker == "linearizability" for result in found.results if result.verdict == "invalid")
+
+
+def test_the_runs_of_a_hunt_keep_the_groups():
+    space = search_space(RunSpec(system=FILE))
+    for seed in range(20):
+        for spec in (drawn(space, seed), short_run(space, seed)):
+            planned = make_plan(spec)  # rejects a fault on any other node
+            assert planned.spec.node_names() == ("coordinator", *shards.SHARDS.nodes)
+            assert planned.served == ("coordinator",)
 
 
 APPLICATION = """

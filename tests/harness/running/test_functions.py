@@ -161,7 +161,7 @@ def failure(tmp_path, *lines):
         scope["check"]([Call(n, "order", 0.0, ok=True, index=10 + n) for n in range(3)], log)
     except AssertionError as e:
         return failure_of(e), log
-    raise NotImplementedError
+    raise pytest.fail.Exception("the check passed")
 
 
 def test_a_plain_assert_shows_its_line_its_values_and_its_call(tmp_path):
