@@ -138,6 +138,10 @@ def default_workload(sut: SystemUnderTest) -> str:
 def check_workload(sut: SystemUnderTest, workload: Workload, chosen: Collection[str]) -> None:
     """Raise UsageError if the promises took from the ``chosen`` checkers all that look at results."""
     dropped = [name for name in workload.checkers if name not in chosen and name not in GENERAL]
+    if "health" in sut.skipped_monitors and GENERAL.issuperset(chosen):
+        raise UsageError(
+            "promises: skip: `health` is the only check of a stack without functions; pass --checks"
+        )
     if dropped and GENERAL.issuperset(chosen):
         fitting = ", ".join(fitting_workloads(sut)) or "none of the built-in ones"
         raise UsageError(

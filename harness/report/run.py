@@ -196,6 +196,8 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
             f"{what} by {means[family]}" for family in sorted(means) if (what := family_words(family).links)
         ]
         rows.insert(-1, ("Links", "; ".join(done)))
+    if isinstance(skipped := run.summary.get("skipped"), list):
+        rows.insert(-1, ("Not checked, because not promised", ", ".join(map(str, skipped))))
     options = spec.get("options")
     if cut_vertices := _cut_vertices(run, mapping(mapping(options).get("config"))):
         rows.insert(-1, ("Nodes whose failure would partition the network", prose.listing(cut_vertices, 8)))

@@ -8,6 +8,7 @@ from harness.errors import UsageError
 from harness.hunting.space import search_space
 from harness.planning.checker_options import options_of
 from harness.planning.plan import make_plan
+from harness.planning.promises import check_workload
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from nodes.systems import RAFT, SYSTEMS
@@ -67,6 +68,7 @@ def test_skipped_checkers_do_not_run_and_are_listed(tmp_path, spelling):
     found = splitbrain.run(replace(RAFT, **spelling), store=tmp_path, **BRIEF)
     assert {"takeover", "progress"}.isdisjoint(result.checker for result in found.results)
     assert '"skipped":["progress","takeover"]' in (found.directory / "results.json").read_text()
+    assert "progress, takeover" in found.report.read_text()
 
 
 @pytest.mark.parametrize(
@@ -113,3 +115,10 @@ def test_a_failure_names_the_promise_only_if_it_was_assumed(tmp_path, consistenc
         if (result.checker, result.verdict) == ("linearizability", "invalid")
     ]
     assert ("consistency=" in why) == (consistency is None)
+
+
+def test_the_only_check_of_a_stack_cannot_be_skipped():
+    sut, workload = replace(under_test(RunSpec()), skipped_monitors=("health",)), plan("echo").workload
+    with pytest.raises(UsageError, match="health"):
+        check_workload(sut, replace(workload, checkers=()), ())
+    check_workload(sut, workload, workload.checkers)
