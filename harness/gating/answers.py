@@ -1,0 +1,80 @@
+"""What the gate asks about one protocol, and what each of its questions returns."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from checkers.result import Verdict
+from harness.planning.spec import RunSpec
+
+
+@dataclass(frozen=True)
+class Inquiry:
+    """One protocol in two versions, and the resources for one question about it."""
+
+    spec: RunSpec
+    """names the protocol of the working tree, with the user's options; all other fields have their defaults"""
+    base: str
+    """the version before the change, as a value for ``RunSpec.version`` and ``RunSpec.upgrade_from``"""
+    seed: int
+    jobs: int
+    directory: Path
+    """where the question keeps its runs; it may not exist yet"""
+    until: float
+    """the value of ``time.monotonic`` by which the answer is due"""
+    note: Callable[[str], None]
+    """shows a line of progress"""
+
+    def left_s(self) -> float:
+        return self.until - time.monotonic()
+
+
+class Place(msgspec.Struct, frozen=True):
+    """Lines of a file in the working tree."""
+
+    file: str
+    """an absolute path while the gate runs; relative to the repository in its results"""
+    first: int
+    last: int
+
+
+class Finding(msgspec.Struct, kw_only=True):
+    """Something that the author of a change must look at."""
+
+    text: str
+    """one or two sentences"""
+    level: Literal["failure", "warning"] = "failure"
+    key: str = ""
+    """One word by which a checked-in line can accept the finding, the same for every seed. Empty if none can."""
+    percent: float | None = None
+    """for a slowdown: by how much the metric grew"""
+    details: list[str] = []
+    places: list[Place] = []
+    run: str = ""
+    """the directory of a run that shows it, with a report"""
+    accepted: str = ""
+    """the reason in the line that accepts it"""
+
+
+class Answer(msgspec.Struct, kw_only=True):
+    """The answer to one question."""
+
+    summary: str
+    """one sentence that says what was checked"""
+    findings: list[Finding] = []
+    undecided: str = ""
+    """why all or part of the question is still open; empty if it is not"""
+    table: list[list[str]] = []
+    """measurements; the first row has the headings"""
+
+    @property
+    def verdict(self) -> Verdict:
+        if any(found.level == "failure" and not found.accepted for found in self.findings):
+            return "invalid"
+        return "unknown" if self.undecided else "valid"

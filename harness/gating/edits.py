@@ -1,0 +1,108 @@
+"""Compares two versions of a Python file by their syntax, so that comments, docstrings and layout do not count."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterator
+from copy import copy
+from difflib import SequenceMatcher
+from typing import NamedTuple
+
+import msgspec
+
+TOP_LEVEL = ""
+"""in place of a function's name: the statements that run when the file is imported"""
+BLOCKS = ("body", "orelse", "finalbody", "handlers", "cases")
+Function = ast.FunctionDef | ast.AsyncFunctionDef
+
+
+class Statement(NamedTuple):
+    """A simple statement, or the header of a compound one."""
+
+    first: int
+    last: int
+    syntax: str
+
+
+class Edit(msgspec.Struct, frozen=True):
+    """The changes to one function. Nested functions belong to the outermost one."""
+
+    file: str
+    function: str
+    """its qualified name, such as ``Raft._commit``, or ``TOP_LEVEL``"""
+    changed: tuple[tuple[int, int], ...]
+    """the first and last line of each statement that is new or different, in the new version"""
+    gaps: tuple[tuple[int, int], ...]
+    """the same for each statement that now stands next to deleted ones"""
+    is_new: bool = False
+    is_deleted: bool = False
+
+    @property
+    def statements(self) -> list[tuple[int, int]]:
+        return sorted({*self.changed, *self.gaps})
+
+
+def edits(file: str, before: bytes, after: bytes) -> list[Edit]:
+    """Return the functions that differ between two versions of ``file``. Raises SyntaxError and ValueError."""
+    old, new = _by_function(before, file), _by_function(after, file)
+    found = []
+    for name in dict.fromkeys((*new, *old)):
+        was, now = old.get(name, []), new.get(name, [])
+        matcher = SequenceMatcher(None, [s.syntax for s in was], [s.syntax for s in now], autojunk=False)
+        changed: list[Statement] = []
+        gaps: list[Statement] = []
+        for action, _, _, start, stop in matcher.get_opcodes():
+            if action == "delete":
+                gaps += now[start : start + 1] or now[-1:]
+            elif action != "equal":
+                changed += now[start:stop]
+        if changed or gaps or name not in new:
+            found.append(Edit(file, name, _lines(changed), _lines(gaps), name not in old, name not in new))
+    return found
+
+
+def _lines(statements: list[Statement]) -> tuple[tuple[int, int], ...]:
+    return tuple((statement.first, statement.last) for statement in statements)
+
+
+def _by_function(source: bytes, file: str) -> dict[str, list[Statement]]:
+    found: dict[str, list[Statement]] = {TOP_LEVEL: []}
+
+    def visit(scope: ast.Module | ast.ClassDef, prefix: str) -> None:
+        for node in scope.body:
+            if isinstance(node, Function):
+                found.setdefault(prefix + node.name, []).extend(_flattened(node, ""))
+            elif isinstance(node, ast.ClassDef):
+                found[TOP_LEVEL].append(_header(node, prefix))
+                visit(node, f"{prefix}{node.name}.")
+            else:
+                found[TOP_LEVEL].extend(_flattened(node, prefix))
+
+    visit(ast.parse(source, file), "")
+    return found
+
+
+def _flattened(node: ast.AST, position: str) -> Iterator[Statement]:
+    """Yield a statement and those inside it. Each knows its ``position``, so a move to another block is a change."""
+    if is_docstring(node):
+        return
+    yield _header(node, position)
+    for block in BLOCKS:
+        for inner in getattr(node, block, ()):
+            yield from _flattened(inner, f"{position}{block}.")
+
+
+def is_docstring(node: ast.AST) -> bool:
+    return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
+
+
+def _header(node: ast.AST, position: str) -> Statement:
+    bare = copy(node)
+    for block in BLOCKS:
+        if hasattr(bare, block):
+            setattr(bare, block, [])
+    located = [part for part in ast.walk(bare) if hasattr(part, "lineno")]
+    first = getattr(node, "lineno", None) or min(getattr(part, "lineno", 0) for part in located)
+    is_compound = any(getattr(node, block, None) for block in BLOCKS)
+    ends = [getattr(part, "end_lineno", first) for part in located if part is not bare or not is_compound]
+    return Statement(first, max(ends, default=first), position + ast.dump(bare))
