@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import errno
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Protocol, runtime_checkable
 
@@ -161,6 +163,23 @@ def write_atomically(path: Path, data: bytes, mode: int = 0o666, temporary: Path
         os.fdatasync(file.fileno())
     temporary.replace(path)
     _sync_directory(path.parent)
+
+
+@contextmanager
+def in_memory(secret: bytes) -> Iterator[str]:
+    """Yield the path of a private file that holds ``secret`` and is on no disk. Raises OSError."""
+    try:
+        descriptor = os.memfd_create("secret")
+    except (AttributeError, OSError):  # some builds of Python lack it, and some sandboxes reject it
+        import tempfile  # noqa: PLC0415  slow to import
+
+        descriptor, name = tempfile.mkstemp(dir="/dev/shm")
+        Path(name).unlink()
+    try:
+        _write_all(descriptor, secret)
+        yield f"/proc/self/fd/{descriptor}"
+    finally:
+        os.close(descriptor)
 
 
 def _write_all(fd: int, data: bytes) -> None:

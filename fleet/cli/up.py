@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import socket
 import sys
@@ -27,6 +26,7 @@ from fleet.local import READY_TIMEOUT_S, STRATEGIES, Local, free_name, generatio
 from fleet.overview import Topology, fetch_overview, fetch_topology
 from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free, is_local
 from nodes.daemon import end
+from nodes.files import in_memory
 from nodes.tcp.settings import address
 from splitbrain_io.console import say, say_error
 from splitbrain_io.errors import OK, UsageError, one_line, refused_file
@@ -413,10 +413,8 @@ def _clients(join: str) -> list[str]:
 
 def _ask_seed(join: str, secret: str) -> Seed:
     """Describe the fleet to join, as the first of the addresses ``join`` that responds sees it."""
-    with open(os.memfd_create("key"), "w") as memory:  # noqa: PTH123  the key touches no disk outside .fleet
-        memory.write(secret)
-        memory.flush()
-        return _first_seed(_clients(join), f"/proc/self/fd/{memory.fileno()}")
+    with in_memory(secret.encode()) as key_file:  # the key touches no disk outside .fleet
+        return _first_seed(_clients(join), key_file)
 
 
 def _first_seed(clients: list[str], key_file: str) -> Seed:

@@ -11,7 +11,6 @@ and costs more per message.
 from __future__ import annotations
 
 import asyncio
-import os
 import ssl
 import time
 from collections.abc import Callable
@@ -22,7 +21,7 @@ from typing import Annotated, Any, cast
 
 import msgspec
 
-from nodes.files import write_atomically
+from nodes.files import in_memory, write_atomically
 from nodes.tcp.log import Log
 from nodes.tcp.reading import ReadingProtocol
 from nodes.tcp.seal import Channel
@@ -101,10 +100,9 @@ def _self_signed() -> tuple[bytes, ssl.SSLContext, ssl.SSLContext]:
     builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), *always)
     certificate, pem = builder.sign(key, hashes.SHA256()), serialization.Encoding.PEM
     accepting, dialling = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    with open(os.memfd_create("certificate"), "wb", buffering=0) as memory:  # noqa: PTH123  ssl reads only files
-        memory.write(key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
-        memory.write(certificate.public_bytes(pem))
-        accepting.load_cert_chain(f"/proc/self/fd/{memory.fileno()}")
+    private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    with in_memory(private + certificate.public_bytes(pem)) as path:  # ssl reads only files
+        accepting.load_cert_chain(path)
     accepting.minimum_version = dialling.minimum_version = ssl.TLSVersion.TLSv1_3
     accepting.num_tickets = 0
     dialling.check_hostname, dialling.verify_mode = False, ssl.CERT_NONE
