@@ -36,6 +36,7 @@ $(STAMP): requirements.lock pyproject.toml setup.py harness/compiled.py $(TYPES)
 	  || { echo "splitbrain needs Python 3.11 or later: make PYTHON=python3.12"; exit 1; }
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV) \
 	  || { echo "cannot create a virtual environment: install your system's python3-venv"; exit 1; }
+	@$(BIN)/python -m pip --version >/dev/null 2>&1 || $(BIN)/python -m ensurepip >/dev/null # uv installs no pip
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
 	@$(BIN)/python -c 'from checkers.kernels import COMPILED; COMPILED or print("no C compiler: the checkers and the simulator will run uncompiled, which is slower")'

@@ -1,8 +1,8 @@
 """Collects the Python code that a remote machine needs to run nodes.
 
 This comprises the packages ``nodes`` and ``fleet``, their dependencies, and a few harness modules. Dependencies are
-copied from the local environment if they are compatible with the target's Python; otherwise pip downloads the same
-versions. A bundle is identified by its digest, so it is uploaded only once.
+copied from the local environment if they are compatible with the target's Python; otherwise pip or uv downloads the
+same versions. A bundle is identified by its digest, so it is uploaded only once.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import re
 import shutil
 import subprocess
 import sys
+import sysconfig
 from collections.abc import Iterable
 from hashlib import blake2b
 from importlib.metadata import EntryPoint, distribution, entry_points, version
@@ -38,6 +39,7 @@ SIGNING = frozenset({"cryptography", "cffi"})
 _LINUX = re.compile(r"-([a-z0-9_]+)-linux-(gnu|musl)")
 _WHEELS = {"gnu": "manylinux2014", "musl": "musllinux_1_2"}
 """C library, as Python names it in a platform -> the tag of wheels (binary packages) for it"""
+_UV_PLATFORMS = {"gnu": "manylinux2014", "musl": "unknown-linux-musl"}
 
 BESIDE = (
     "harness/planning/random_streams.py",
@@ -112,14 +114,31 @@ def vendor(packages: Path, python: str, suffix: str, libraries: Iterable[str] = 
             _copy(LIBRARIES[library], packages)
         return
     wanted = [f"{library}=={version(library)}" for library in libraries]
-    command = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--only-binary", ":all:"]
-    linux = _LINUX.search(suffix)
-    where = ["--platform", f"{_WHEELS[linux[2]]}_{linux[1]}"] if linux else []
-    command += [*where, "--python-version", python, "--target", str(packages), *wanted]
+    command = [*_installer(suffix), "--quiet", "--no-deps", "--only-binary", ":all:"]
+    command += ["--python-version", python, "--target", str(packages), *wanted]
     done = subprocess.run(command, check=False, capture_output=True, text=True)
     if done.returncode:
-        last = done.stderr.strip().splitlines()[-1:]
-        raise ValueError(f"pip cannot download {', '.join(wanted)} for Python {python} ({suffix}): {last}")
+        last = "".join(done.stderr.strip().splitlines()[-1:]).strip()
+        raise ValueError(f"cannot download {', '.join(wanted)} for Python {python} ({suffix}): {last}")
+
+
+def _installer(suffix: str) -> list[str]:
+    """Return a command that installs wheels for the platform of ``suffix``. Raises ValueError.
+
+    An environment that uv made has no pip. Then uv is preferred, because it knows the user's package index.
+    """
+    linux = _LINUX.search(suffix)
+    install = ["install", *(["--platform", f"{_WHEELS[linux[2]]}_{linux[1]}"] if linux else [])]
+    if importlib.util.find_spec("pip"):
+        return [sys.executable, "-m", "pip", *install]
+    if uv := shutil.which("uv"):
+        where = ["--python-platform", f"{linux[1]}-{_UV_PLATFORMS[linux[2]]}"] if linux else []
+        return [uv, "pip", "install", "--python", sys.executable, *where]
+    for wheel in Path(sysconfig.get_path("stdlib")).glob("ensurepip/_bundled/pip-*.whl"):
+        return [sys.executable, str(wheel / "pip"), *install]
+    if pip := shutil.which("pip3"):
+        return [pip, *install]
+    raise ValueError("its Python differs from this one, so pip or uv must download packages; install either")
 
 
 def libraries_of(system: System) -> tuple[str, ...]:
