@@ -19,6 +19,7 @@ program does. Without arguments it checks that it can work on this machine, and 
 from __future__ import annotations
 
 import ctypes
+import errno
 import fcntl
 import os
 import re
@@ -322,6 +323,11 @@ def obstacle() -> str:
     try:
         _, child = _spawn([sys.executable, "-IS", "-c", "import signal; signal.pause()"])
     except OSError as e:
+        if e.errno == errno.EBUSY:  # the kernel allows one listener among a process's filters
+            return (
+                "crash points need a seccomp listener, but this process has inherited one; "
+                "on WSL 2 set networkingMode=nat in .wslconfig, and elsewhere leave the sandbox"
+            )
         return f"crash points need seccomp user notification, as in Linux 5.19 and later ({e.strerror})"
     try:
         os.close(os.open(f"/proc/{child}/mem", os.O_RDONLY))

@@ -114,3 +114,12 @@ def test_the_call_numbers_are_those_of_the_kernel(machine: str, header: str) -> 
     defined = {(row[1], int(row[2])) for row in rows if len(row) == 3 and row[2].isdigit()}
     own = {(f"__NR_{call[0]}", number) for number, call in intercept.calls_of(machine).items()}
     assert own | {("__NR_seccomp", intercept.MACHINES[machine][2])} <= defined
+
+
+@pytest.mark.needs("seccomp")
+def test_an_inherited_listener_is_named_instead_of_the_kernel(tmp_path: Path) -> None:
+    """The check runs under our own listener, as every process does on WSL 2 with mirrored networking."""
+    assert run(tmp_path, *SCRIPT)[1] == 1
+    said = (tmp_path / "log").read_text()
+    assert "networkingMode" in said
+    assert "5.19" not in said
