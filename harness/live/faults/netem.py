@@ -16,8 +16,9 @@ The leaf's counters show whether a fault had an effect. These packets count as a
 - a rule that delays packets: all packets, as each of them was late
 - a rule that duplicates or damages packets: all packets, as the kernel does not count the changed ones
 
-This requires root, ``tc``, and a kernel with sch_htb, cls_u32 and sch_netem. Linux 6.16 and later may reject packet
-duplication in a tree with several netem qdiscs. The function ``trouble`` tests these requirements.
+This requires root, ``tc``, and a kernel with sch_htb, cls_u32 and sch_netem. The function ``trouble`` tests these
+requirements. Some kernels, such as 6.12.50 and 6.16, reject duplication in a tree with several netem qdiscs
+(``mixes_duplicates``). There, such a tree goes without it, so that a rule which only duplicates affects no packet.
 """
 
 from __future__ import annotations
@@ -27,6 +28,8 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from math import prod
+
+from msgspec.structs import replace
 
 from harness.live.faults.firewall import run_on
 from harness.live.remote.port import Remote, RemoteError
@@ -123,8 +126,17 @@ def batch(lines: str) -> str:
 
 def trouble(remote: Remote, leaf: Callable[[LinkRule], str] = netem) -> str:
     """Return why netem link faults do not work on the machine, or "" if they do. Probes in a throwaway namespace."""
-    doubles = leaf(LinkRule(delay_us=1000, duplicate_ppm=PPM // 2))
-    lines = tree("lo", {n: (f"match ip dst 127.0.0.{n}/32", 0, doubles) for n in (1, 2)})
+    return _rejection(remote, leaf(LinkRule(delay_us=1000, loss_ppm=PPM // 2)))
+
+
+def mixes_duplicates(remote: Remote) -> bool:
+    """Return whether the machine's kernel lets a netem qdisc duplicate packets beside another one."""
+    return not _rejection(remote, netem(LinkRule(duplicate_ppm=PPM // 2)))
+
+
+def _rejection(remote: Remote, leaf: str) -> str:
+    """Return the error for a tree with two such leaves, or ""."""
+    lines = tree("lo", {n: (f"match ip dst 127.0.0.{n}/32", 0, leaf) for n in (1, 2)})
     try:
         done = remote.run(
             f"set -e; unshare --net sh -e <<'END'\nip link set lo up\n{batch(lines)}\nEND\n", repeatable=True
@@ -138,7 +150,8 @@ def trouble(remote: Remote, leaf: Callable[[LinkRule], str] = netem) -> str:
 class Netem:
     """The netem link faults of all nodes. ``remotes``, ``addresses`` and ``port`` are as for ``Firewall``.
 
-    ``leaf`` returns the ``tc`` qdisc arguments for a rule; tests override it on kernels without netem.
+    ``leaf`` returns the ``tc`` qdisc arguments for a rule; tests override it on kernels without netem. ``mixes`` is
+    the result of ``mixes_duplicates``.
     """
 
     def __init__(
@@ -147,7 +160,10 @@ class Netem:
         addresses: Mapping[str, str],
         port: int | None = None,
         leaf: Callable[[LinkRule], str] = netem,
+        *,
+        mixes: bool = True,
     ) -> None:
+        self._mixes = mixes
         self._remotes = remotes
         self._addresses = addresses
         self._numbers = {name: number for number, name in enumerate(addresses, 1)}
@@ -204,7 +220,12 @@ class Netem:
         for links, rule in self._rules.values():
             for link in links:
                 by_link.setdefault(link, []).append(rule)
-        return {link: together(rules) for link, rules in by_link.items()}
+        wanted = {link: together(rules) for link, rules in by_link.items()}
+        leaves = Counter(src for src, _ in wanted)
+        return {
+            link: rule if self._mixes or leaves[link[0]] == 1 else replace(rule, duplicate_ppm=0)
+            for link, rule in wanted.items()
+        }
 
     async def _settle(self) -> None:
         """Update each machine's qdiscs to match the active rules, saving their packet counters first."""

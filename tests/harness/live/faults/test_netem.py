@@ -13,7 +13,7 @@ import pytest
 
 from harness.errors import UsageError
 from harness.live.containers.environment import Containers, check
-from harness.live.faults.netem import Netem, altered, batch, netem, together, tree, trouble
+from harness.live.faults.netem import Netem, altered, batch, mixes_duplicates, netem, together, tree, trouble
 from harness.live.remote.local import LocalRemote
 from harness.live.remote.port import SECONDS, Done, RemoteError
 from harness.planning.plan import looked_up
@@ -104,8 +104,43 @@ def test_whether_it_can_be_is_tried_in_a_network_of_its_own() -> None:
     lacks = Fake("Error: Specified qdisc kind is unknown.\nCommand failed -:3\n", 1)
     assert trouble(lacks) == "Error: Specified qdisc kind is unknown."  # data
     assert lacks.scripts[0].startswith("set -e; unshare --net ")
-    assert lacks.scripts[0].count("duplicate 50%") == 2
+    assert lacks.scripts[0].count("loss 50%") == 2
     assert trouble(Fake("", 0)) == ""
+
+
+class Unmixing:
+    """A machine whose kernel rejects a duplicating netem beside another one. Each queue has sent 9 packets."""
+
+    name = "unmixing"
+    tree = ""
+
+    def run(self, script: str, **_: object) -> Done:
+        if script.count("netem limit") > 1 and "duplicate" in script:
+            return Done(1, b"Error: netem: cannot mix duplicating netems with other netems in tree.\n")
+        if "route get" in script:
+            return Done(0, "".join(f"{address} dev eth0\n" for address in ADDRESSES.values()).encode())
+        if "qdisc show" in script:
+            leaf = "qdisc netem 100{0}: parent 5b17:{0} limit 9\n Sent 90 bytes 9 pkt (dropped 0,\n"
+            return Done(0, "".join(map(leaf.format, (2, 3))).encode())
+        self.tree = script
+        return Done(0, b"")
+
+
+def test_a_kernel_that_cannot_mix_duplicates_keeps_the_other_faults() -> None:
+    kernel = Unmixing()
+    assert trouble(kernel) == ""
+    assert mixes_duplicates(Fake("", 0))
+
+    async def main() -> None:
+        shaper = Netem({"n0": kernel}, ADDRESSES, PORT, mixes=mixes_duplicates(kernel))
+        await shaper.shape([("n0", "n1")], LinkRule(duplicate_ppm=500_000))
+        assert "duplicate 50%" in kernel.tree
+        await shaper.shape([("n0", "n2")], LinkRule(delay_us=5_000))
+        assert "delay 5000us" in kernel.tree
+        # The duplicating link keeps its count from the time when it was alone, and gains nothing since.
+        assert await shaper.altered() == {("n0", "n1"): 9, ("n0", "n2"): 9}
+
+    asyncio.run(main())
 
 
 # --- on this machine's kernel ---------------------------------------------------------------------------------
