@@ -11,8 +11,16 @@ set -eu
 tag=${1:-splitbrain-base}
 . /etc/os-release
 
-set -- /etc/apt/sources.list.d/*.sources
-[ -e "$1" ] || set -- /etc/apt/sources.list
+# The files that name this release's archive. Others, such as docker.sources, have nothing that the image needs.
+targets=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(COMPONENT) $(SOURCESENTRY)')
+sources() { echo "$targets" | sed -En "s/^($1)(-updates|-security)? main (.*):[0-9]+\$/\3/p" | sort -u; }
+files=$(sources "${VERSION_CODENAME:-sid}")
+[ -n "$files" ] || files=$(sources 'oldstable|stable|testing|unstable|sid')
+[ -n "$files" ] || { echo "error: apt has no source for the component main of ${VERSION_CODENAME:-sid}" >&2; exit 1; }
+IFS='
+'
+set -f
+set -- $files
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -23,5 +31,5 @@ mmdebstrap --quiet --variant=essential --include="python3${EXTRA:+,$EXTRA}" \
     --aptopt="$work/apt.conf" \
     --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \
     --dpkgopt='path-exclude=/usr/share/locale/*' \
-    "$VERSION_CODENAME" "$work/root.tar" "$@"
+    "${VERSION_CODENAME:-sid}" "$work/root.tar" "$@"
 docker import "$work/root.tar" "$tag"

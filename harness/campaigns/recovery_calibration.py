@@ -7,7 +7,6 @@ would end too early to expose bugs in it.
 from __future__ import annotations
 
 import math
-import tempfile
 import time
 from io import BytesIO
 from pathlib import Path
@@ -180,7 +179,7 @@ def _simulated_s(subject: Subject) -> float | None:
     spec = msgspec.structs.replace(
         subject.spec, nemesis=[], faults=faults, heal="all", time_limit=limit_s, quiet=0.0
     )
-    with tempfile.TemporaryDirectory(prefix="splitbrain-recovery-") as scratch:
+    with run_scratch() as scratch:
         try:
             results = execute(spec, Path(scratch), report=False).results
         except (UsageError, HarnessError):

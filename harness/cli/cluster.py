@@ -29,7 +29,7 @@ PLACES = ("docker", "process")
 
 EnvOption = Annotated[str, typer.Option(help="Where the nodes run: `docker` or `process`.", metavar="ENV")]
 BaseImageOption = Annotated[
-    str | None, typer.Option(help="Base container image; it must have python3.", metavar="IMAGE")
+    str | None, typer.Option(help="Base container image: Debian, or one with python3.", metavar="IMAGE")
 ]
 
 

@@ -36,9 +36,19 @@ def scratch_prefix() -> str:
     return f"{SCRATCH}{owner().replace(':', '-')}-"
 
 
+class _Scratch(tempfile.TemporaryDirectory[str]):
+    """A temporary folder whose removal cannot fail. What another user owns in it stays behind."""
+
+    def cleanup(self) -> None:
+        try:
+            super().cleanup()
+        except OSError:  # ``ignore_cleanup_errors`` does not cover a directory of another user
+            shutil.rmtree(self.name, ignore_errors=True)
+
+
 def scratch() -> tempfile.TemporaryDirectory[str]:
     """Create a temporary folder named with this process's owner id, so that it can be removed after a crash."""
-    return tempfile.TemporaryDirectory(prefix=scratch_prefix())
+    return _Scratch(prefix=scratch_prefix())
 
 
 def run_scratch() -> tempfile.TemporaryDirectory[str]:

@@ -152,7 +152,7 @@ def test_no_optional_program_is_named_by_its_absolute_path() -> None:
     }
     assert found <= {
         # paths inside containers
-        ("harness/live/third_party/systemimage.py", "policy-rc.d"),
+        ("harness/live/containers/debian.py", "policy-rc.d"),
         ("harness/systems/nats.py", "nats-server"),
         ("tests/harness/live/sshd_containers.py", "sshd"),
     }

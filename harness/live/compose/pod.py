@@ -12,8 +12,8 @@ from typing import Any
 from harness.errors import UsageError
 from harness.live.compose import agent
 from harness.live.compose.rewrite import AGENT, COPIES
-from harness.live.containers.engine import HERE, TROUBLE, one_line, published
-from harness.live.containers.image import BASE, image_id
+from harness.live.containers.base import BASE
+from harness.live.containers.engine import HERE, published
 from harness.live.faults.firewall import RESTORE
 from harness.live.links.client_proxies import Streams as Connection
 from harness.live.links.packets import DEVICE, Packets
@@ -24,7 +24,6 @@ from harness.live.third_party.systemimage import ensure
 from harness.planning.random_streams import Streams
 from harness.systems.port import Adapter
 
-PUBLIC_BASE = "debian:bookworm-slim"
 COPY_S = 600.0
 CHAIN = "SPLITBRAIN-OUT"
 _COUNTED = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} (?:-d ([0-9.]+)/32 -j ACCEPT|-p tcp -j REJECT)")
@@ -42,16 +41,8 @@ class _Contents(Adapter):
 
 
 def pod_image(client: Any, base: str | None) -> str:
-    """Return the pods' image, which the engine builds once. The default base is ours, or else Debian's."""
-    if base is None:
-        base = BASE if image_id(client, BASE) else PUBLIC_BASE
-        try:
-            if not image_id(client, base):
-                client.images.pull(base)
-        except TROUBLE as e:
-            hint = "name a Debian image with --option base_image=IMAGE"
-            raise UsageError(f"docker: cannot pull {base}: {one_line(e)}; {hint}") from e
-    return ensure(client, _Contents(), {}, base)
+    """Return the pods' image, which the engine builds once."""
+    return ensure(client, _Contents(), {}, base or BASE)
 
 
 class Pod:

@@ -4,11 +4,13 @@
 |---|---|
 | `environment` | the containers of one run, with their packet filters and proxies |
 | `network` | a run's private network, and the creation of containers in it |
+| `gateway` | whether and where containers can connect to this machine |
 | `node` | one of our nodes in a container |
 | `container` | any member in a container |
 | `hosts` | containers of an engine on another machine, treated as hosts |
 | `engine` | the container engine: labels, networks, cleanup |
 | `context`, `forward` | which engine to use; a tunnel to one behind `ssh://` |
+| `base`, `debian` | the image that all others start from; installing packages in it |
 | `image` | the image of our nodes |
 | `playground` | the cluster of `splitbrain cluster up` |
 """

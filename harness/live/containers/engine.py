@@ -34,6 +34,8 @@ LABEL = "splitbrain.harness"
 MACHINE = "splitbrain.machine"
 RUN = "splitbrain.run"
 NODE = "splitbrain.node"
+LENT = "splitbrain.lent"
+"""marks a container whose run lets an image write into the run's directory as any user"""
 HERE = "127.0.0.1"
 SUBNETS = 512
 """how many subnets 198.18.0.0/15 has; the range is reserved for tests (RFC 2544) and routed nowhere"""
@@ -95,11 +97,15 @@ class Engine:
     @cached_property
     def user(self) -> str:
         """The container user who owns this user's files in a bind mount. A rootless engine maps them to root."""
-        is_rootless = any("rootless" in option for option in self.client.info().get("SecurityOptions") or ())
-        return "0:0" if is_rootless else f"{os.getuid()}:{os.getgid()}"
+        return _user(self.client)
 
     def close(self) -> None:
         self._leaving.close()
+
+
+def _user(client: Any) -> str:
+    is_rootless = any("rootless" in option for option in client.info().get("SecurityOptions") or ())
+    return "0:0" if is_rootless else f"{os.getuid()}:{os.getgid()}"
 
 
 def require_local(system: str) -> None:
@@ -145,11 +151,10 @@ def labels(**more: str) -> dict[str, str]:
 
 def sweep(client: Any) -> Swept:
     """Remove the containers, networks, volumes and temporary folders left by dead harness processes."""
-    containers = networks = 0
-    for container in client.containers.list(all=True, filters={"label": LABEL}, ignore_removed=True):
-        if gone(container.labels[LABEL], container.labels.get(MACHINE)):
-            remove(partial(container.remove, force=True, v=True))
-            containers += 1
+    found = client.containers.list(all=True, filters={"label": LABEL}, ignore_removed=True)
+    orphans = [one for one in found if gone(one.labels[LABEL], one.labels.get(MACHINE))]
+    _remove_containers(client, orphans)
+    networks = 0
     for network in client.networks.list(filters={"label": LABEL}):
         marks = network.attrs.get("Labels") or {}
         if gone(marks[LABEL], marks.get(MACHINE)):
@@ -158,7 +163,7 @@ def sweep(client: Any) -> Swept:
     for volume in client.volumes.list(filters={"label": LABEL}):
         if gone(volume.attrs["Labels"][LABEL], volume.attrs["Labels"].get(MACHINE)):
             remove(volume.remove)
-    return Swept(containers, networks, sweep_files())
+    return Swept(len(orphans), networks, sweep_files())
 
 
 def mount(source: Path, target: str, *, read_only: bool = False) -> Any:
@@ -178,10 +183,43 @@ def remove(act: Callable[[], object]) -> None:
 def remove_own(client: Any) -> None:
     """Remove the containers and networks that this harness made."""
     mark = f"{LABEL}={owner()}"
-    for container in client.containers.list(all=True, filters={"label": mark}, ignore_removed=True):
-        remove(partial(container.remove, force=True, v=True))
+    _remove_containers(client, client.containers.list(all=True, filters={"label": mark}, ignore_removed=True))
     for network in client.networks.list(filters={"label": mark}):
         remove(network.remove)
+
+
+def _remove_containers(client: Any, containers: list[Any]) -> None:
+    """Remove containers, and return to this user the files that they have taken over, so that they can be deleted."""
+    for container in containers:
+        remove(partial(container.remove, force=True, v=True))
+    lent = {Path(one.labels[RUN]): one.attrs["Image"] for one in containers if LENT in one.labels}
+    for directory, image in lent.items():
+        if is_taken_over(directory):
+            chown = ["chown", "-hR", _user(client), str(directory)]
+            with suppress(*TROUBLE):  # the files stay as they are
+                client.containers.run(image, entrypoint=chown, remove=True, **as_root(directory))
+
+
+def is_taken_over(directory: Path) -> bool:
+    """Return whether this user owns a directory but not all that is in it, and is not root."""
+    user = os.geteuid()
+    with suppress(FileNotFoundError):
+        if user and directory.lstat().st_uid == user:
+            inside = (Path(at, name) for at, below, files in os.walk(directory) for name in below + files)
+            return any(path.lstat().st_uid != user for path in inside)
+    return False
+
+
+def as_root(directory: Path) -> dict[str, Any]:
+    """Return the options of a container that may change any file in ``directory``, and reaches nothing else."""
+    return {
+        "user": "0:0",
+        "userns_mode": "host",
+        "network_mode": "none",
+        "mounts": [mount(directory, str(directory))],
+        "labels": labels(),
+        "healthcheck": {"test": ["NONE"]},
+    }
 
 
 def published(container: Any) -> dict[int, int]:

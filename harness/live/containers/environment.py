@@ -9,8 +9,8 @@ The harness controls the links between nodes in one of two ways (``options.links
 | partitions | packet filters in the nodes' networks | proxies |
 | link faults | proxies with sockets in the nodes' networks, or netem there | proxies |
 
-The engine runs on this machine, or shares its folders and ports as Docker Desktop does. For other engines there is
-``harness/live/containers/hosts.py``.
+The engine runs on this machine, or shares its folders and ports as Docker Desktop does. For other engines, and for
+one whose containers cannot connect to this machine, there is ``harness/live/containers/hosts.py``.
 
 Containers and networks carry labels (harness/live/containers/engine.py). They are removed when the run ends or, if
 the harness was killed, by the next cleanup of orphans.
@@ -30,18 +30,18 @@ from typing import Any
 from harness.errors import UsageError
 from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
-from harness.live.containers import context, engine, hosts
+from harness.live.containers import context, engine, gateway, hosts
 from harness.live.containers.engine import Engine
 from harness.live.containers.image import base_of, ensure
 from harness.live.containers.network import RunNetwork
 from harness.live.containers.node import CLIENT, METRICS, PEER, WAITING, GatedMember
 from harness.live.drive import drive
 from harness.live.faults.firewall import Firewall
-from harness.live.faults.netem import Netem
+from harness.live.faults.netem import Netem, mixes_duplicates
 from harness.live.faults.netem import trouble as netem_trouble
 from harness.live.leftovers import owner
 from harness.live.links.namespace_proxy import InsideProxies
-from harness.live.links.tcp_proxies import HOST, LinkProxies
+from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.members.member import Member, OnExit, OnLine
 from harness.live.processes.process import own_arguments
 from harness.live.processes.tcp import peers
@@ -52,10 +52,9 @@ from harness.live.settings import latency
 from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.environment import Environment
 from harness.planning.options import WAYS
-from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 
-GATEWAY_NAME = "host.docker.internal"
 NODES_MAX = 100
 FAULTS = frozenset(
     {"partition", "link", "kill", "pause", "resource", "byzantine", "clock", "power-loss", "disk"}
@@ -86,6 +85,10 @@ def check(subject: Subject) -> None:
         hosts.check(spec)
 
 
+def _way(spec: RunSpec) -> str:
+    return str(spec.options.get("links") or WAYS[0 if os.geteuid() == 0 else 1])
+
+
 class Containers:
     """The Docker containers of one run, and the means of their link faults."""
 
@@ -114,9 +117,9 @@ class Containers:
     async def open(self) -> None:
         """Create the signing keys, and prepare the link faults that the run may have."""
         signing_keys.generate(self._subject, self._folder)
-        way = self._spec.options.get("links") or WAYS[0 if os.geteuid() == 0 else 1]
-        if way == "gateway":
-            self.proxies = await reachable(self._names, self._streams, self._network.gateway)
+        if _way(self._spec) == "gateway":
+            self.proxies = LinkProxies(self._names, self._streams, *gateway.addresses(self._network.gateway))
+            await self.proxies.open()
             self.means = {"partition": "proxies", "link": "proxies"}
             return
         self.firewall = Firewall(self._remotes, self._addresses, PEER)
@@ -124,7 +127,9 @@ class Containers:
         if not (self._spec.options.get("latency") or self._subject.may_have("link")):
             return
         if await asyncio.to_thread(self._uses_netem):
-            self.netem = Netem(self._remotes, self._addresses, PEER)
+            with closing(LocalRemote("this machine")) as here:
+                mixes = await asyncio.to_thread(mixes_duplicates, here)
+            self.netem = Netem(self._remotes, self._addresses, PEER, mixes=mixes)
             self.means["link"] = "netem"
         else:
             self.proxies = InsideProxies(self._names, self._streams)
@@ -177,7 +182,7 @@ class Containers:
             command=arguments,
             entrypoint=WAITING,
             ports={f"{port}/tcp": self._host.publish for port in published},
-            extra_hosts={GATEWAY_NAME: "host-gateway"} if self.firewall is None else {},
+            extra_hosts=gateway.HOSTS if self.firewall is None else {},
             mounts=[engine.mount(folder, "/node")],
             user=self._host.user,
             environment={"SPLITBRAIN_KEY": self._secret},
@@ -221,40 +226,39 @@ class Containers:
             asyncio.get_running_loop().run_in_executor(None, remote.close)
 
 
-async def reachable(names: tuple[str, ...], streams: Streams, gateway: str) -> LinkProxies:
-    """Start link proxies on an address that containers can connect to.
-
-    The proxies listen on ``gateway``, the gateway of the Docker network, if that address belongs to this machine.
-    Otherwise (Docker Desktop) they listen on loopback, which containers reach through a special host name.
-    """
-    proxies = LinkProxies(names, streams, gateway, gateway)
-    try:
-        await proxies.open()
-    except OSError:
-        proxies.close()
-        proxies = LinkProxies(names, streams, HOST, GATEWAY_NAME)
-        await proxies.open()
-    return proxies
-
-
 @asynccontextmanager
 async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[LiveCluster]:
     """Open a cluster of containers, on this machine's engine or on the one that the user chose."""
-    if not context.is_here(context.where()[0]):
-        async with hosts.opened(subject, folder, faults(subject), hear) as cluster:
+    async with AsyncExitStack() as leaving:
+        is_here = context.is_here(context.where()[0])
+        if is_here and (cluster := await _local(subject, folder, hear, leaving)):
             yield cluster
-        return
-    async with engine.held(len(subject.spec.node_names())) as host, AsyncExitStack() as leaving:
-        with engine.reported():
-            image = await asyncio.to_thread(ensure, host.client, base_of(subject.spec))
-            network = await asyncio.to_thread(RunNetwork, host.client, subject, folder)
-            place = Containers(subject, folder, host, image, network)
-            leaving.push_async_callback(asyncio.to_thread, place.close)
-            await place.open()
-        made = partial(LiveCluster, subject, folder, faults(subject), place.member, hear)
-        cluster = made(place.proxies, place.firewall, place.netem)
-        cluster.means = place.means
+            return
+    async with hosts.opened(subject, folder, faults(subject), hear) as cluster:
         yield cluster
+
+
+async def _local(subject: Subject, folder: Path, hear: Hear, leaving: AsyncExitStack) -> LiveCluster | None:
+    """Open a cluster on this machine's engine; None if its nodes could not reach their proxies."""
+    spec = subject.spec
+    host = await leaving.enter_async_context(engine.held(len(spec.node_names())))
+    with engine.reported():
+        image = await asyncio.to_thread(ensure, host.client, base_of(spec))
+        network = await asyncio.to_thread(RunNetwork, host.client, subject, folder)
+        if _way(spec) == "gateway" and not await asyncio.to_thread(gateway.is_open, host, network, image):
+            if spec.options.get("links") or spec.options.get("link_faults") == "netem":
+                raise UsageError(
+                    "docker: containers cannot connect to this machine, as with a rootless engine or a firewall; "
+                    "remove the options `links` and `link_faults` to use relays"
+                )
+            return None
+        place = Containers(subject, folder, host, image, network)
+        leaving.push_async_callback(asyncio.to_thread, place.close)
+        await place.open()
+    made = partial(LiveCluster, subject, folder, faults(subject), place.member, hear)
+    cluster = made(place.proxies, place.firewall, place.netem)
+    cluster.means = place.means
+    return cluster
 
 
 class Exits:

@@ -3,7 +3,8 @@
 A remote engine shares no files or clock with this machine, and its published ports may be unreachable. Each container
 therefore idles, and the harness uses ``docker exec`` to start, monitor and talk to the node inside. Partitions use
 iptables if the image has it. All other link faults use a proxy that runs next to each node
-(harness/live/hosts/relay.py).
+(harness/live/hosts/relay.py). A local engine is used in the same way if its containers cannot connect to this
+machine.
 """
 
 from __future__ import annotations

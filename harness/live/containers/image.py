@@ -5,15 +5,16 @@ from __future__ import annotations
 from pathlib import Path
 
 import docker
-import docker.errors
 
 from harness.errors import UsageError
+from harness.live.containers.base import BASE, base_id, image_id, resolve, with_python
 from harness.live.containers.engine import TROUBLE, labels, one_line
 from harness.live.leftovers import scratch
 from harness.live.remote.packages import PROBE, digest, vendor
 from harness.planning.spec import RunSpec
 
-BASE = "splitbrain-base"
+__all__ = ["BASE", "DOCKERFILE", "NAME", "PACKAGES", "USER", "base_id", "base_of", "ensure", "image_id"]
+
 NAME = "splitbrain-node"
 USER = "10001:10001"
 PACKAGES = "/opt/splitbrain"
@@ -41,27 +42,12 @@ def base_of(spec: RunSpec) -> str:
     return str(spec.options.get("base_image", BASE))
 
 
-def image_id(client: docker.DockerClient, image: str) -> str:
-    """Return an image's id, or "" if the engine lacks it."""
-    try:
-        return str(client.images.get(image).id)
-    except docker.errors.ImageNotFound:
-        return ""
-
-
-def base_id(client: docker.DockerClient, base: str) -> str:
-    """Return the id of a base image. Raises UsageError if the engine lacks it."""
-    if found := image_id(client, base):
-        return found
-    hint = "build it with compose/base-image.sh, or choose another image with options.base_image"
-    raise UsageError(f"docker: image {base!r} not found; {hint}")
-
-
 def ensure(client: docker.DockerClient, base: str = BASE) -> str:
     """Return the tag of the node image based on ``base``, building it if necessary. Raises UsageError."""
+    base = resolve(client, base)
     tag = f"{NAME}:{digest(base_id(client, base), DOCKERFILE)}"
     if not image_id(client, tag):
-        _build(client, base, tag)
+        _build(client, with_python(client, base), tag)
     return tag
 
 
@@ -70,10 +56,17 @@ def _build(client: docker.DockerClient, base: str, tag: str) -> None:
         context = Path(name)
         packages = context / "packages"
         try:
-            probe = client.containers.run(base, ["python3", "-c", PROBE], remove=True, labels=labels())
-            major, minor, suffix = probe.decode().split()
-            vendor(packages, f"{major}.{minor}", suffix)
+            vendor(packages, *_python_of(client, base))
             (context / "Dockerfile").write_text(DOCKERFILE)
             client.images.build(path=name, tag=tag, buildargs={"BASE_IMAGE": base}, rm=True, forcerm=True)
         except (*TROUBLE, OSError, ValueError) as e:
             raise UsageError(f"docker: cannot build the node image from {base!r}: {one_line(e)}") from e
+
+
+def _python_of(client: docker.DockerClient, base: str) -> tuple[str, str]:
+    """Return the version of an image's Python, and the suffix of its extension modules. Raises ValueError."""
+    probe = client.containers.run(base, ["python3", "-c", PROBE], remove=True, labels=labels())
+    major, minor, suffix = probe.decode().split()
+    if (int(major), int(minor)) < (3, 11):
+        raise ValueError(f"it has Python {major}.{minor}; nodes need 3.11 or later")
+    return f"{major}.{minor}", suffix

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -29,15 +30,24 @@ class RunNetwork:
     def create(self, node: str, image: str, **options: Any) -> Any:
         """Create a container without capabilities that has the node's name and address."""
         at = self._client.api.create_endpoint_config(ipv4_address=self.addresses[node], aliases=[node])
-        joined = {"hostname": node, "network": self.name, "networking_config": {self.name: at}}
+        joined: dict[str, Any] = {
+            "hostname": node,
+            "network": self.name,
+            "networking_config": {self.name: at},
+        }
         return self.create_apart(node, image, "", cap_drop=["ALL"], **joined, **options)
 
-    def create_apart(self, node: str, image: str, suffix: str, **options: Any) -> Any:
-        """Create a container of the node that has no address of its own. Its name ends with ``suffix``."""
+    def create_apart(
+        self, node: str, image: str, suffix: str, marks: Mapping[str, str] | None = None, **options: Any
+    ) -> Any:
+        """Create a container of the node that has no address of its own. Its name ends with ``suffix``.
+
+        ``marks`` are further labels.
+        """
         return self._client.containers.create(
             image,
             name=f"{self.name}-{node}{suffix}",
-            labels={**self.labels, engine.NODE: node},
+            labels={**self.labels, engine.NODE: node, **(marks or {})},
             security_opt=["no-new-privileges"],
             healthcheck={"test": ["NONE"]},
             **options,

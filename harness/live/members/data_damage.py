@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import AbstractContextManager, closing
 from typing import Any, TypeVar
 
 from harness.live.faults import disk
 from harness.live.members.member import Member
 from harness.live.remote.local import LocalRemote
+from harness.live.remote.port import Remote
 from harness.planning.random_streams import Stream
 from nemeses.port import Damage
 from nodes.power import lose_power
@@ -33,5 +34,9 @@ class LocalData(Member):
         await asyncio.to_thread(self._on_disk, disk.forget)
 
     def _on_disk(self, act: Callable[..., T], *arguments: Any) -> T:
-        with closing(LocalRemote(self.name)) as remote:
+        with self._shell() as remote:
             return act(remote, str(self.folder / "data"), *arguments)
+
+    def _shell(self) -> AbstractContextManager[Remote]:
+        """Return a shell that may change the member's data."""
+        return closing(LocalRemote(self.name))

@@ -1,0 +1,56 @@
+"""Whether and where containers can connect to this machine, on which their link proxies run."""
+
+from __future__ import annotations
+
+import socket
+from contextlib import suppress
+from functools import partial
+
+from harness.live.containers.engine import HERE, Engine, remove
+from harness.live.containers.network import RunNetwork
+
+NAME = "host.docker.internal"
+HOSTS = {NAME: "host-gateway"}
+"""what a container needs in its /etc/hosts"""
+CONNECT_S = 2
+_CONNECT = "import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])), int(sys.argv[3]))"
+_open: dict[str | None, bool] = {}
+"""an engine's URL -> what ``is_open`` has found"""
+
+
+def addresses(gateway: str) -> tuple[str, str]:
+    """Return the address on which to listen, and the one that containers connect to.
+
+    Both are ``gateway``, the gateway of the Docker network, if that belongs to this machine. Otherwise (Docker
+    Desktop) containers reach the loopback through a special name.
+    """
+    with suppress(OSError), socket.create_server((gateway, 0)):
+        return gateway, gateway
+    return HERE, NAME
+
+
+def is_open(host: Engine, network: RunNetwork, image: str) -> bool:
+    """Return whether a container's connection arrives here. Blocks, and tries once for each engine.
+
+    It does not if the engine is rootless, or if this machine's firewall drops it.
+    """
+    if host.url not in _open:
+        _open[host.url] = _arrives(network, image)
+    return _open[host.url]
+
+
+def _arrives(network: RunNetwork, image: str) -> bool:
+    listen, connect = addresses(network.gateway)
+    with socket.create_server((listen, 0)) as server:
+        server.settimeout(CONNECT_S)
+        command = ["python3", "-IS", "-c", _CONNECT, connect, str(server.getsockname()[1]), str(CONNECT_S)]
+        box = network.create(next(iter(network.addresses)), image, entrypoint=command, extra_hosts=HOSTS)
+        try:
+            box.start()
+            if box.wait()["StatusCode"]:
+                return False
+        finally:
+            remove(partial(box.remove, force=True))
+        with suppress(TimeoutError), server.accept()[0]:
+            return True
+    return False
