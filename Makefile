@@ -5,7 +5,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.ready
 SEED ?= 7
-BUG ?= no-sessions
+BUG ?= short-read-quorum
 TESTS ?=
 STEPS ?=
 BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
@@ -14,7 +14,7 @@ BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
 .PHONY: help setup demo fleet-demo test nightly lint bench quick bugs wheel reference screenshot clean
 
 help:
-	@echo "make demo [SEED=n]  inject faults into a cluster and check the results"
+	@echo "make demo [SEED=n]  simulate Raft, gossip and BFT under faults, and find a planted bug"
 	@echo "make fleet-demo     kill agents that share notes and tasks, and check that nothing is lost (3 min)"
 	@echo "make test           run the tests for every change"
 	@echo "make nightly        run the long checks (root on Debian); STEPS='a b' picks from .ci/nightly --list"
@@ -24,7 +24,7 @@ help:
 	@echo "make bugs           check that each planted bug is caught"
 	@echo "make wheel          build two wheels in dist/: a compiled one for Linux and a pure-Python one"
 	@echo "make reference      regenerate the reference pages of faults, checkers, workloads and System"
-	@echo "make screenshot     regenerate the picture in the README (needs Chromium)"
+	@echo "make screenshot     regenerate the pictures in the README (needs Chromium)"
 
 setup: $(STAMP)
 
@@ -85,7 +85,7 @@ reference: $(STAMP)
 	$(BIN)/python docs/system_reference.py docs/system-reference.md
 
 screenshot: $(STAMP)
-	$(BIN)/python docs/screenshot.py docs/report.png
+	$(BIN)/python docs/screenshot.py docs/report.png docs/protocols.png
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .import_linter_cache

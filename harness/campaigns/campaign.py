@@ -12,6 +12,7 @@ import msgspec
 
 from checkers import registry as checkers
 from checkers.runs.assertions import ANY_FAILED, SUFFIX
+from harness.campaigns.fault_table import is_variant_of
 from harness.campaigns.gate import LIMITS, Gate
 from harness.campaigns.limits import Limits
 from harness.campaigns.matrix_labels import settings
@@ -59,6 +60,7 @@ class Group(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     expect: Expect | None = None
     signs: list[str] | None = None
     vary: bool | None = None
+    table: dict[str, str] | None = None
 
 
 class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
@@ -72,6 +74,8 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     signs: list[str] | None = None
     vary: bool = False
     """Whether each seed randomises unspecified network, disk, timeout, cluster and client settings."""
+    table: dict[str, str] = {}
+    """The rows of the table of systems by faults: a label for each fault type or variant."""
     keep: Keep = "failing"
     baseline: bool = True
     gate: Gate = Gate()
@@ -107,6 +111,8 @@ class Planned(msgspec.Struct, frozen=True):
     signs: list[str] = []
     setting: str = ""
     """the settings in which the run's cell differs from the other cells of the matrix"""
+    rows: dict[str, str] = {}
+    """the rows of the campaign's ``table`` whose faults the run may inject"""
 
 
 _SPEC_FIELDS = tuple(f for f in RunSpec.__struct_fields__ if f not in FIXED)
@@ -249,6 +255,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
         signs = _signs(campaign, group, place, source)
         expect = group.expect or campaign.expect
         vary = campaign.vary if group.vary is None else group.vary
+        table = campaign.table if group.table is None else group.table
         for values, setting in zip(cells, settings(matrix, cells), strict=True):
             cell += 1
             if overrides.groups and name not in overrides.groups:
@@ -271,12 +278,36 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
                     varied(one, fields) if vary else one,
                     _signs_of(spec) if signs is None else signs,
                     setting,
+                    _rows(table, spec),
                 )
                 for i, one in enumerate(seeded)
             ]
     if not planned:
         raise UsageError(f"{source}: the campaign has no runs; expected at least one")
+    if not overrides.groups:
+        _check_table(campaign, planned, source)
     return planned
+
+
+def _rows(table: dict[str, str], spec: RunSpec) -> dict[str, str]:
+    """Return the rows of ``table`` whose faults a run may inject. It may choose any variant of a bare type."""
+    return {
+        label: fault
+        for label, fault in table.items()
+        if any(is_variant_of(name, fault) or is_variant_of(fault, name) for name in spec.disturbances())
+    }
+
+
+def _check_table(campaign: Campaign, planned: Sequence[Planned], source: str) -> None:
+    """Raise UsageError for a row of a ``table`` whose fault no run injects."""
+    used = {row for run in planned for row in run.rows.items()}
+    injected = sorted({name for run in planned for name in run.spec.disturbances()})
+    for table in (campaign.table, *(group.table or {} for group in campaign.runs or ())):
+        for label, fault in table.items():
+            if (label, fault) not in used:
+                raise UsageError(
+                    f"{source}: table: {label!r}: no run of this row injects {fault!r}{nearest(fault, injected)}"
+                )
 
 
 def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[str] | None:
@@ -353,7 +384,7 @@ def digest(planned: Sequence[Planned]) -> str:
     """Compute the SHA-256 of the plan. An interrupted campaign can be resumed only if its plan is still the same."""
     content: list[dict[str, Any]] = msgspec.to_builtins(list(planned))
     for run in content:
-        del run["setting"]  # a label derived from the other fields, so it need not be hashed
+        del run["setting"], run["rows"]  # labels, which do not change a run
         run["spec"] = {key: value for key, value in run["spec"].items() if value or key not in LATER}
         if run["spec"]["heal"] == "all":
             del run["spec"]["heal"]

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from pathlib import Path
 from typing import TextIO
 
+from rich import box
 from rich.console import Console, Group, RenderableType
 from rich.live import Live
+from rich.style import Style
 from rich.table import Table
 from rich.text import Text
 
+from harness.campaigns.fault_table import Cell, FaultTable
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from nemeses.phrases import count
 from splitbrain_io.printable import printable
@@ -21,6 +25,7 @@ LINES_MAX = 200
 UNDER_WAY_MAX = 8
 
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
+TONES = {**COLOURS, "expected": "magenta"}
 
 
 def run_line(entry: Entry) -> str:
@@ -157,6 +162,35 @@ def _cells(total: Figures) -> list[RenderableType]:
     rates = {family: total.bite_rate(family) for family in total.bite}
     bite = ", ".join(f"{family} {100 * rate:.0f} %" for family, rate in rates.items() if rate is not None)
     return [*coloured, f"{total.operations:,}", f"{100 * total.ok_fraction:.0f} %", bite]
+
+
+def show_table(console: Console, table: FaultTable, folder: Path, *, brief: bool = False) -> None:
+    """Print the table of systems by faults for the campaign in ``folder``.
+
+    A terminal links each result to its run's report. The ``brief`` form neither lists these reports below the
+    table nor describes the systems.
+    """
+    reports: dict[str, int] = {}
+
+    def text(cell: Cell | None) -> Text:
+        if cell is None:
+            return Text("not run", "dim")
+        link = (folder / cell.report).absolute().as_uri() if cell.report else None
+        result = Text.assemble((cell.result, Style(color=TONES[cell.tone], bold=True, link=link)))
+        if cell.report and not brief:
+            result.append(f" [{reports.setdefault(cell.report, len(reports) + 1)}]")
+        return Text("\n").join([result, *(Text(printable(detail)) for detail in cell.details)])
+
+    grid = Table(box=box.HORIZONTALS, show_lines=True, show_edge=False, pad_edge=False)
+    grid.add_column("fault", overflow="fold")
+    for column in table.columns:
+        head = Text("\n".join(map(printable, (column.system, *([] if brief else column.details)))))
+        grid.add_column(head, overflow="fold")
+    for label, cells in table.rows.items():
+        grid.add_row(Text(printable(label)), *map(text, cells))
+    console.print(grid, soft_wrap=False)
+    for report, number in reports.items():
+        console.print(Text(printable(f"[{number}] {folder / report}")))
 
 
 def progress(console: Console) -> PlainProgress | LiveProgress:

@@ -39,6 +39,7 @@ class Gate(msgspec.Struct, metaclass=_AcceptsMinBite, frozen=True, forbid_unknow
     - ``max_convergence_s``: replication lag allowed while no fault is active.
     - ``invalid``, ``unknown``: number of runs allowed to have that verdict.
     - ``min_leader_changes``, ``max_leader_changes``: bounds on the number of leader changes per run.
+    - ``identify_byzantine``: whether runs with Byzantine faults must yield proof against each Byzantine node.
     """
 
     invalid: Annotated[int, msgspec.Meta(ge=0)] = 0
@@ -49,6 +50,7 @@ class Gate(msgspec.Struct, metaclass=_AcceptsMinBite, frozen=True, forbid_unknow
     min_effective: Share | dict[str, Share] = {}
     min_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
     max_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
+    identify_byzantine: bool = False
 
     min_bite = property(lambda self: self.min_effective)  # released name
 
@@ -123,6 +125,8 @@ def judge(
         _check_totals(gate, total, demand)
         _check_convergence(gate, total, sound, demand)
         _check_leader_changes(gate, [entry.leader_changes or 0 for entry in sound], demand)
+    if gate.identify_byzantine:
+        _check_identified(sound, demand)
     counted = [one for one in known if one.counts and one.state != "new"]
     if counted:
         again = sum(one.state == "again" for one in counted)
@@ -146,6 +150,15 @@ def _check_leader_changes(gate: Gate, changes: Sequence[int], demand: _Demand) -
     if most is not None:
         text = f"highest number of leader changes in any run: {max(changes)} (at most {most} allowed)"
         demand(max(changes) <= most, "most leader changes in a run", text, INVALID)
+
+
+def _check_identified(entries: Sequence[Entry], demand: _Demand) -> None:
+    """Check that each run with Byzantine faults has proof against all of its Byzantine nodes, and no others."""
+    runs = [e for e in entries if any(name.startswith("byzantine:") for name in e.shapes)]
+    if runs:
+        proved = sum(bool(e.identified) and e.identified == e.byzantine for e in runs)
+        name = "runs that identified every Byzantine node"
+        demand(proved == len(runs), name, f"{name}: {proved} of {len(runs)}", UNKNOWN)
 
 
 def _check_totals(gate: Gate, total: Figures, demand: _Demand) -> None:

@@ -13,7 +13,9 @@ from urllib.parse import quote
 import msgspec
 
 from harness.campaigns.failure_rate import said
+from harness.campaigns.fault_table import FaultTable, fault_table
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, CrashPoints, ShortRuns
+from harness.campaigns.journal_entry import Entry
 from harness.campaigns.recurrence import Recurrence
 from harness.diagnosis import declared, prose
 from harness.diagnosis.severity import is_late
@@ -91,6 +93,8 @@ def campaign_report(folder: Path) -> Path:
         passed=passed,
         running=state.get("state") == "running",
         sentence=sentence(long, hunted) + (f" {short.verdicts}." if short is not None else ""),
+        fault_table=_fault_table(runs),
+        minimized=_minimized(runs, folder),
         short=short,
         code=code,
         failures=_failures(runs, folder, caught, short.failures if short is not None else {}),
@@ -109,6 +113,14 @@ def campaign_report(folder: Path) -> Path:
         bars=bars(state.get("trend")),
     )
     return assets.write(folder / "report.html", text)
+
+
+def _fault_table(runs: Sequence[dict[str, Any]]) -> FaultTable | None:
+    """Return the table of systems by faults; None if the campaign has none that can be read."""
+    try:
+        return fault_table(msgspec.convert([run for run in runs if run.get("rows")], list[Entry]))
+    except msgspec.ValidationError:
+        return None
 
 
 def _of_hunt(state: dict[str, Any], name: str, kind: type[T]) -> T | None:
@@ -162,7 +174,7 @@ def sentence(runs: Sequence[dict[str, Any]], hunted: Sequence[dict[str, Any]]) -
     ok = sum(_int(run.get("ok")) for run in runs)
     share = f", {100 * ok / operations:.1f} % of them ok" if operations else ""
     caught = sum(hunt.get("caught") is True for hunt in hunted)
-    bugs = "planted bug" if all(hunt.get("bug") for hunt in hunted) else "broken system"
+    bugs = "planted bug" if all(hunt.get("bug") for hunt in hunted) else "expected failure"
     hunting = f"; {caught} of {prose.count(len(hunted), bugs)} caught" if hunted else ""
     failed = sum(bool(run.get("failed")) for run in runs)
     harness_errors = f"; the harness itself failed in {prose.count(failed, 'run')}" if failed else ""
@@ -278,6 +290,16 @@ def _failures(
                 "smallest": quote(smallest) if (folder / smallest / "report.html").is_file() else "",
             }
         )
+    return found
+
+
+def _minimized(runs: Sequence[dict[str, Any]], folder: Path) -> list[Row]:
+    """Return the expected failures that have been minimized, each with a link to the minimized run's report."""
+    found = []
+    for run in runs:
+        report = f"{run.get('folder')}/{SHRUNK}/report.html"
+        if run.get("expect") == "invalid" and run.get("caught") and (folder / report).is_file():
+            found.append(msgspec.structs.replace(_row(run, folder, frozenset()), link=quote(report)))
     return found
 
 

@@ -24,6 +24,8 @@ from harness.errors import UsageError
 from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.errors import StartError
+from harness.planning.plan import looked_up
+from harness.planning.promises import GENERAL
 from harness.planning.spec import RunSpec
 from harness.running.point_tally import tally_file
 from harness.storage import node_data
@@ -115,6 +117,9 @@ def make(job: Job, folder: Path) -> Entry:
     entry.ok = int(figures.get("ok", 0))
     entry.bite = msgspec.convert(figures.get("bite", {}), dict[str, Bite])
     entry.shapes = msgspec.convert(figures.get("shapes", {}), dict[str, Bite])
+    evidence = next((r.coverage for r in outcome.results if r.checker == "accountability"), {})
+    entry.byzantine = evidence.get("told_to_lie", [])
+    entry.identified = [proof["member"] for proof in evidence.get("guilty", [])]
     entry.late_s = figures.get("late_s")
     entry.leader_changes = figures.get("leader_changes") if figures.get("leaders") else None
     entry.max_recovery_s = recovery_s(outcome.results)
@@ -164,6 +169,9 @@ def blank(job: Job) -> Entry:
         bug=spec.bug,
         workload=spec.workload,
         setting=job.planned.setting,
+        nodes=spec.nodes,
+        checkers=[c for c in looked_up(spec).checkers if c not in GENERAL] if job.planned.rows else [],
+        rows=job.planned.rows,
         nemesis=spec.disturbances(),
         env=spec.env,
         verdict="unknown",

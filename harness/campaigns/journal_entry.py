@@ -53,6 +53,11 @@ class Entry(msgspec.Struct, kw_only=True):
     workload: str
     setting: str = ""
     """the settings that distinguish the run's cell in the matrix, except those that have a field here"""
+    nodes: int = 0
+    checkers: list[str] = []
+    """the checkers that are specific to the workload, if the run belongs to the campaign's ``table``"""
+    rows: dict[str, str] = {}
+    """the rows of the campaign's ``table`` to which the run belongs, each with its fault"""
     nemesis: list[str]
     env: str
     verdict: Verdict
@@ -72,6 +77,10 @@ class Entry(msgspec.Struct, kw_only=True):
     bite: dict[str, Bite] = {}
     shapes: dict[str, Bite] = {}
     """the counts of ``bite`` for each variant of a fault (``family:shape``) instead of each family"""
+    byzantine: list[str] = []
+    """the nodes on which a Byzantine fault was injected, if the checker ``accountability`` ran"""
+    identified: list[str] = []
+    """the nodes that signed evidence proves to be Byzantine"""
     leader_changes: int | None = None
     """how many times the leader changed; None if no member was seen to lead"""
     late_s: float | None = None

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from urllib.parse import quote
 
 from harness.campaigns.failure_rate import odds
+from harness.campaigns.fault_table import Cell, fault_table
 from harness.campaigns.gate import Judgement
 from harness.campaigns.journal_entry import Entry, Figures, figures, warnings
 from harness.campaigns.recurrence import Recurrence
@@ -43,6 +45,23 @@ def _cell(text: str) -> str:
 def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
     lines = [f"| {' | '.join(head)} |", f"|{'---|' * len(head)}"]
     return [*lines, *(f"| {' | '.join(_cell(c) for c in row)} |" for row in rows), ""]
+
+
+def _fault_table(entries: Sequence[Entry]) -> list[str]:
+    """Return the table of systems by faults, if there is one. Its links are relative to the campaign's directory."""
+    table = fault_table(entries)
+    if table is None:
+        return []
+
+    def linked(cell: Cell | None) -> str:
+        if cell is None:
+            return "not run"
+        result = f"[{cell.result}]({quote(cell.report)})" if cell.report else cell.result
+        return "<br>".join([result, *map(_cell, cell.details)])
+
+    head = ["<br>".join(map(_cell, (column.system, *column.details))) for column in table.columns]
+    rows = [[_cell(label), *map(linked, cells)] for label, cells in table.rows.items()]
+    return [f"| {' | '.join(row)} |" for row in (["Fault", *head], ["---"] * (len(head) + 1), *rows)] + [""]
 
 
 def bite_text(total: Figures) -> str:
@@ -124,6 +143,7 @@ def summary(
     if overview:
         totals = [f"{'  ' if line.startswith(' ') else ''}- {_cell(line)}" for line in overview]
     lines += [
+        *_fault_table(entries),
         *totals,
         *(
             [

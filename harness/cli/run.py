@@ -13,8 +13,9 @@ import msgspec
 import typer
 
 from harness.campaigns.campaign import Overrides, Planned, load, plan
-from harness.campaigns.display import progress
+from harness.campaigns.display import progress, show_table
 from harness.campaigns.failure_rate import odds
+from harness.campaigns.fault_table import fault_table
 from harness.campaigns.gate import LIMITS, Judgement
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.journal_entry import warnings
@@ -36,7 +37,8 @@ from harness.cli.shrink import say_failures, shrink_failures
 from harness.cli.test import one_of_envs
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.planning.options import check_read
-from harness.planning.plan import checked
+from harness.planning.plan import checked, is_valid
+from harness.planning.spec import EnvName
 from harness.planning.subject import Subject
 from harness.storage.store import utc_now, write_atomic
 from nemeses.phrases import count
@@ -139,6 +141,8 @@ def slow_python() -> str:
 
 def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
     """Print a campaign's totals, those of its previous execution, and the result of each pass criterion."""
+    if table := fault_table(state.runs):
+        show_table(console(), table, page.parent)
     total = state.figures
     say(f"{total.verdicts}; {total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok")
     if often := odds(state.runs):
@@ -187,9 +191,22 @@ def check_plan(planned: list[Planned], source: str) -> None:
         try:
             done[key] = checked(run.spec)
         except UsageError as e:
-            raise UsageError(f"{source}: {run.group + ': ' if run.group else ''}{e}") from e
+            hint = _without_docker(planned) if run.spec.env == "docker" else ""
+            raise UsageError(f"{source}: {run.group + ': ' if run.group else ''}{e}{hint}") from e
     with as_usage_error(UsageError, f"{source}: "):
         check_read(done.values(), besides=LIMITS)
+
+
+def _without_docker(planned: list[Planned]) -> str:
+    """Return a hint with the flags under which every run of the campaign can do without Docker; empty if none."""
+    specs = {run.cell: run.spec for run in planned}.values()
+    others: tuple[EnvName, ...] = ("process", "sim")
+    flags = [
+        f"--env {env}"
+        for env in others
+        if all(is_valid(msgspec.structs.replace(spec, env=env)) for spec in specs)
+    ]
+    return f"; to run without Docker, add {' or '.join(flags)}" if flags else ""
 
 
 def rerun_command(campaign: Path, overrides: Overrides, store: Path) -> str:

@@ -1,8 +1,7 @@
 """The demonstration: ``make demo``.
 
-It runs five scenarios: simulated Raft, Raft as real processes, Raft with a planted bug, gossip, and consensus with a
-Byzantine node. It passes if the correct systems are valid, the bug and the Byzantine node are detected,
-and every simulated run replays byte for byte. ``--bug none`` removes the planted bug, which must make the demo fail.
+It simulates the campaign ``protocols`` and prints its table. The same campaign searches a Raft with a planted bug for
+a stale read, which is then minimized and replayed. ``--bug none`` removes the bug, which must make the demo fail.
 """
 
 from __future__ import annotations
@@ -13,23 +12,29 @@ import shutil
 import sys
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
-from msgspec.structs import replace
-
-from harness.cli.common import STYLES, say, say_error
+from harness.campaigns.campaign import Campaign, Group, Overrides, load, plan, ready
+from harness.campaigns.display import PlainProgress, run_line, show_table, surprising
+from harness.campaigns.fault_table import fault_table
+from harness.campaigns.html_report import campaign_report
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.runner import CampaignRunner
+from harness.cli.common import STYLES, console, open_store, say, say_error
 from harness.cli.replay import describe
+from harness.cli.run import check_plan
+from harness.cli.shrink import progress_reporter
 from harness.diagnosis.console import run_headline
 from harness.errors import FAILED, INTERRUPTED, INVALID, OK, USAGE, HarnessError, UsageError, nearest
-from harness.planning.plan import make_plan
-from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import replay
-from harness.running.run import Outcome, execute
 from harness.shrinking.search import shrink
 from harness.storage.store import Store
 from nodes.bugs import BUGS
 
-BUG = "no-sessions"
+BUG = "short-read-quorum"
+PLANTED = "planted-bug"
+"""the name of the group of runs that searches for the bug"""
 SEEDS_MAX = 60
 """The maximum number of seeds tried to expose the planted bug, which only shows with the right timing."""
 STRIDE = 1_000_003
@@ -66,7 +71,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser.add_argument("--bug", default=BUG, help="bug to enable in the buggy build, or `none`")
     parser.add_argument("--store", type=Path, default=Path("store"))
     parser.add_argument(
-        "--process-s", type=float, default=15.0, help="duration of the run on real processes, in seconds"
+        "--process-s", type=float, default=0.0, help="also run Raft as real processes for this many seconds"
     )
     given = parser.parse_args(argv)
     try:
@@ -78,7 +83,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         say_error(f"BUG: unknown bug {given.bug!r}{nearest(given.bug, [*BUGS, 'none'])}")
         return USAGE
     try:
-        return Demo(Store(given.store), seed).play(
+        return Demo(open_store(given.store), seed).play(
             None if given.bug == "none" else given.bug, given.process_s
         )
     except UsageError as e:
@@ -92,142 +97,89 @@ def main(argv: Sequence[str] | None = None) -> int:
         return INTERRUPTED
 
 
+class _Progress(PlainProgress):
+    """Prints a short line for each run. It shows no total, because the search for the bug ends at its first find."""
+
+    def finished(self, entry: Entry, remaining: int) -> None:
+        del remaining
+        self.note("", entry.folder)
+        faults = ", ".join(entry.nemesis)
+        say(f"  {run_line(entry) if surprising(entry) else f'{entry.verdict:<8}{entry.group}: {faults}'}")
+
+
 class Demo:
-    """The five scenarios of the demonstration. ``failures`` collects a message for each unexpected result."""
+    """The demonstration. ``failures`` collects a message for each unexpected result."""
 
     def __init__(self, store: Store, seed: int) -> None:
         self.store = store
         self.seed = seed
         self.failures: list[str] = []
-        self.commands: list[str] = []
-        self.pages: list[str] = []
-        self.caught: Path | None = None
 
-    def play(self, bug: str | None, process_s: float) -> int:
+    def play(self, bug: str | None, process_s: float = 0.0) -> int:
+        """Run the demonstration and return the exit code. ``process_s`` adds a run of Raft as real processes."""
         say(f"seed {self.seed}; again: make demo SEED={self.seed}")
-        sound = RunSpec(name="demo-sound", nemesis=FAULTS, seed=self.seed)
-        say(
-            "\n1. A correct build: five simulated Raft nodes under partitions, kills and pauses for 10 s",
-            "bold",
-        )
-        self._expect_valid(sound)
-        say(f"\n2. The same build, running as five real processes for {process_s:g} s", "bold")
-        live = replace(sound, name="demo-processes", env="process", time_limit=process_s, interval=3.0)
-        self._expect_valid(live)
-        what = f"{bug}: {BUGS[bug].defect}" if bug else "no bug enabled: using the correct build"
-        say(f"\n3. A buggy build in simulation ({what})", "bold")
-        self._expect_invalid(bug)
-        say(
-            "\n4. Gossip: ten leaderless nodes accept writes on both sides of a partition, and converge "
-            "after it heals",
-            "bold",
-        )
-        self._expect_valid(
-            RunSpec(
-                name="demo-gossip",
-                system="gossip",
-                workload="g-set",
-                nemesis=["partition"],
-                nodes=10,
-                time_limit=5.0,
-                seed=self.seed,
-            )
-        )
-        say("\n5. Byzantine consensus: one of four nodes sends conflicting votes", "bold")
-        self._expect_liar(
-            RunSpec(
-                name="demo-liar",
-                system="bft",
-                nemesis=["byzantine:equivocate", "partition"],
-                nodes=4,
-                time_limit=5.0,
-                seed=self.seed,
-            )
-        )
+        say("\nSimulating Raft, gossip and BFT clusters under faults", "bold")
+        campaign = self._campaign(bug, process_s)
+        planned = plan(campaign, Overrides(), "demo")
+        check_plan(planned, "demo")
+        runner = CampaignRunner(campaign, planned, "demo", self.store, _Progress())
+        runner.open(resume=False)
+        judgement = runner.run(os.cpu_count() or 1)
+        self.failures += [line for line in judgement.lines if line.startswith("NOT")]
         say("")
-        if self.caught is not None:
-            say(f"diagnosis of the buggy build: {self.caught}", "bold")
-        for page in self.pages:
-            say(f"report: {page}")
-        for command in self.commands:
-            say(f"replay: {command}")
+        if table := fault_table(runner.state.runs):
+            show_table(console(), table, runner.folder, brief=True)
+        caught = next((run for run in runner.state.runs if run.group == PLANTED and run.caught), None)
+        if bug and caught:
+            say(f"\nA bug planted in Raft: {BUGS[bug].defect}", "bold")
+            self._explain(runner.folder / caught.folder)
+        say("")
+        say(f"Open the report: {campaign_report(runner.folder)}", "bold")
+        say(f"Run the same clusters in Docker: {command()} run protocols", "bold")
         for failure in self.failures:
             say(f"UNEXPECTED: {failure}", STYLES["invalid"])
-        if not self.failures:
-            say(
-                "The correct builds passed, the bug was caught, the Byzantine node was identified, and the "
-                "replays were identical.",
-                STYLES["valid"],
-            )
         return INVALID if self.failures else OK
 
-    def _run(self, spec: RunSpec) -> tuple[Outcome, Path]:
-        planned = make_plan(spec)
-        folder = self.store.new(spec.name, spec.seed)
-        say(f"   seed {spec.seed}; again: {command()} replay {folder}")
-        outcome = execute(planned, folder)
-        figures = outcome.summary
-        counts = f"{figures.get('ok', 0):,} of {figures.get('operations', 0):,} operations succeeded"
-        bite = ", ".join(
-            f"{n.get('bit', 0)} {family}" for family, n in sorted(figures.get("bite", {}).items())
-        )
-        say(
-            f"   {outcome.verdict}: {counts}; faults that took effect: {bite or 'none'}",
-            STYLES[outcome.verdict],
-        )
-        return outcome, folder
+    def _campaign(self, bug: str | None, process_s: float) -> Campaign:
+        """Return the campaign ``protocols`` in simulation, with the demonstration's own groups of runs."""
+        campaign = load(ready()["protocols"])
+        campaign.name, campaign.seeds = "demo", [self.seed]
+        campaign.defaults["env"] = "sim"
+        campaign.runs = [*(campaign.runs or ()), self._search(bug)]
+        if process_s:
+            live = {"env": "process", "nemesis": FAULTS, "time_limit": process_s, "interval": process_s / 3}
+            campaign.runs.append(Group(name="raft-processes", defaults=live, table={}))
+        return campaign
 
-    def _list_and_replay(self, folder: Path, spec: RunSpec) -> None:
-        self.pages.append(str(folder / "report.html"))
-        self.commands.append(f"{command()} replay {folder}")
-        if not spec.simulated:
-            return
-        result = replay(folder, self.store)
-        if result.identical:
-            say(f"   replayed: identical (SHA-256 {result.sums.get('history.jsonl', '')})")
-            return
-        for line in describe(result.difference) if result.difference else ():
-            say(f"   {line}")
-        self.failures.append(f"the replay of {folder} differs from the original")
-
-    def _expect_valid(self, spec: RunSpec) -> Outcome:
-        outcome, folder = self._run(spec)
-        if outcome.verdict != "valid":
-            for result in outcome.results:
-                if result.verdict != "valid":
-                    say(f"   {result.verdict} {result.checker}: {result.why}")
-            self.failures.append(
-                f"{spec.system} in {spec.env}: expected the verdict `valid`, got {outcome.verdict}"
-            )
-        self._list_and_replay(folder, spec)
-        return outcome
-
-    def _expect_liar(self, spec: RunSpec) -> None:
-        """Run ``spec``, and check that the run is valid and that its Byzantine member is identified."""
-        outcome = self._expect_valid(spec)
-        judged = next(result for result in outcome.results if result.checker == "accountability")
-        say(f"   {judged.why}")
-        if not judged.coverage.get("guilty"):
-            self.failures.append("no node was proved to be Byzantine")
-
-    def _expect_invalid(self, bug: str | None) -> None:
-        for attempt in range(SEEDS_MAX):
-            seed = (self.seed + attempt * STRIDE) % SEED_BOUND
-            spec = RunSpec(name="demo-broken", bug=bug, nemesis=FAULTS, seed=seed)
-            outcome, folder = self._run(spec)
-            if outcome.verdict == "invalid":
-                self._list_and_replay(folder, spec)
-                self._explain(folder)
-                return
-        self.failures.append(f"the bug was not caught with {SEEDS_MAX} seeds")
+    def _search(self, bug: str | None) -> Group:
+        """Return the runs that search for ``bug``. The default one counts only if a client observes it."""
+        settings: dict[str, Any] = {"bug": bug, "rate": 100, "op_timeout": 1}
+        if bug in (BUG, None):
+            settings |= {"nemesis": ["partition:isolated-leader"], "time_limit": 5, "interval": 2}
+            signs = ["linearizability:nonlinearizable"]
+        else:
+            settings |= {"nemesis": FAULTS, "nodes": 5, "rate": 200, "time_limit": 10, "interval": 1}
+            signs = []
+        seeds = [(self.seed + attempt * STRIDE) % SEED_BOUND for attempt in range(SEEDS_MAX)]
+        return Group(name=PLANTED, defaults=settings, seeds=seeds, expect="invalid", signs=signs, table={})
 
     def _explain(self, folder: Path) -> None:
-        """Shrink the failed run in ``folder``, rewrite its report, and print the summary."""
-        say("   looking for the smallest run that fails in the same way")
-        shrink(folder, os.cpu_count() or 1, lambda *_: None, tries=TRIES_MAX)
-        self.caught = run_report(folder)
+        """Minimize the failed run in ``folder``, print its diagnosis, and check that it replays exactly."""
+        say("  found; looking for the smallest run that fails in the same way")
+        with progress_reporter() as on_progress:
+            smallest, _ = shrink(folder, os.cpu_count() or 1, on_progress, tries=TRIES_MAX)
+        run_report(folder)
         for line in run_headline(folder):
-            say(f"   {line}")
+            say(f"  {line}")
+        if smallest is None:
+            self.failures.append(f"found no smaller run than {folder}")
+        result = replay(smallest or folder, self.store)
+        if result.identical:
+            say("  A replay repeated it byte for byte.")
+            return
+        for line in describe(result.difference) if result.difference else ():
+            say(f"  {line}")
+        self.failures.append(f"the replay of {smallest or folder} differs from the original")
 
 
 if __name__ == "__main__":
