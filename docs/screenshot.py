@@ -1,6 +1,6 @@
-"""Makes the README's picture: the top of the report of a simulated run with a planted bug.
+"""Makes the README's pictures: the top of the report of a run with a planted bug, and of the campaign ``protocols``.
 
-python docs/screenshot.py docs/report.png
+python docs/screenshot.py docs/report.png docs/protocols.png
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ import tempfile
 from pathlib import Path
 
 RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 1"
-WIDTH, HEIGHT = 1100, 810
+RUN_SIZE, CAMPAIGN_SIZE = "1100,810", "1100,478"
+SPLITBRAIN = (sys.executable, "-m", "harness.cli")
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 FLAGS = (
     "--headless=new",
@@ -25,7 +26,6 @@ FLAGS = (
     "--hide-scrollbars",
     "--disable-lcd-text",
     "--virtual-time-budget=5000",  # lets the page's script finish drawing
-    f"--window-size={WIDTH},{HEIGHT}",
 )
 
 
@@ -38,20 +38,27 @@ def run(command: list[str], directory: str, code: int = 0) -> None:
         )
 
 
-def main(picture: Path) -> None:
+def photograph(browser: str, report: Path, picture: Path, size: str, directory: str) -> None:
+    """Save the top of a report, as a window of ``size`` shows it."""
+    sandbox = ["--no-sandbox"] if os.geteuid() == 0 else []  # Chromium refuses to start its sandbox as root
+    files = [f"--user-data-dir={directory}/profile", f"--screenshot={picture.absolute()}"]
+    run([browser, *FLAGS, f"--window-size={size}", *sandbox, *files, report.as_uri()], directory)
+
+
+def main(run_picture: Path, campaign_picture: Path | None = None) -> None:
     browser = next(filter(None, map(shutil.which, BROWSERS)), None)
     if browser is None:
         sys.exit(f"no browser on the PATH; expected one of {', '.join(BROWSERS)}")
-    splitbrain = [sys.executable, "-m", "harness.cli"]
-    sandbox = ["--no-sandbox"] if os.geteuid() == 0 else []  # Chromium refuses to start its sandbox as root
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory:
+        report = Path(directory, "store", "latest", "report.html")
         # The store's path is relative, so that the report shows no path of this machine.
-        run([*splitbrain, "test", *RUN.split(), "--store", "store"], directory, code=1)
-        run([*splitbrain, "shrink", "latest", "--jobs", "1", "--store", "store"], directory)
-        report = Path(directory, "store", "latest", "report.html").as_uri()
-        files = [f"--user-data-dir={directory}/profile", f"--screenshot={picture.absolute()}"]
-        run([browser, *FLAGS, *sandbox, *files, report], directory)
+        run([*SPLITBRAIN, "test", *RUN.split(), "--store", "store"], directory, code=1)
+        run([*SPLITBRAIN, "shrink", "latest", "--jobs", "1", "--store", "store"], directory)
+        photograph(browser, report, run_picture, RUN_SIZE, directory)
+        if campaign_picture is not None:
+            run([*SPLITBRAIN, "run", "protocols", "--env", "sim", "--store", "store"], directory)
+            photograph(browser, report, campaign_picture, CAMPAIGN_SIZE, directory)
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]))
+    main(*map(Path, sys.argv[1:3]))
