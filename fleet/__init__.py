@@ -9,6 +9,7 @@
 | `session`, `quorum` | retries and failover; signed requests and replies under `bft` |
 | `evidence` | verifies and saves the proofs against validators |
 | `wire`, `tls` | authenticated connections to members; their encryption |
+| `late_import` | imports what only some clients need |
 | `folder`, `home` | finds a running fleet; tells its directory from a copy |
 | `local`, `ports` | the members that run on this machine, and their addresses |
 | `peers` | tells the other machines of a start, and lets them check that a directory is current |

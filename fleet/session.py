@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from fleet.errors import MALFORMED, NOT_ALLOWED, NOT_SUPPORTED, UNREACHABLE, Refused, Unknown
 from fleet.folder import IDENTITY_VARIABLE, Cluster
+from fleet.late_import import late_import
 from fleet.wire import Blocking, Transport, Wire
 
 if TYPE_CHECKING:
@@ -238,11 +239,12 @@ class Sessions:
             return Session(self._cluster, self._connect(), self._member)
         self._cluster.addresses()  # rejects a copy of the fleet's directory
         try:
-            from fleet.quorum import QuorumSession  # noqa: PLC0415  other strategies need only the standard library
+            # Other strategies need only the standard library.
+            session_type: type[QuorumSession] = late_import("fleet.quorum").QuorumSession
         except ImportError as e:
             text = f"a bft fleet's clients need two packages ({e}); run: pip install cryptography msgspec"
             raise Refused(NOT_SUPPORTED, text) from e
-        return QuorumSession(
+        return session_type(
             self._cluster, self._cluster.identity.seed, self, blocking=self._connect is Blocking
         )
 

@@ -24,6 +24,11 @@ with own_packages():
     from checkers.running import Running, conclude
     from checkers.stepwise import SECOND, Stepwise, number
 
+# These import modules when they are called.
+check = own_packages()(check)
+describe = own_packages()(describe)
+online = own_packages()(online)
+
 __all__ = [
     "AMOUNT",
     "ANYTHING",

@@ -15,6 +15,7 @@ from checkers.linearizability.objects import CRASHED, Objects, grouped
 from checkers.models import Model
 from checkers.operations import pair
 from checkers.result import Result
+from splitbrain_loader.names import own_module
 
 NAME = "linearizability"
 EXPLAINED_KEYS_MAX = 20
@@ -113,8 +114,7 @@ def _result(
     coverage["keys_decided"] = coverage["keys"] - open_keys
     coverage["engines"] = decided.counts()
     if statuses[INVALID]:
-        from checkers.linearizability.explain import explain, unexplained  # noqa: PLC0415 (only for violations)
-
+        explaining = own_module("checkers.linearizability.explain")  # only violations need it
         anomalies = []
         invalid = np.flatnonzero(status == INVALID)
         first = invalid[np.argsort(decided.position[invalid], kind="stable")].tolist()
@@ -123,14 +123,13 @@ def _result(
             if count < EXPLAINED_KEYS_MAX:
                 only = objects.only(key)
                 anomaly = engine.tell and engine.tell(only, model)
-                anomalies.append(anomaly or explain(only, model, engine, position, budget))
+                anomalies.append(anomaly or explaining.explain(only, model, engine, position, budget))
             else:
-                anomalies.append(unexplained(objects.only(key), model, position))
+                anomalies.append(explaining.unexplained(objects.only(key), model, position))
         anomalies.sort(key=lambda anomaly: anomaly.op_indexes[-1])
         return Result("invalid", NAME, anomalies, coverage=coverage)
     if open_keys:
-        from checkers.linearizability.descriptions import value  # noqa: PLC0415
-
+        value = own_module("checkers.linearizability.descriptions").value
         unknown = np.flatnonzero((status == UNKNOWN) | (status == DECLINED))
         key = int(unknown[np.argmin(decided.position[unknown])])
         more = f" (and {open_keys - 1} more)" if open_keys > 1 else ""
