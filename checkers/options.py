@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
-from typing import Any
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
 
 from checkers.declarations import ANYTHING, BOOLEAN, LIST, NUMBER, TEXT, TEXTS, Option, OptionType
 from checkers.registry import BUILT_IN, UnknownCheckerError, describe
@@ -146,3 +147,22 @@ def __getattr__(name: str) -> Any:
     if name == "READ":
         return {checker: tuple(o for o in declared([checker]) if o not in BUDGETS) for checker in BUILT_IN}
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+
+_MOVED = {
+    "AMOUNT": ("declarations", "AMOUNT"),
+    "DRAINED": ("collections.queues", "DRAINED"),
+    "FRACTION": ("declarations", "FRACTION"),
+    "INDEX": ("collections.counters", "INDEX"),
+    "RETURNS": ("linearizability.checker", "RETURNS"),
+    "TRUTH": ("declarations", "BOOLEAN"),
+}
+"""the released name of an option type -> its module and its name there"""
+
+if not TYPE_CHECKING:  # so that type checkers reject unknown names
+
+    def __getattr__(name: str) -> OptionType:
+        if name not in _MOVED:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        module, present = _MOVED[name]
+        return getattr(import_module(f"checkers.{module}"), present)

@@ -33,6 +33,7 @@ from fleet import home
 from fleet.client import Fleet
 from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown
 from fleet.folder import FOLDER, FORMAT, OBSERVER
+from fleet.late_import import late_import
 from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free, listens
 from nodes.daemon import POLL_S, Daemon, end, start, start_time
 from nodes.files import write_atomically
@@ -265,6 +266,11 @@ class Local:
             and names <= {name, *process.first}
             for name, process in processes.items()
         )
+
+    def separate(self) -> None:
+        """Turn a stopped copy into a fleet of its own, with the same data but a new key and new ports."""
+        addresses = [host_port(LOOPBACK, free_port(LOOPBACK)) for _ in self.processes]
+        late_import("fleet.cli.copies").renew(self, addresses)
 
     @contextmanager
     def replacement(self) -> Iterator[Local]:

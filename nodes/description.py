@@ -127,10 +127,10 @@ def minority(n: int) -> int:
 
 
 def constant(value: Any) -> Callable[..., Any]:
-    return lambda *_: value
+    return lambda *_, **__: value
 
 
-def no_settings(*_: object) -> dict[str, Any]:
+def no_settings(*_: object, **__: object) -> dict[str, Any]:
     return {}
 
 

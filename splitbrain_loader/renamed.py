@@ -1,7 +1,8 @@
-"""Lets a field of a frozen msgspec struct keep its released name beside its new one.
+"""Lets an attribute, or a field of a frozen msgspec struct, keep its released name beside its new one.
 
-Both names are fields with the same default, so that the constructor and ``msgspec.structs.replace`` accept either.
-The struct also has the field ``_aliased: tuple[Any, ...] = ()``, and calls ``alias_fields`` in ``__post_init__``.
+With ``alias_fields``, both names are fields with the same default, so that the constructor and
+``msgspec.structs.replace`` accept either. The struct also has the field ``_aliased: tuple[Any, ...] = ()``, and calls
+``alias_fields`` in ``__post_init__``.
 """
 
 from __future__ import annotations
@@ -9,6 +10,16 @@ from __future__ import annotations
 from typing import Any
 
 from msgspec.structs import force_setattr
+
+
+class Renamed:
+    """The released name of an attribute. It reads the new one, and a subclass or instance may reuse the name."""
+
+    def __init__(self, new: str) -> None:
+        self._new = new
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        return getattr(owner, self._new, self) if instance is None else getattr(instance, self._new)
 
 
 def alias_fields(struct: Any, **released: str) -> None:

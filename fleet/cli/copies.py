@@ -10,7 +10,7 @@ from select import select
 from fleet.errors import Refused
 from fleet.home import HOME
 from fleet.local import STAMP, Local, node_name
-from fleet.ports import LOOPBACK, free_port, host_port, is_free
+from fleet.ports import is_free
 from nodes.tcp.roster import ROSTER, Entry
 from nodes.tcp.settings import address
 from splitbrain_io.console import say
@@ -37,7 +37,7 @@ def take_possession(local: Local, *, moved: bool) -> None:
     elif original and moved:
         _move(local)
     elif original and local.is_separable:
-        _renew(local, [host_port(LOOPBACK, free_port(LOOPBACK)) for _ in processes])
+        local.separate()
         say(
             f"{local.root} was a copy of {original}; it is now a separate board, with a new key and new ports"
         )
@@ -78,7 +78,7 @@ def _move(local: Local) -> None:
     processes, known = local.processes, _peers(local)
     if known.keys() <= processes.keys():
         # Machines may have joined since the copy was made, and they would not know this board's successor.
-        _renew(local, [process.address for process in processes.values()], moved=True)
+        renew(local, [process.address for process in processes.values()], moved=True)
         say(
             "no other machine can confirm that this copy is current, so it continues as a new board: it has a new "
             "key and higher fencing tokens, and all leases have ended. If other machines joined after the copy was "
@@ -95,7 +95,7 @@ def _move(local: Local) -> None:
         roster.save(local.root / name)
 
 
-def _renew(local: Local, addresses: list[str], *, moved: bool = False) -> None:
+def renew(local: Local, addresses: list[str], *, moved: bool = False) -> None:
     """Replace the copy by a new board with the same content, whose nodes have these addresses."""
     from fleet import offline  # noqa: PLC0415
     from fleet.cli.backup import found, latest  # noqa: PLC0415

@@ -17,10 +17,13 @@ from harness.cli.check_request import Found, Request
 from harness.cli.histories import FORMATS
 from harness.cli.verdicts import say_results
 from harness.errors import VERDICT_CODES, UsageError, nearest
+from harness.old_imports import attributes_of
 from nemeses.phrases import count
 from splitbrain_io.console import say
 from splitbrain_io.errors import check_output
 from splitbrain_io.printable import printable
+
+__getattr__ = attributes_of(__name__)
 
 
 def run(request: Request) -> int:
@@ -51,10 +54,15 @@ def checked(request: Request) -> Found:
             f"check: --trace: {request.trace}: no such file; expected a trace in JSON Lines format"
         )
     if request.report is not None:
-        check_output(request.report, "check: --report")
+        check_report_path(request.report)
     from harness.cli.checker_choice import judge  # noqa: PLC0415 (it needs numpy, which the other commands do not)
 
     return judge(request._replace(model=model, workload=workload))
+
+
+def check_report_path(path: Path) -> None:
+    """Raise UsageError if the HTML report cannot be written to ``path``."""
+    check_output(path, "check: --report")
 
 
 def say_found(found: Found, report: Path | None, *, verbose: bool = False) -> None:

@@ -25,6 +25,7 @@ from nodes.gossip.members import Members
 from nodes.gossip.messages import Born, Claim, Compare, Dot, GossipRecord, Have, Missing, Span, Update, text
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.validation import is_valid
+from splitbrain_loader.renamed import Renamed
 
 AGREED = 3
 """after this many probes in a row from members with the same updates, a member stops sending news of updates: if some
@@ -74,9 +75,12 @@ class Replica:
         self.news: Queue[Update] = Queue()
         self.begin(me)
 
-    def begin(self, origin: str, *, syncing: bool = False) -> None:
-        """Reset to an empty replica with the writer id ``origin``. ``syncing``: whether to await an initial sync."""
-        self._initial_sync = InitialSync(self._members, self._config, lasts=syncing)
+    def begin(self, origin: str, *, syncing: bool = False, young: bool = False) -> None:
+        """Reset to an empty replica with the writer id ``origin``.
+
+        ``syncing``, whose released name is ``young``: whether to await an initial sync.
+        """
+        self._initial_sync = InitialSync(self._members, self._config, lasts=syncing or young)
         self._lost = LostSuccessors(self._members, self._config)
         self.origin = origin
         self.log = self._new_log()
@@ -109,6 +113,8 @@ class Replica:
     def syncing(self) -> bool:
         """Whether this member started empty and still awaits its initial sync from a peer."""
         return self._initial_sync.lasts
+
+    young = Renamed("syncing")
 
     def recover(self, records: Iterable[GossipRecord]) -> None:
         for record in records:

@@ -8,11 +8,13 @@ import msgspec
 
 from nodes.kernel import Message, Record
 from nodes.raft.configurations import Configuration
+from splitbrain_loader.renamed import Renamed
 
 VERSION = 1
 """the version of the protocol: 1 brought pre-votes, snapshots, changes of members and the time in the log. Members
 use new features once all of them have reported that they know them
 """
+EDITION = VERSION  # released name
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -140,6 +142,8 @@ class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=T
     time: int = 0
     """the cluster's time, at least 1; 0 from earlier releases"""
 
+    edition = Renamed("version")
+
 
 class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_defaults=True):
     term: int
@@ -150,6 +154,8 @@ class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_de
     """as in the sender's ``HardState``"""
     agreed: int = 0
     """the version in use, if it is later than the heartbeat's: the leader has missed an upgrade"""
+
+    edition = Renamed("version")
 
 
 class Forward(Message, frozen=True, tag="forward", gc=False, omit_defaults=True):
@@ -204,6 +210,8 @@ class HardState(Record, frozen=True, tag="hard", gc=False):
     """the protocol version in use: the members have reported that they support it (``VERSION``)"""
     fresh: bool = False
     """whether ``version`` is still 0 although this node has supported version 1 ever since its disk was empty"""
+
+    edition = Renamed("version")
 
 
 class Entries(Record, frozen=True, tag="entries", gc=False):

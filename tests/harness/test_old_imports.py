@@ -13,8 +13,14 @@ from pathlib import Path
 
 import pytest
 
+from checkers.declarations import final_violations
+from checkers.linearizability import Linearizability
+from fleet.member import Member
 from harness.campaigns.gate import Gate
 from harness.campaigns.journal_entry import Bite
+from nodes.raft.config import RaftConfig
+from nodes.raft.core import Raft
+from nodes.raft.messages import VERSION, Heartbeat
 from splitbrain_loader.old_imports import MOVED
 from workloads import locks
 
@@ -143,3 +149,24 @@ def test_released_fields_and_arguments_work():
     assert Gate(min_effective=0.5).min_bite == 0.5
     assert (Bite(3, 4).bit, Bite(3, 4).did_not_bite) == (3, 4)
     assert locks.workload(locks.LOCK, judging={"leases": True}).checker_options == {"leases": True}
+
+
+def test_released_attributes_follow_the_present_ones():
+    core = Raft("n0", ("n0",), RaftConfig())
+    core.version = 1
+    assert (core.edition, Heartbeat(1, 1, 0, 2).edition) == (1, 2)
+    assert (Member.first_edition, Member.last_edition) == (Member.first_version, Member.last_version)
+    core.edition = "a subclass's own"
+    assert core.version == 1
+
+
+def test_a_subclass_may_use_either_name():
+    class Earlier(Raft):
+        last_edition = 7
+
+    class Offline(Linearizability):
+        final_violations = False
+
+    assert (Earlier.last_version, Raft.last_version) == (7, VERSION)
+    assert final_violations(Linearizability) is Linearizability.lasting is True
+    assert final_violations(Offline) is False
