@@ -41,6 +41,8 @@ class Subject(msgspec.Struct, kw_only=True):
     """further capabilities that the schedule uses, such as ``power-loss`` for a power loss at a crash point"""
     on_message: Callable[[int, str, Any], None] | None = None
     """in simulation, called with the time, the sender and each message between nodes"""
+    on_step: Callable[[int, str, Any, Any, list[Any], Any], None] | None = None
+    """in simulation, called with the time, node, honest core, event, effects and node's clocks of each step"""
 
     @property
     def config(self) -> dict[str, Any]:

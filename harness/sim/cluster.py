@@ -93,6 +93,8 @@ class SimCluster:
         observers: Sequence[Observer] = (),
         on_message: Callable[[int, str, Any], None] | None = None,
         parts: tuple[Callable[..., SimNode], Callable[..., SimLink]] | None = None,
+        *,
+        on_step: Callable[..., None] | None = None,
     ) -> None:
         make_node, make_link = parts or (SimNode, SimLink)
         self.nodes = spec.node_names()
@@ -146,6 +148,14 @@ class SimCluster:
         addresses = {name: f"{name}:7000" for name in self.nodes} if introduced else {}
         self._roster = Roster(self, spec, system.membership, addresses)
         stepped = self.invariants.check if system.invariants else None
+        check_step = self.invariants.check_step if system.step_invariants else None
+
+        def observed_step(*step: Any) -> None:
+            assert on_step is not None
+            on_step(self.world.time, *step)
+            if check_step is not None:
+                check_step(*step)
+
         for name in self.nodes:
             book = {n: addresses[n] for n in (*spec.member_names(), name)} if introduced else {}
             self._nodes[name] = make_node(
@@ -159,7 +169,7 @@ class SimCluster:
                     book,
                     stepped,
                     on_message,
-                    self.invariants.check_step if system.step_invariants else None,
+                    check_step if on_step is None else observed_step,
                 ),
                 OutgoingLinks(partial(link, name)),
                 self._in_force,

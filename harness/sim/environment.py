@@ -11,6 +11,7 @@ from typing import Any, BinaryIO
 from harness.errors import UsageError
 from harness.planning.environment import Cluster, Environment, Observer
 from harness.planning.subject import Subject
+from harness.sim import probes
 from harness.sim.cluster import CAPABILITIES, SimCluster, check_options
 from harness.sim.malformed import send_malformed
 from harness.sim.tap import Tap
@@ -53,6 +54,7 @@ def drive(
     """Run ``main`` in a simulated cluster (``Drive``). Observers see events as they happen, and ``tap`` all steps."""
     del folder
     assert subject.system is not None
+    probes.attach()
     cluster = SimCluster(
         subject.spec,
         subject.system,
@@ -61,6 +63,7 @@ def drive(
         [*observers, early, *([tap.observe] if tap else [])],
         subject.on_message,
         tap.parts if tap else None,
+        on_step=subject.on_step,
     )
 
     async def whole() -> None:
