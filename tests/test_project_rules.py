@@ -52,6 +52,7 @@ BANS: dict[str, tuple[str, ...]] = {
     ),
     "time.monotonic": (
         "harness/live",
+        "harness/gating",
         "harness/hunting",
         "harness/campaigns/jobs.py",
         "harness/campaigns/limits.py",
