@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from checkers.declarations import ANYTHING, BOOLEAN, LIST, NUMBER, TEXT, TEXTS, Option, OptionType
 from checkers.registry import BUILT_IN, UnknownCheckerError, describe
@@ -140,15 +140,6 @@ def check_read(options: Iterable[str], checkers: Iterable[str]) -> None:
             raise ValueError(f"{option}: not an option of {', '.join(chosen)}; it applies to {others}")
 
 
-def __getattr__(name: str) -> Any:
-    """Build the released tables ``OPTIONS`` (option -> type) and ``READ`` (checker -> options)."""
-    if name == "OPTIONS":
-        return {option.name: option.type for option in declared().values()}
-    if name == "READ":
-        return {checker: tuple(o for o in declared([checker]) if o not in BUDGETS) for checker in BUILT_IN}
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-
-
 _MOVED = {
     "AMOUNT": ("declarations", "AMOUNT"),
     "DRAINED": ("collections.queues", "DRAINED"),
@@ -159,10 +150,14 @@ _MOVED = {
 }
 """the released name of an option type -> its module and its name there"""
 
-if not TYPE_CHECKING:  # so that type checkers reject unknown names
 
-    def __getattr__(name: str) -> OptionType:
-        if name not in _MOVED:
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+def __getattr__(name: str) -> Any:
+    """Find a moved type, or build ``OPTIONS`` (option -> type) or ``READ`` (checker -> options)."""
+    if name in _MOVED:
         module, present = _MOVED[name]
         return getattr(import_module(f"checkers.{module}"), present)
+    if name == "OPTIONS":
+        return {option.name: option.type for option in declared().values()}
+    if name == "READ":
+        return {checker: tuple(o for o in declared([checker]) if o not in BUDGETS) for checker in BUILT_IN}
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
