@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from nodes.description import System
 from nodes.systems import completed
 from splitbrain_loader import UserFileError
@@ -23,7 +25,7 @@ def system_in(reference: str) -> System | None:
         given = resolve(reference)
         if not isinstance(given, System):
             raise UserFileError(f"{reference}: expected a splitbrain.System, got {type(given).__name__}")
-    elif (given := _only_system(file)) is None:
+    elif (given := only_system(file, vars(module_of(file)))) is None:
         return None
     if reference not in _found or _found[reference][0] is not given:
         _found[reference] = given, completed(given)
@@ -35,8 +37,8 @@ def loaded(reference: str) -> System | None:
     return _found[reference][1] if reference in _found else None
 
 
-def _only_system(file: str) -> System | None:
-    names = vars(module_of(file))
+def only_system(file: str, names: Mapping[str, object]) -> System | None:
+    """Return the protocol among a file's top-level ``names``; None if it defines none. Raises UserFileError."""
     systems = {name: value for name, value in names.items() if isinstance(value, System)}
     if not systems or not CLIENT_NAMES.isdisjoint(names):
         return None

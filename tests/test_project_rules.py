@@ -86,6 +86,7 @@ BANS: dict[str, tuple[str, ...]] = {
     "subprocess.run": (
         "harness/live",
         "harness/demos/fleet_board.py",
+        "harness/planning/versions.py",
         "harness/systems/compose/project.py",
         "harness/systems/mcp_host.py",
         "harness/systems/nats.py",

@@ -252,7 +252,7 @@ def _keep(store: Store, run: Path, sign: str, now: str) -> None:
     repeats = _attempts(spec)
     found = now if old is None else old.known.found
     folder.mkdir(parents=True, exist_ok=True)
-    write_atomic(folder / RUN_FILE, msgspec.yaml.encode(spec))
+    write_atomic(folder / RUN_FILE, msgspec.yaml.encode(spec.stored()))
     shutil.copyfile(source / SCHEDULE_FILE, folder / SCHEDULE_FILE)
     write_atomic(folder / TEST_FILE, regression(spec, sign, repeats))
     write_atomic(folder / KNOWN_FILE, msgspec.json.encode(Known(sign=sign, found=found, repeats=repeats)))

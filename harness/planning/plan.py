@@ -17,10 +17,11 @@ from harness.planning.long_fault import long_fault
 from harness.planning.options import check_options
 from harness.planning.promises import check_workload
 from harness.planning.random_streams import Streams
-from harness.planning.spec import INTERVAL_S, RunSpec
+from harness.planning.spec import INTERVAL_S, VERSION_FIELDS, RunSpec
 from harness.planning.subject import MEMBERSHIP, Subject
-from harness.planning.system_registry import under_test, with_groups
+from harness.planning.system_registry import under_test, upgraded_from, with_groups
 from harness.planning.system_under_test import SystemUnderTest
+from harness.planning.versions import pinned
 from nemeses import crash_points, lose_reply
 from nemeses import registry as nemeses
 from nemeses.aiming import Aim, aim, needs_leader, with_nodes
@@ -100,6 +101,7 @@ def checked(spec: RunSpec) -> Plan:
     _check_groups(planned)
     check_functions(spec, planned.sut)
     _check_system(planned)
+    _check_versions(planned)
     check_workload(planned.sut, planned.workload, planned.checkers)
     _check_nemesis(planned)
     if spec.faults:
@@ -116,6 +118,7 @@ def checked(spec: RunSpec) -> Plan:
 
 def looked_up(spec: RunSpec) -> Plan:
     """Resolve the workload, system and environment named in ``spec``. Raises UsageError for an unknown name."""
+    spec = pinned(spec)
     sut = under_test(spec)
     spec = with_functions(spec, (), sut) if spec.checks else spec
     with as_usage_error(ValueError, "workload: "):
@@ -231,6 +234,21 @@ def _check_system(subject: Subject) -> None:
             )
     with as_usage_error(ValueError, "options.config: "):
         system.check(spec.bug, subject.config, spec.member_names(), spec.node_names()[spec.nodes :])
+
+
+def _check_versions(planned: Plan) -> None:
+    """Raise UsageError if the run names another version of its system that it cannot use."""
+    spec = planned.spec
+    for field in VERSION_FIELDS:
+        if getattr(spec, field) is None:
+            continue
+        if planned.system is None:
+            raise UsageError(f"{field}: {spec.bin or spec.system} is not a protocol written in Python")
+        if not spec.simulated:
+            raise UsageError(
+                f"{field}: environment {spec.env!r} cannot run another version; set `env` to `sim`"
+            )
+    upgraded_from(spec)
 
 
 def _workload_options(spec: RunSpec, workload: Workload, sut: SystemUnderTest) -> dict[str, Any]:

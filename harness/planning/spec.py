@@ -29,6 +29,8 @@ INTERVAL_S = 1.0
 """seconds between two faults of a family if the run gives no interval and the system no recovery time"""
 SECOND = 1_000_000_000
 MS = 1_000_000
+VERSION_FIELDS = ("version", "upgrade_from")
+"""the fields of ``RunSpec`` that name a version of the protocol"""
 
 
 class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
@@ -113,6 +115,12 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """fields of ``Promises`` that replace the system's own"""
     groups: dict[str, list[str]] = {}
     """the system's groups and their nodes, which planning records here. They determine ``nodes``"""
+    version: str | None = None
+    """the git ref or directory from which the protocol is loaded, in place of the working tree"""
+    upgrade_from: str | None = None
+    """the git ref or directory with the version on which the nodes start; ``upgrade`` faults move them to the run's
+    own version and back
+    """
 
     def __post_init__(self) -> None:
         if self.groups:
@@ -132,6 +140,13 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     def short_ns(self) -> int:
         """For a short run (option ``short``), the recovery time, to which the harness scales its waits; else 0."""
         return int((self.recovery_s or INTERVAL_S) * SECOND) if self.options.get("short") else 0
+
+    def stored(self) -> dict[str, Any]:
+        """Return the content of ``run.yaml``. It omits unset versions, which releases before 0.6.0 would reject."""
+        fields = msgspec.to_builtins(self)
+        return {
+            name: value for name, value in fields.items() if value is not None or name not in VERSION_FIELDS
+        }
 
     def clients(self) -> int:
         """Return the number of client threads."""

@@ -27,6 +27,7 @@ from harness.planning.system_under_test import (
     of_program,
     of_protocol,
 )
+from harness.planning.version_loader import function_at, system_at
 from harness.systems.compose import project
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.etcd import ADAPTER as ETCD
@@ -42,8 +43,8 @@ from nodes.systems import GROUP, SYSTEMS, System
 from splitbrain_loader import UserFile, UserFileError, load
 from splitbrain_loader.references import resolve
 
-_protocols: dict[str, SystemUnderTest] = {}
-"""the latest description of the protocol with this name"""
+_protocols: dict[tuple[str, str | None], SystemUnderTest] = {}
+"""the latest description of the protocol with this name and version"""
 
 
 @cache
@@ -82,9 +83,10 @@ def _resolved(spec: RunSpec) -> SystemUnderTest:
         return of_program(spec.bin)
     if (system := described(spec)) is not None:
         # Every run of a hunt asks again.
-        if system.name not in _protocols or _protocols[system.name].protocol is not system:
-            _protocols[system.name] = of_protocol(system)
-        return _protocols[system.name]
+        key = system.name, spec.version
+        if key not in _protocols or _protocols[key].protocol is not system:
+            _protocols[key] = of_protocol(system)
+        return _protocols[key]
     if (found := adapter(spec)) is not None:
         return of_compose(found) if isinstance(found, ComposeAdapter) else of_adapter(found)
     if spec.system == "mcp":
@@ -147,10 +149,28 @@ def adapter(spec: RunSpec) -> Adapter | None:
 
 def described(spec: RunSpec) -> System | None:
     """Return the run's ``System`` definition, or None if the run tests an external binary or uses an adapter."""
+    return _in_version(spec, "version")
+
+
+def upgraded_from(spec: RunSpec) -> System | None:
+    """Return the ``System`` on which the nodes start, if the run has ``upgrade_from``. Raises UsageError."""
+    return None if spec.upgrade_from is None else _in_version(spec, "upgrade_from")
+
+
+def _in_version(spec: RunSpec, field: str) -> System | None:
+    """Return the protocol in the version that a field of ``spec`` names, with the run's further invariants."""
     system = protocol(spec.system) if spec.bin is None and spec.system not in adapters() else None
-    if system is None or not spec.invariants:
+    if system is None:
+        return None
+    invariants = [_invariant(reference) for reference in spec.invariants]
+    if (version := getattr(spec, field)) is not None:
+        with as_usage_error(UsageError, f"{field}: "):
+            system = system_at(spec, version)
+            # An invariant reads the state of a core, so it must be of the core's version.
+            invariants = [function_at(spec, version, reference) for reference in spec.invariants]
+    if not spec.invariants:
         return system
-    return replace(system, invariants=(*system.invariants, *map(_invariant, spec.invariants)))
+    return replace(system, invariants=(*system.invariants, *filter(None, invariants)))
 
 
 def protocol(name: str) -> System | None:

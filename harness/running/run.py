@@ -135,7 +135,7 @@ class Recording:
             folder.mkdir(parents=True, exist_ok=True)
             origin = {**made_by(), **named_files(spec), **options_entry(derived_options(planned))}
             origin |= system_identity(spec, planned.sut)
-            described = {**msgspec.to_builtins(spec), "made_by": origin}
+            described = {**spec.stored(), "made_by": origin}
             write_atomic(folder / RUN_FILE, msgspec.yaml.encode(described))
             planned.schedule.dump(folder / "schedule.yaml")
         self._planned = planned

@@ -1,0 +1,216 @@
+"""Finds other versions of a protocol: a git ref, or a directory that mirrors the root of its repository.
+
+Nothing here changes the working tree, the index or a ref. ``version_loader`` imports the code of a version.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sysconfig
+import tempfile
+from functools import cache
+from importlib.metadata import entry_points
+from importlib.util import find_spec
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.errors import UsageError, as_usage_error, one_line
+from harness.planning.spec import VERSION_FIELDS, RunSpec
+from nodes.systems import FLEET_BFT, GROUP, HYBRID, OWN, SYSTEMS
+from splitbrain_loader import package_of
+from splitbrain_loader.references import is_file, is_local, split
+
+SHARED = (
+    "nodes.kernel",
+    "nodes.description",
+    "nodes.promises",
+    "nodes.liar",
+    "nodes.rewriting",
+    "nodes.twin",
+    "nodes.wal",
+    "nodes.wal_files",
+    "nodes.files",
+)
+"""The host's modules, which all versions in a process share: those whose types the simulator and a protocol exchange,
+and what these import. A simulation does not compare versions of them."""
+
+_COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
+_OF_ANOTHER_REPOSITORY = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX")
+"""variables that git sets for its hooks"""
+
+
+def git(repository: Path, *args: str, index: Path | None = None) -> str:
+    """Run git in ``repository``, and return its output without the last newline. Raises UsageError.
+
+    ``index`` is a file to use in place of the repository's index.
+    """
+    variables = {name: value for name, value in os.environ.items() if name not in _OF_ANOTHER_REPOSITORY}
+    variables |= {"GIT_OPTIONAL_LOCKS": "0", "GIT_TERMINAL_PROMPT": "0", "LC_ALL": "C"}
+    variables |= {"GIT_INDEX_FILE": str(index)} if index else {}
+    command = ["git", "-C", str(repository), *args]
+    try:
+        done = subprocess.run(
+            command, capture_output=True, stdin=subprocess.DEVNULL, env=variables, check=False
+        )
+    except (OSError, ValueError) as e:
+        raise UsageError(one_line(f"cannot run git, which is needed to read another version: {e}")) from e
+    if not done.returncode:
+        return os.fsdecode(done.stdout).removesuffix("\n")
+    why = done.stderr.decode(errors="replace").strip() or f"exit status {done.returncode}"
+    if "not a git repository" in why:
+        raise UsageError(f"{repository} is not in a git repository")
+    raise UsageError(one_line(f"git failed in {repository}: {why.removeprefix('fatal: ')}"))
+
+
+def repository_of(path: Path) -> Path:
+    """Return the root of the working tree that contains a file or directory. Raises UsageError."""
+    path = Path(path).resolve()
+    directory = next(place for place in (path, *path.parents) if place.is_dir())
+    return Path(git(directory, "rev-parse", "--show-toplevel")).resolve()
+
+
+def commit_of(repository: Path, ref: str) -> str:
+    """Return the full hash of the commit that ``ref`` names. Raises UsageError."""
+    is_shallow = git(repository, "rev-parse", "--is-shallow-repository") == "true"
+    try:
+        commit = git(repository, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{ref}^{{commit}}")
+    except UsageError:
+        commit = ""
+    if _COMMIT.fullmatch(commit):
+        return commit
+    if is_shallow:
+        raise UsageError(
+            f"no commit {ref!r} in {repository}, which is a shallow clone; run `git fetch --unshallow --tags "
+            "origin '+refs/heads/*:refs/remotes/origin/*'` (in GitHub Actions, check out with `fetch-depth: 0`)"
+        )
+    raise UsageError(f"no branch, tag or commit {ref!r} in {repository}; check the name, or run `git fetch`")
+
+
+def resolved(repository: Path, version: str) -> str:
+    """Return the full hash of a ref, or the absolute path of a directory. Raises UsageError.
+
+    A name that is both means the ref; ``./NAME`` is the directory.
+    """
+    if _COMMIT.fullmatch(version):
+        return version
+    is_directory = bool(version) and os.path.isdir(version)  # noqa: PTH112 (never raises)
+    if version.startswith(("/", ".")):  # no ref does
+        if not is_directory:
+            raise UsageError(f"{version}: no such directory")
+        return str(Path(version).resolve())
+    try:
+        return commit_of(repository, version)
+    except UsageError:
+        if not is_directory:
+            raise
+    return str(Path(version).resolve())
+
+
+def tree_of(repository: Path, version: str) -> Path:
+    """Return a directory with the files of a version. A commit is exported on first use. Raises UsageError."""
+    version = resolved(repository, version)
+    if not _COMMIT.fullmatch(version):
+        return Path(version)
+    home = Path(os.environ.get("XDG_CACHE_HOME") or Path("~/.cache").expanduser())
+    tree = home.resolve() / "splitbrain" / "versions" / version
+    try:
+        if not tree.is_dir():
+            _export(repository, commit_of(repository, version), tree)
+    except OSError as e:
+        raise UsageError(
+            f"cannot export a commit to {tree.parent}: {e.strerror}; set XDG_CACHE_HOME to a writable directory"
+        ) from e
+    return tree
+
+
+def _export(repository: Path, commit: str, tree: Path) -> None:
+    """Write a commit's files to ``tree``, which appears complete or not at all.
+
+    This uses an index of its own, because ``git archive`` omits the files marked ``export-ignore``.
+    """
+    tree.parent.mkdir(parents=True, exist_ok=True)
+    scratch = Path(tempfile.mkdtemp(prefix=".", dir=tree.parent))
+    files, index = scratch / "files", scratch / "index"
+    plain = ("-c", "core.sparseCheckout=false", "-c", "core.splitIndex=false", "-c", "core.fsmonitor=false")
+    try:
+        files.mkdir()
+        git(repository, *plain, "read-tree", commit, index=index)
+        git(repository, *plain, "checkout-index", "--all", f"--prefix={files}/", index=index)
+        files.rename(tree)
+    except OSError:
+        if not tree.is_dir():  # else another process was faster
+            raise
+    finally:
+        shutil.rmtree(scratch, ignore_errors=True)
+
+
+@cache
+def definition_of(name: str) -> tuple[str, str]:
+    """Return the module and the attribute that define the built-in or installed protocol ``name``."""
+    for point in (*entry_points(group=GROUP), HYBRID, FLEET_BFT):
+        if point.name == name:
+            return point.module, point.attr
+    assert name in {system.name for system in OWN}, name
+    return f"nodes.{name}.system", "SYSTEM"
+
+
+def source_of(spec: RunSpec) -> Path:
+    """Return the file that defines the run's protocol in the working tree. Raises UsageError."""
+    if spec.bin is None and spec.system in SYSTEMS:
+        found = find_spec(definition_of(spec.system)[0])
+        if found is not None and found.origin is not None:
+            return Path(found.origin).resolve()
+    if spec.bin is None and is_file(spec.system):
+        return Path(split(spec.system)[0]).resolve()
+    if is_local(spec.system):
+        raise UsageError(f"{spec.system} is in no file; define it at the top level of a module")
+    raise UsageError(
+        f"{spec.bin or spec.system} is not a protocol written in Python, so it has no other version"
+    )
+
+
+def is_installed(path: Path) -> bool:
+    """Return whether a path is among Python's installed packages, which may be inside a working tree."""
+    return any(
+        path.is_relative_to(Path(sysconfig.get_path(kind)).resolve()) for kind in ("purelib", "platlib")
+    )
+
+
+@cache
+def root_of(source: Path) -> Path:
+    """Return the directory that a version mirrors: the file's repository, or else the place it is imported from."""
+    try:
+        return package_of(source)[0] if is_installed(source) else repository_of(source)
+    except UsageError:
+        return package_of(source)[0]
+
+
+def located(spec: RunSpec, version: str) -> str:
+    """Return ``resolved`` for a version of the run's protocol. Raises UsageError."""
+    source = source_of(spec)
+    if is_installed(source) and not os.path.isdir(version):  # noqa: PTH112 (never raises)
+        raise UsageError(
+            f"{spec.system} is installed without its git repository; install a checkout with `pip install -e`, "
+            "or name a directory"
+        )
+    return resolved(root_of(source), version)
+
+
+def pinned(spec: RunSpec) -> RunSpec:
+    """Return ``spec`` with commits and absolute paths for versions, so that it keeps its meaning when a ref moves."""
+    for field in VERSION_FIELDS:
+        if (version := getattr(spec, field)) is not None and not _COMMIT.fullmatch(version):
+            with as_usage_error(UsageError, f"{field}: "):
+                spec = replace(spec, **{field: located(spec, version)})
+    return spec
+
+
+def label(version: str | None) -> str:
+    """Name a version in a message: by its short hash or its directory."""
+    if version is None:
+        return "the working tree"
+    return version[:8] if _COMMIT.fullmatch(version) else version
