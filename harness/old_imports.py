@@ -20,6 +20,7 @@ MOVED = {
     "harness.campaigns.odds": "harness.campaigns.failure_rate",
     "harness.campaigns.processes": "harness.campaigns.worker_pool",
     "harness.campaigns.recovery": "harness.campaigns.recovery_calibration",
+    "harness.campaigns.resource_use": "harness.running.resource_use",
     "harness.campaigns.settings": "harness.campaigns.matrix_labels",
     "harness.campaigns.summary": "harness.campaigns.markdown_summary",
     "harness.campaigns.tried": "harness.campaigns.hunt_coverage",

@@ -57,7 +57,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/campaigns/jobs.py",
         "harness/campaigns/limits.py",
         "harness/campaigns/recovery_calibration.py",
-        "harness/campaigns/resource_use.py",
+        "harness/running/resource_use.py",
         "harness/campaigns/side_by_side.py",
         "harness/cli/hunt.py",
         "harness/cli/shrink.py",

@@ -8,7 +8,6 @@
 | `worker_pool`, `dask_cluster` | worker pools: local, or on a Dask cluster |
 | `side_by_side` | how many runs on real clusters execute at once |
 | `cluster_pool` | executes the candidates of shrinking in that way |
-| `resource_use` | measures the CPU time and memory of such a run |
 | `limits` | time and memory limits for simulated runs |
 | `journal_entry` | one line of the journal `runs.jsonl` |
 | `known_failures`, `recurrence` | earlier failures, and whether they still reproduce |

@@ -10,7 +10,6 @@ from itertools import count
 from typing import Any, cast
 
 from harness.campaigns.jobs import Batch, DiedError
-from harness.campaigns.resource_use import Meter, Use
 from harness.campaigns.side_by_side import (
     CLUSTERS_MAX,
     CPU_SHARE,
@@ -22,6 +21,7 @@ from harness.campaigns.side_by_side import (
 from harness.campaigns.worker_pool import LocalPool
 from harness.live.leftovers import scratch_prefix
 from harness.planning.spec import RunSpec
+from harness.running.resource_use import Meter, Use
 from harness.shrinking.real_search import Clusters, Shown, Work
 
 UNMEASURED = Use(1.0, CPU_SHARE, 1)

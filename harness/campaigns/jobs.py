@@ -17,8 +17,7 @@ from checkers.runs import antithesis
 from harness.campaigns.campaign import Keep, Planned
 from harness.campaigns.journal_entry import Bite, Entry, convergence_s, recovery_s
 from harness.campaigns.limits import Limits, SpentError, repeating, within
-from harness.campaigns.resource_use import Meter
-from harness.diagnosis.run_summary import warned, why
+from harness.diagnosis.run_summary import starvation, warned, why
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
 from harness.live import cut_off
@@ -28,6 +27,7 @@ from harness.planning.plan import looked_up
 from harness.planning.promises import GENERAL
 from harness.planning.spec import RunSpec
 from harness.running.point_tally import tally_file
+from harness.running.resource_use import Meter, mark_of
 from harness.storage import node_data
 from harness.storage.history_cache import TWIN
 from harness.storage.messages_file import MESSAGES_FILE
@@ -95,12 +95,14 @@ def make(job: Job, folder: Path) -> Entry:
         outcome = execute(spec, folder, report=False)
     else:
         cut_off.sleep(job.delay_s)
-        with _start_or_later(folder), Meter("/".join(folder.absolute().parts[1:][-3:])) as meter:
+        with _start_or_later(folder), Meter(mark_of(folder)) as meter:
             campaign = Path(job.folder.removesuffix(job.relative))
             outcome = execute(spec, folder, report=False, points_file=tally_file(campaign, spec.system))
         entry.use = meter.use
     entry.verdict = outcome.verdict
     entry.why = why(outcome.results, outcome.verdict)
+    if entry.verdict != "valid" and (warning := starvation(outcome.summary)):
+        entry.why = f"{entry.why} ({warning})"
     if entry.verdict == "valid":
         entry.reason = next((result.reason for result in warned(outcome.results)), "")
     # Findings of checkers that did not fail, such as a fault without effect, are not part of a failure.

@@ -10,9 +10,9 @@ import msgspec
 
 from checkers.result import Result, Verdict
 from checkers.runs.antithesis import never_held
-from harness.campaigns.resource_use import Use
 from harness.diagnosis.run_summary import MORE, convergence
 from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
+from harness.running.resource_use import Use
 from nemeses.phrases import count
 
 BRIEF_MAX = 200

@@ -14,10 +14,10 @@ from statistics import fmean
 
 from checkers.runs.assertions import anomaly_type
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.resource_use import Use, cores, free_memory_mb
 from harness.planning.functions import name_of
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
+from harness.running.resource_use import STARVED, Use, cores, free_memory_mb
 from nemeses.crash_points import SWEEPS
 
 CLUSTERS_MAX = 64
@@ -35,8 +35,6 @@ RECENT = 8
 """the number of clusters follows the use of this many recent runs"""
 GAP_S = (0.5, 5.0)
 """the bounds of the time between the starts of two clusters, unless a start is known to take longer"""
-STARVED = 0.25
-"""a run was starved if one of its processes spent this share of a second waiting for a CPU"""
 TIMING = frozenset(
     {"bft-progress", "catch-up", "convergence", "elections", "growth", "leadership", "membership", "progress"}
     | {"health", "rest", "spreading", "startup", "takeover"}

@@ -11,7 +11,7 @@ from harness.diagnosis import prose
 from harness.diagnosis.case import Case, of_history, of_run
 from harness.diagnosis.findings import Findings, findings, of_smallest
 from harness.diagnosis.headline import headline, missed_target_warnings
-from harness.diagnosis.run_summary import warned
+from harness.diagnosis.run_summary import starvation, warned
 from harness.diagnosis.suspected_faults import targeted_leader
 from harness.diagnosis.verdict_summary import judged
 from harness.storage import run_reader
@@ -19,7 +19,9 @@ from harness.storage import run_reader
 
 def run_headline(folder_: Path) -> list[str]:
     """Summarize a stored run. Raises UsageError if ``folder_`` is not a run directory."""
-    return _lines(of_run(run_reader.read(folder_)))
+    run = run_reader.read(folder_)
+    starved = starvation(run.summary)
+    return [*([f"warning: {starved}"] if starved else []), *_lines(of_run(run))]
 
 
 def history_headline(history: History, results: Sequence[Result], trace: Path | None = None) -> list[str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from textwrap import shorten
 from typing import Any
 
@@ -38,6 +38,17 @@ def warned(results: Sequence[Result]) -> list[Result]:
         for result in results
         if result.checker == "takeover" and result.why and result.verdict != "invalid"
     ]
+
+
+def starvation(summary: Mapping[str, Any]) -> str:
+    """Return a warning if a run's summary says that it lacked CPU; else ""."""
+    match summary.get("starved"):
+        case {"seconds": int(seconds), "of": int(total)}:
+            return (
+                f"the run was starved of CPU for {seconds} of its {total} s, which can cause timeouts and liveness "
+                "failures; use an idle machine, fewer nodes or a lower rate"
+            )
+    return ""
 
 
 def convergence(results: Sequence[Result]) -> dict[str, Any]:

@@ -17,7 +17,6 @@ from checkers.runs.stats import error_code
 from harness.campaigns.failover_trial import FailoverTrial
 from harness.campaigns.limits import SpentError, within
 from harness.campaigns.recovery_calibration import planned_s, trial_plan
-from harness.campaigns.resource_use import Meter, Use
 from harness.errors import UsageError, one_line
 from harness.hunting.execute_short_runs import LIMITS
 from harness.hunting.first_runs import telling
@@ -30,6 +29,7 @@ from harness.live.leftovers import scratch_prefix
 from harness.planning.plan import Plan, make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
+from harness.running.resource_use import Meter, Use
 from harness.running.run import Recording
 from nemeses import registry as nemeses
 from nodes.systems import SYSTEMS

@@ -17,6 +17,7 @@ from harness.diagnosis import prose
 from harness.diagnosis.case import of_run
 from harness.diagnosis.faults import family_words
 from harness.diagnosis.operations import Operations, last_time
+from harness.diagnosis.run_summary import starvation
 from harness.planning.spec import RunSpec
 from harness.report import assets, render
 from harness.report.tested import tested
@@ -31,7 +32,7 @@ _STAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)\d\dZ")
 _DEFAULTS = {
     field: value
     for field, value in msgspec.to_builtins(RunSpec()).items()
-    if field in ("transport", "hosts", "concurrency", "rate", "interval", "quiet", "op_timeout")
+    if field in ("transport", "hosts", "liars", "concurrency", "rate", "interval", "quiet", "op_timeout")
 }
 """settings that the replay command contains only if they differ from these defaults"""
 
@@ -48,7 +49,7 @@ def run_report(folder_: Path) -> Path:
         rows=_timeline_rows(run),
         commands=commands(run),
         facts=facts(run, case.operations, case.means),
-        notes=run.notes,
+        notes=[prose.sentence(starved), *run.notes] if (starved := starvation(run.summary)) else run.notes,
         tested=tested(run, redactor),
         redactor=redactor,
         smallest_page=f"{FOLDER}/report.html",

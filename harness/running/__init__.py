@@ -22,6 +22,7 @@
 | `online_checking` | checks operations during the run, and ends it at the first violation |
 | `checking` | runs the checkers |
 | `storm_results` | the results of a run that ended in a message storm |
+| `resource_use` | measures the CPU time, memory and starvation of a run on a real cluster |
 | `replay` | repeats a run and compares the output |
 | `self_checks/` | the harness verifies its own work before it gives a verdict |
 """

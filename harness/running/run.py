@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import gc
 import time
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from io import BytesIO
 from pathlib import Path
@@ -31,7 +31,7 @@ from harness.diagnosis import leader_changes
 from harness.diagnosis.run_summary import convergence
 from harness.errors import UserCodeError
 from harness.planning.checker_options import derived_options, options_of
-from harness.planning.environment import Observer
+from harness.planning.environment import Cluster, Observer
 from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
 from harness.planning.promises import with_assumptions
 from harness.planning.spec import MS, SECOND, RunSpec
@@ -41,6 +41,7 @@ from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch, online_checkers
 from harness.running.request_needs import RequestNeeds
+from harness.running.resource_use import Meter, mark_of
 from harness.running.self_checks.audit import Tally, raise_on, uncovered, unseen
 from harness.running.self_checks.ledger import Ledger
 from harness.running.storm_results import storm_results
@@ -65,6 +66,7 @@ class Outcome(msgspec.Struct):
     - ``bite``, ``shapes``: for each fault type and each ``type:variant``, the number of faults that ``bit``,
       ``did_not_bite``, or were ``hidden``, ``unfired`` or ``unhealed``.
     - ``late_s``: the longest delay of a fault behind its schedule, if it exceeds ``LATE_S``.
+    - ``starved``: if the run lacked CPU for long, in how many ``seconds``, and ``of`` how many.
     - ``leaders``, ``leader_changes``: elections won, and those after the first. ``deposed_by`` counts, for each
       fault type, the changes during such a fault or within a second after it.
     - ``convergence``: quantiles of the replication lag, in total (``lag_ms``) and in its longest fault-free stretch
@@ -154,6 +156,7 @@ class Recording:
         self._elections, self._tally = Elections(planned.roles), Tally()
         self._monitors = Monitors(planned, self._options)
         self._world: dict[str, Any] = {}
+        self._meter = None if spec.simulated or folder is None else Meter(mark_of(folder))
         self._cut_short = ""
         """why the run ended early; empty if it did not"""
 
@@ -167,6 +170,8 @@ class Recording:
         ledger, triggers = Ledger(self._guard), Triggers(planned.roles)
         needs = RequestNeeds(planned.needs) if planned.sut.needs is not None else None
         main = partial(phases.take, planned, ledger, self._guard, triggers, on_progress, needs=needs)
+        if self._meter is not None:
+            main = partial(_metered, self._meter, main)
         folder, schedule = self._folder, planned.schedule
         trace = BytesIO() if folder is None else (folder / "trace.jsonl").open("wb")
         try:
@@ -247,6 +252,7 @@ class Recording:
             "deposed_by": self._elections.deposed_by(ops),
             **({"convergence": lags} if lags else {}),
             **({"late_s": round(late, 3)} if late > LATE_S else {}),
+            **({"starved": starved} if (starved := self._meter and self._meter.starvation()) else {}),
             **({"skipped": skipped} if (skipped := self._skipped()) else {}),
             "draws": self._planned.streams.counts(),
             "world": self._world,
@@ -261,6 +267,12 @@ class Recording:
         planned = self._planned
         usual = dict.fromkeys((*planned.workload.checkers, *planned.sut.skipped_monitors))
         return [name for name in usual if name not in planned.checkers]
+
+
+async def _metered(meter: Meter, main: Callable[[Cluster], Awaitable[None]], cluster: Cluster) -> None:
+    """Measure only the phases: building an image or checking a history slows no node down."""
+    with meter:
+        await main(cluster)
 
 
 def late_s(schedule: Schedule, ops: Sequence[Op]) -> float:

@@ -16,8 +16,8 @@ import pytest
 import harness.running.run
 from checkers.result import Anomaly, Result, Verdict
 from harness.campaigns.jobs import Batch, Job, attempt
-from harness.campaigns.resource_use import Use
 from harness.planning.spec import RunSpec
+from harness.running.resource_use import Use
 from harness.running.run import Outcome
 
 Judge = Callable[[RunSpec], Verdict]

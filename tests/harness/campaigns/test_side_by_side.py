@@ -12,12 +12,12 @@ import msgspec
 import pytest
 
 from checkers.result import Verdict
-from harness.campaigns import resource_use
-from harness.campaigns.resource_use import Meter, Use
 from harness.campaigns.runner import State, read_state
 from harness.campaigns.side_by_side import SideBySide, is_doubtful
 from harness.live.errors import StartError
 from harness.planning.spec import RunSpec
+from harness.running import resource_use
+from harness.running.resource_use import Meter, Use
 from tests.command_line import Call, refused
 from tests.harness.campaigns.entries import entry
 from tests.harness.campaigns.fakes import install, is_alone, side_by_side

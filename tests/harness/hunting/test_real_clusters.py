@@ -13,7 +13,6 @@ from checkers.history import Op
 from checkers.result import Verdict
 from harness.campaigns.failover_trial import FailoverTrial, Recovery
 from harness.campaigns.recovery_calibration import NO_FAILOVER_S
-from harness.campaigns.resource_use import Use
 from harness.cli.test import defaults_of
 from harness.errors import UsageError
 from harness.hunting import preparation, trials
@@ -25,6 +24,7 @@ from harness.live.cut_off import CutOffError
 from harness.live.errors import StartError
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
+from harness.running.resource_use import Use
 from nemeses.targets import LEADERS
 from tests.command_line import Call, refused
 from tests.harness.campaigns.fakes import install, side_by_side

@@ -17,6 +17,10 @@ import msgspec
 from splitbrain_io.platforms import is_linux
 
 SAMPLE_S = 1.0
+STARVED = 0.25
+"""a run was starved in a second if one of its processes spent this share of it waiting for a CPU"""
+STARVED_MIN_S, STARVED_MIN_SHARE = 3.0, 0.25
+"""for how long, and for which share of its time, a run must have been starved for its summary to say so"""
 PROC = Path("/proc")
 CGROUP = Path("/sys/fs/cgroup")
 PARENT, USER_TICKS, SYSTEM_TICKS = 1, 11, 12
@@ -64,6 +68,7 @@ class Meter:
         self._is_ours = {os.getpid(): True}
         self._last: dict[int, _Reading] = {}
         self._cpu_s = self._starved = 0.0
+        self._starved_s = 0.0
         self._pages = 0
         self._over = Event()
         self._thread = Thread(target=self._watch, daemon=True, name="splitbrain-meter")
@@ -89,6 +94,12 @@ class Meter:
         idle = round((_idle_s() - self._idle_s) / max(elapsed_s, 0.001), 3) if self._idle_s else None
         self.use = Use(round(elapsed_s, 3), round(cpu_s, 3), memory_mb, starved, contention, idle)
 
+    def starvation(self) -> dict[str, int]:
+        """Return for how many of its seconds the run was starved; nothing if starting nodes can explain those."""
+        if self._starved_s < max(STARVED_MIN_S, STARVED_MIN_SHARE * self.use.elapsed_s):
+            return {}
+        return {"seconds": round(self._starved_s), "of": round(self.use.elapsed_s)}
+
     def _watch(self) -> None:
         sampled = time.monotonic()
         while not self._over.wait(SAMPLE_S):
@@ -99,6 +110,7 @@ class Meter:
                 self._cpu_s += max(0.0, reading.cpu_s - last.cpu_s)
                 waited_s = max(waited_s, reading.waited_s - last.waited_s)
             self._starved = max(self._starved, waited_s / (now - sampled))
+            self._starved_s += now - sampled if waited_s >= STARVED * (now - sampled) else 0.0
             shared = max((reading.shared_pages for reading in readings.values()), default=0)
             self._pages = max(self._pages, shared + sum(r.private_pages for r in readings.values()))
             self._last, sampled = readings, now
@@ -128,6 +140,11 @@ class Meter:
         # A mount that this process sees too is the machine's, not a container's.
         mounts = has(pid, "mountinfo") and not has("self", "mountinfo")
         return mounts or has(pid, "cmdline") or has(pid, "environ")
+
+
+def mark_of(folder: Path) -> str:
+    """Return the part of a run's path by which a ``Meter`` recognizes its processes."""
+    return "/".join(folder.absolute().parts[1:][-3:])
 
 
 def _stat(pid: int) -> list[bytes]:
