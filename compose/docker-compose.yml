@@ -8,7 +8,7 @@
 #
 # | variable | what | default |
 # |---|---|---|
-# | NODES | the number of nodes, fixed for the life of the cluster | 3 |
+# | NODES | the number of nodes, fixed for the life of the cluster; bft tolerates no fault with fewer than 4 | 3 |
 # | VOTERS | hybrid: how many of the nodes run Raft | 3 |
 # | REPLACE_AFTER_MS | hybrid: how long a voter must be dead before it is replaced | 30000 |
 # | NODE_IMAGE | the node's image | splitbrain-node:latest |

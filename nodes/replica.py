@@ -21,6 +21,8 @@ from nodes.__main__ import main as run_node
 
 FIND_S = 30
 POLL_S = 0.1
+BFT_MIN = 4
+"""3f + 1 for one faulty node"""
 
 Resolve = Callable[[str], set[str]]
 
@@ -66,6 +68,14 @@ def has_keys(environment: Mapping[str, str], found: Mapping[str, str]) -> bool:
     return exchange(Path(shared), Path(own), found["SPLITBRAIN_NODE"], members, BftConfig().chain)
 
 
+def size_warning(system: str, environment: Mapping[str, str]) -> str:
+    """Return a warning if a BFT cluster is too small to tolerate a faulty node; else ""."""
+    count = int(environment["SPLITBRAIN_REPLICAS"])
+    if system != "bft" or count >= BFT_MIN:
+        return ""
+    return f"warning: a bft cluster of {count} tolerates no faulty node; start a new one with NODES={BFT_MIN} or more"
+
+
 def main() -> int:
     own = resolve(socket.gethostname())
     try:
@@ -73,6 +83,8 @@ def main() -> int:
             found = identity(os.environ, own, resolve)
             if found is not None and has_keys(os.environ, found):
                 os.environ.update(found)
+                if warning := size_warning("".join(sys.argv[1:2]), os.environ):
+                    sys.stderr.write(f"python -m nodes.replica: {warning}\n")
                 return run_node()
             time.sleep(POLL_S)
     except (OSError, ValueError) as e:

@@ -117,6 +117,8 @@ def up(
     show(status_of(found))
     if parting := described.cuts(tuple(wanted.names()), wanted.config):
         say(f"the cluster will be partitioned if any of these nodes fails: {', '.join(parting)}")
+    if described.may_lie(NODES) and not described.may_lie(wanted.nodes):
+        say(f"warning: a {system} cluster of {wanted.nodes} tolerates no faulty node; use --nodes 4 or more")
     if "write" not in described.requests or described.translate is not None:
         return 0
     say()

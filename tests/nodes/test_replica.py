@@ -8,7 +8,7 @@ import pytest
 
 from nodes.bft.ed25519 import public_key
 from nodes.bft.keys import read
-from nodes.replica import has_keys, identity
+from nodes.replica import has_keys, identity, size_warning
 
 VARIABLES = {"SPLITBRAIN_REPLICAS": "3", "SPLITBRAIN_REPLICA_NAMES": "play-raft-{}"}
 ADDRESSES = {"play-raft-1": {"10.0.0.5"}, "play-raft-2": {"10.0.0.3"}}
@@ -56,3 +56,12 @@ def test_replicas_that_sign_start_when_all_public_keys_are_there(tmp_path: Path)
     (shared / "n1.public").write_text(public_key(mine))
     assert start("n0")
     assert read(places["n0"])[0] == public, "a member that overwrites another's public key is not believed"
+
+
+@pytest.mark.parametrize(
+    ("system", "count", "warns"), [("bft", 3, True), ("bft", 4, False), ("raft", 3, False)]
+)
+def test_only_a_bft_cluster_that_tolerates_no_fault_gets_a_warning(
+    system: str, count: int, warns: bool
+) -> None:
+    assert ("NODES=4" in size_warning(system, {"SPLITBRAIN_REPLICAS": str(count)})) is warns
