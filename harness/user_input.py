@@ -36,6 +36,8 @@ WORDS = {
     "`str | null`": "a string",
     "`float | null`": "a number",
     "`object | array | null`": "a mapping or a list",
+    "`int | object | array`": "a count, a mapping or a list",
+    "`int | object | array | null`": "a count, a mapping or a list",
     "`float | object`": "a number or a mapping",
 }
 

@@ -70,6 +70,32 @@ THIRD_PARTY: dict[str, Family] = {f.name: _with_variants(f) for f in (restart.FA
 _REPLACEABLE = SIMULATED | THIRD_PARTY
 """a plug-in with one of these names takes precedence"""
 
+SYNONYMS = {
+    word: name
+    for name, words in {
+        "partition": "split split-brain splitbrain netsplit network-partition isolate isolation disconnect",
+        "link": "network net netem packet packets flaky",
+        "link:delay": "delay latency lag slow-network",
+        "link:loss": "drop packet-loss message-loss",
+        "link:duplication": "duplicate",
+        "link:reordering": "reorder",
+        "kill": "crash crashes crash-restart crash-stop node-crash process-kill sigkill reboot down",
+        "power-loss": "power power-failure power-off outage",
+        "pause": "freeze hang stop suspend sigstop gc gc-pause",
+        "clock": "skew clock-skew time time-skew ntp",
+        "clock:drift": "clock-drift",
+        "clock:jump": "bump clock-jump",
+        "disk": "io storage file-corruption",
+        "resource:slow-cpu": "cpu",
+        "resource:memory": "oom",
+        "byzantine": "lie liar malicious bft",
+        "byzantine:equivocate": "equivocation double-vote double-sign",
+        "membership": "member reconfigure reconfiguration churn",
+    }.items()
+    for word in words.split()
+}
+"""what people call a fault -> its name here. These only serve as hints, so a plug-in may take any of them"""
+
 
 class UnknownNameError(ValueError):
     """There is no nemesis of that name. The message is one line, and suggests the nearest name."""
@@ -105,13 +131,13 @@ def parse(name: str) -> tuple[Family, Shape | None]:
     else:
         family = FAMILIES.get(family_name) or _from_others(family_name)
     if family is None:
-        raise UnknownNameError(_message("nemesis", family_name, names()))
+        raise UnknownNameError(_message(family_name, _meant(family_name), names()))
     if not colon:
         return family, None
     shape = family.shape(shape_name)
     if shape is None:
         known = [f"{family.name}:{s.name}" for s in family.shapes]
-        raise UnknownNameError(_message("nemesis", name, known))
+        raise UnknownNameError(_message(name, _close_variants(family, shape_name), known))
     return family, shape
 
 
@@ -129,7 +155,30 @@ def _from_others(name: str) -> Family | None:
     return None
 
 
-def _message(what: str, name: str, known: list[str]) -> str:
-    near = get_close_matches(name, known, n=1, cutoff=0.4)
-    hint = f"did you mean {near[0]!r}?" if near else f"expected one of {', '.join(known)}"
-    return f"unknown {what} {name!r}: {hint}"
+def _meant(word: str) -> list[str]:
+    """Return the faults that an unknown fault type may mean: as a synonym, a variant's name or a misspelling."""
+    meanings: dict[str, list[str]] = {}
+    for family in (FAMILIES | _REPLACEABLE).values():
+        for shape in family.shapes:
+            name = f"{family.name}:{shape.name}"
+            meanings[f"{family.name}-{shape.name}"] = [name]
+            meanings.setdefault(shape.name, []).append(name)
+    meanings |= {synonym: [name] for synonym, name in SYNONYMS.items()} | {name: [name] for name in names()}
+    close = get_close_matches(word.lower().replace("_", "-"), meanings, n=1, cutoff=0.7)
+    return meanings[close[0]] if close else []
+
+
+def _close_variants(family: Family, word: str) -> list[str]:
+    """Return the fault that an unknown variant of ``family`` may mean, if there is one."""
+    for synonym in (f"{family.name}-{word}", word):
+        if (name := SYNONYMS.get(synonym, "")).partition(":")[0] == family.name:
+            return [name]
+    close = get_close_matches(word, [shape.name for shape in family.shapes], n=1)
+    return [f"{family.name}:{name}" for name in close]
+
+
+def _message(name: str, meant: list[str], known: list[str]) -> str:
+    hint = (
+        f"did you mean {' or '.join(map(repr, meant))}?" if meant else f"expected one of {', '.join(known)}"
+    )
+    return f"unknown nemesis {name!r}: {hint}"

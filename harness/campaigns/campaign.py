@@ -19,6 +19,7 @@ from harness.campaigns.matrix_labels import settings
 from harness.campaigns.side_by_side import CLUSTERS_MAX
 from harness.errors import UsageError, as_usage_error, nearest
 from harness.planning.functions import with_functions
+from harness.planning.promises import with_fitting_workload
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
 from harness.planning.system_registry import under_test, with_groups
@@ -56,7 +57,7 @@ class Group(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     name: Name | None = None
     defaults: dict[str, Any] = {}
     matrix: dict[str, Any] | None = None
-    seeds: Seeds | list[Seed] | None = None
+    seeds: Count | Seeds | list[Seed] | None = None
     expect: Expect | None = None
     signs: list[str] | None = None
     vary: bool | None = None
@@ -69,7 +70,7 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     name: Name
     defaults: dict[str, Any] = {}
     matrix: dict[str, Any] = {}
-    seeds: Seeds | list[Seed] = Seeds()
+    seeds: Count | Seeds | list[Seed] = Seeds()
     expect: Expect = "valid"
     signs: list[str] | None = None
     vary: bool = False
@@ -116,6 +117,7 @@ class Planned(msgspec.Struct, frozen=True):
 
 
 _SPEC_FIELDS = tuple(f for f in RunSpec.__struct_fields__ if f not in FIXED)
+_DEFAULTS = msgspec.structs.asdict(RunSpec())
 
 _KNOWN: dict[str, tuple[str, ...]] = {
     "": Campaign.__struct_fields__,
@@ -160,10 +162,18 @@ def load(path: Path) -> Campaign:
     content = decode(data, Campaign, str(path), _known)
     for family in content.gate.min_effective if isinstance(content.gate.min_effective, dict) else ():
         if family not in nemeses.names() and not family.endswith(".py"):
-            raise UsageError(
-                f"{path}: gate.min_effective: unknown nemesis {family!r}{nearest(family, nemeses.names())}"
-            )
+            hint = nearest(nemeses.SYNONYMS.get(family, family).partition(":")[0], nemeses.names())
+            raise UsageError(f"{path}: gate.min_effective: unknown nemesis {family!r}{hint}")
     return content
+
+
+def _with_lists(fields: dict[str, Any]) -> dict[str, Any]:
+    """Read a text in place of a list of names as the command line does: ``kill``, ``kill,pause`` or ``none``."""
+    texts = {name: value for name in ("nemesis", "checkers") if isinstance(value := fields.get(name), str)}
+    return fields | {
+        name: [] if text == "none" else [part.strip() for part in text.split(",")]
+        for name, text in texts.items()
+    }
 
 
 def _fields(given: dict[str, Any], place: str, source: str) -> None:
@@ -176,7 +186,7 @@ def _fields(given: dict[str, Any], place: str, source: str) -> None:
         if name not in _SPEC_FIELDS:
             raise UsageError(f"{source}: {place}: unknown key {name!r}{nearest(name, _SPEC_FIELDS)}")
         try:
-            decode({name: value}, RunSpec, "", _known)
+            decode(_with_lists({name: value}), RunSpec, "", _known)
         except UsageError as e:
             raise UsageError(f"{source}: {place}.{str(e).removeprefix(': ')}") from e
 
@@ -189,6 +199,10 @@ def _cells(matrix: dict[str, Any], place: str, source: str) -> list[dict[str, An
         if not values:
             raise UsageError(f"{source}: {place}.{name}: the list is empty; expected at least one value")
         for value in values:
+            if _DEFAULTS.get(name) == [] and not isinstance(_with_lists({name: value})[name], list):
+                raise UsageError(
+                    f"{source}: {place}.{name}: expected a list of lists, one for each cell, got {value!r} in it"
+                )
             _fields({name: value}, place, source)
         cells *= len(values)
         if cells > RUNS_MAX:
@@ -222,9 +236,11 @@ def _seeds(campaign: Campaign, group: Group, overrides: Overrides, place: str, s
     return seeds
 
 
-def _counted(seeds: Seeds | list[int], overrides: Overrides) -> Sequence[int]:
+def _counted(seeds: int | Seeds | list[int], overrides: Overrides) -> Sequence[int]:
     if overrides.seed is not None:
         return (overrides.seed,)
+    if isinstance(seeds, int):
+        seeds = Seeds(count=seeds)
     if isinstance(seeds, Seeds):
         return range(seeds.start, seeds.start + (overrides.seeds or seeds.count))
     if overrides.seeds is not None and overrides.seeds > len(seeds):
@@ -265,7 +281,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
                 fields["env"] = overrides.env
             if overrides.time_limit is not None:
                 fields["time_limit"] = overrides.time_limit
-            spec = _with_groups(decode(fields, RunSpec, source, _known), fields)
+            spec = _with_groups(decode(_with_lists(fields), RunSpec, source, _known), fields, expect)
             if expect == "valid":
                 spec = _with_thresholds(campaign.gate, spec)
             seeded = (msgspec.structs.replace(spec, seed=seed) for seed in seeds)
@@ -326,12 +342,14 @@ def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[st
     return signs
 
 
-def _with_groups(spec: RunSpec, stated: Container[str]) -> RunSpec:
+def _with_groups(spec: RunSpec, stated: Container[str], expect: Expect) -> RunSpec:
     try:
         sut = under_test(spec)
     except UsageError:  # it is reported, with its place in the campaign, when the runs are checked
         return spec
-    return with_functions(with_groups(spec, stated, sut), stated, sut)
+    spec = with_functions(with_groups(spec, stated, sut), stated, sut)
+    # An expected failure may be the very one that the unfitting workload shows.
+    return with_fitting_workload(spec, stated, sut) if expect == "valid" else spec
 
 
 def _signs_of(spec: RunSpec) -> list[str]:

@@ -34,7 +34,7 @@ from harness.planning import long_fault
 from harness.planning.functions import with_functions
 from harness.planning.options import check_read
 from harness.planning.plan import Plan, make_plan
-from harness.planning.promises import default_workload
+from harness.planning.promises import default_workload, with_fitting_workload
 from harness.planning.random_settings import room_s
 from harness.planning.spec import ENVIRONMENTS, SECOND, EnvName, RunSpec, known
 from harness.planning.system_registry import under_test, with_groups
@@ -183,6 +183,13 @@ def one_run(
     verbose: VerboseOption = False,
     promise: PromiseOption = None,
     checks: ChecksOption = None,
+    liars: Annotated[
+        int,
+        typer.Option(
+            help="Number of Byzantine nodes. 0: as many as the system tolerates, but at least one.",
+            metavar="N",
+        ),
+    ] = 0,
 ) -> int:
     """Execute one test run, check its history, and return the exit code for the verdict."""
     env = default_env(system, binary) if env is None else one_of_envs(env, "test: --env")
@@ -211,6 +218,7 @@ def one_run(
         **({} if nodes is None else {"nodes": nodes}),
         "promises": promises,
         "spares": spares,
+        "liars": liars,
         **({} if time_limit is None else {"time_limit": time_limit}),
         "seed": secrets.randbelow(1 << 32) if seed is None else seed,
         "env": env,
@@ -322,7 +330,8 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
     sut = under_test(spec)
     if "time_limit" not in fields and spec.nemesis and long_fault.dispensable(sut):
         spec.time_limit = long_fault.TIME_LIMIT_S
-    return with_functions(with_groups(spec, fields, sut), fields, sut)
+    spec = with_functions(with_groups(spec, fields, sut), fields, sut)
+    return spec if command == "hunt" else with_fitting_workload(spec, fields, sut)  # a hunt chooses its own
 
 
 def defaults_of(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 from functools import cache
 from typing import Any
 
@@ -13,6 +13,7 @@ from checkers import registry as checkers
 from checkers.result import Result
 from checkers.txn import isolation
 from harness.errors import UsageError, nearest
+from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from nodes.promises import Promises
 from workloads import registry as workloads
@@ -131,11 +132,22 @@ def default_workload(sut: SystemUnderTest) -> str:
     """Return ``register``, unless the system does not support it or promise what it checks, and another one fits."""
     if sut.workloads and "register" not in sut.workloads:
         return sut.workloads[0]
-    return (
-        "register"
-        if _is_promised(sut.promises, "linearizability")
-        else [*fitting_workloads(sut), "register"][0]
-    )
+    is_disclaimed = "linearizability" in sut.unpromised and sut.promises.consistency is None
+    if _is_promised(sut.promises, "linearizability") and not is_disclaimed:
+        return "register"
+    unpromised = set(sut.unpromised) - GENERAL
+    fitting = (name for name in fitting_workloads(sut) if unpromised.isdisjoint(workloads.get(name).checkers))
+    return next(fitting, "register")
+
+
+def with_fitting_workload(spec: RunSpec, stated: Container[str], sut: SystemUnderTest) -> RunSpec:
+    """Replace ``register`` by the system's default workload, if the run did not ask for it and it does not fit."""
+    if "workload" in stated or spec.workload != "register" or spec.operations:
+        return spec
+    fitting = default_workload(sut)
+    if fitting == "register":
+        return spec
+    return msgspec.structs.replace(spec, workload=sut.defaults.get("workload", fitting))
 
 
 def check_workload(sut: SystemUnderTest, workload: Workload, chosen: Collection[str]) -> None:

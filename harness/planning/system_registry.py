@@ -43,6 +43,9 @@ from nodes.systems import GROUP, SYSTEMS, System
 from splitbrain_loader import UserFile, UserFileError, load
 from splitbrain_loader.references import resolve
 
+SYNONYMS = {"tendermint": "bft", "byzantine": "bft", "swim": "gossip", "crdt": "gossip", "zk": "zookeeper"}
+"""what people call a built-in system -> its name, for hints"""
+
 _protocols: dict[tuple[str, str | None], SystemUnderTest] = {}
 """the latest description of the protocol with this name and version"""
 
@@ -94,7 +97,8 @@ def _resolved(spec: RunSpec) -> SystemUnderTest:
             "system: testing an MCP server needs a Python file that starts the server and maps "
             "requests to tool calls. Use --system ./FILE.py --env process (docs/mcp.md)"
         )
-    raise UsageError(f"system: unknown system {spec.system!r}{nearest(spec.system, (*SYSTEMS, *adapters()))}")
+    hint = nearest(SYNONYMS.get(spec.system.lower(), spec.system), (*SYSTEMS, *adapters()))
+    raise UsageError(f"system: unknown system {spec.system!r}{hint}")
 
 
 def of_stored_run(spec: Mapping[str, Any], roles: Roles | None) -> SystemUnderTest:

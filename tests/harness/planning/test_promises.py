@@ -109,7 +109,7 @@ def test_a_client_file_states_its_promises_and_a_run_overrides_them(tmp_path):
 @pytest.mark.parametrize("consistency", [None, "linearizable"])
 def test_a_failure_names_the_promise_only_if_it_was_assumed(tmp_path, consistency):
     weak = replace(SYSTEMS["gossip"], promises=Promises(consistency=consistency))
-    found = splitbrain.run(weak, store=tmp_path, **{**BRIEF, "rate": 400})
+    found = splitbrain.run(weak, workload="register", store=tmp_path, **{**BRIEF, "rate": 400})
     [why] = [
         result.why
         for result in found.results
