@@ -32,7 +32,7 @@ def sources(files: Sequence[Path], settings: Settings) -> tuple[list[Path], list
             names += _paths(one.get("env_file"))
         found += [other for other in _beside(path, others) if other not in found]
         env_files += _beside(path, names)
-    return found, [path for path in dict.fromkeys(env_files) if path.is_file()]
+    return found, [path for path in dict.fromkeys(env_files) if os.path.isfile(path)]  # noqa: PTH113
 
 
 def variables(files: Sequence[Path], settings: Settings) -> dict[str, str]:
@@ -71,7 +71,7 @@ def _services(model: dict[str, Any]) -> list[dict[str, Any]]:
 
 def _beside(path: Path, names: list[str]) -> list[Path]:
     found = dict.fromkeys(Path(os.path.normpath(path.parent / name)) for name in names)
-    return [other for other in found if other.is_file()]
+    return [other for other in found if os.path.isfile(other)]  # noqa: PTH113 (never raises)
 
 
 def _mappings(value: Any) -> list[dict[str, Any]]:

@@ -11,13 +11,22 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import yaml
 
 from harness.errors import UsageError, one_line
+from harness.systems.compose import printed
 from harness.user_input import decode
 
 SUFFIXES = (".yaml", ".yml")
-DEFAULT_NAMES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
+DEFAULT_NAMES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 """the files that Compose finds by itself, in its order"""
+OVERRIDE_NAMES = (
+    "compose.override.yml",
+    "compose.override.yaml",
+    "docker-compose.override.yml",
+    "docker-compose.override.yaml",
+)
+"""Compose merges the first of these into the file that it finds, whichever name that has"""
 CONFIG_S = 60.0
 MISSING = (
     "testing a Compose file needs Docker Compose 2 or later. Install Docker Desktop, Docker's package "
@@ -119,11 +128,11 @@ def _program(path: str) -> tuple[str, ...]:
 def files_of(system: str, settings: Settings) -> tuple[Path, ...]:
     """Return the project's files. Unless the user lists some, that includes the override that Compose would add."""
     main = Path(system).absolute()
-    overrides = [main.with_name(f"{main.stem}.override{suffix}") for suffix in SUFFIXES]
-    found = [path for path in overrides if main.name in DEFAULT_NAMES and path.exists()][:1]
+    overrides = [main.with_name(name) for name in OVERRIDE_NAMES if main.name in DEFAULT_NAMES]
+    found = [path for path in overrides if os.path.exists(path)][:1]  # noqa: PTH110 (never raises)
     files = (main, *([Path(name).absolute() for name in settings.files] or found))
     for path in files:
-        if not path.is_file():
+        if not os.path.isfile(path):  # noqa: PTH113 (never raises)
             raise UsageError(f"system: {path} does not exist; expected a Compose file")
     return tuple(dict.fromkeys(files))
 
@@ -135,15 +144,22 @@ def read(files: Sequence[Path], settings: Settings) -> Project:
         *(f"--profile={name}" for name in settings.profiles),
         *(f"--env-file={name}" for name in settings.env_files),
     ]
-    command = [*program(), *flags, "config", "--format", "json"]
-    try:
-        done = subprocess.run(
+
+    def config(form: str) -> subprocess.CompletedProcess[bytes]:
+        command = [*program(), *flags, "config", "--format", form]
+        return subprocess.run(
             command, stdin=subprocess.DEVNULL, capture_output=True, check=False, timeout=CONFIG_S
         )
+
+    try:
+        done = config("json")
+        if is_yaml := done.returncode and printed.NO_JSON in done.stderr:
+            done = config("yaml")
         if done.returncode:
             raise UsageError(f"system: {files[0].name}: {complaint(done.stderr)}")
-        return Project(tuple(files), settings, msgspec.json.decode(done.stdout, type=dict[str, Any]))
-    except (OSError, subprocess.TimeoutExpired, msgspec.DecodeError) as e:
+        model = printed.from_yaml(done.stdout) if is_yaml else msgspec.json.decode(done.stdout, type=dict)
+        return Project(tuple(files), settings, printed.corrected(model))
+    except (OSError, subprocess.TimeoutExpired, msgspec.DecodeError, yaml.YAMLError) as e:
         raise UsageError(one_line(f"system: {files[0].name}: docker compose config failed: {e}")) from e
 
 
