@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from harness.errors import UsageError
-from harness.systems.compose import project, safety
+from harness.systems.compose import advertised, project, safety
 from harness.systems.compose.adapter import ComposeAdapter
 
 FILE = "test_stack.py"
@@ -76,4 +76,5 @@ def starter(file: Path) -> tuple[dict[str, str], str]:
         safety.check(project.Project(found.files, project.Settings(isolate=True), found.model))
     except UsageError as e:
         return {FILE: text}, str(e)
-    return {FILE: text}, ""
+    outer = advertised.redirects(found.services[service]).get(port)
+    return {FILE: text}, advertised.warning(service, outer) if outer else ""

@@ -7,6 +7,8 @@ addresses, names and packet filters. They survive restarts, and faults need noth
 |---|---|
 | `environment` | the environment: which faults it has, and how it opens a cluster |
 | `rewrite` | turns the user's project into a private one with pods |
+| `images`, `copies` | the tags of built images, and the directories that volumes replace |
+| `sharing` | finds a directory that the engine shares with this machine |
 | `stack` | starts that project with Docker Compose |
 | `cleanup` | removes it, even if the harness was killed |
 | `pod`, `agent` | a pod as the harness sees it, and the program that runs in it |

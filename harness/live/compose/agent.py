@@ -19,6 +19,7 @@ from contextlib import suppress
 PORT = 64999
 """above the range from which the kernel picks ports"""
 NAME_SERVER = "127.0.0.153"
+"""Queries to this address are redirected to ``PORT``, which leaves port 53 to a service that is a name server."""
 NO_SUCH_NAME = b"\x81\x83"
 """the flags of a DNS response with the code NXDOMAIN"""
 TOKEN = "SPLITBRAIN_TOKEN"  # noqa: S105 (the name of a variable)
@@ -92,8 +93,7 @@ def _asked_name(query: bytes) -> bytes:
 
 def _deny_names() -> None:
     with socket.socket(type=socket.SOCK_DGRAM) as server, suppress(OSError):
-        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        server.bind((NAME_SERVER, 53))
+        server.bind((NAME_SERVER, PORT))
         denied: set[bytes] = set()
         while True:
             query, sender = server.recvfrom(CHUNK)

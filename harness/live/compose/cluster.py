@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import errno
+import socket
+import sys
 import time
 from contextlib import suppress
 from functools import partial
@@ -24,6 +27,8 @@ from harness.live.remote.port import RemoteError
 from harness.live.settings import latency
 from harness.live.third_party.cluster import Backend, ForeignCluster
 from harness.planning.subject import Subject
+from harness.systems.compose import advertised
+from harness.systems.compose.adapter import ComposeAdapter
 from nemeses.lose_reply import CLIENTS
 from nemeses.port import NodeState
 
@@ -58,6 +63,18 @@ async def _dial(stack: Stack, node: str, port: int) -> Streams:
     return await asyncio.open_connection(HERE, port)
 
 
+def _is_taken(port: int) -> bool:
+    """Return whether a program of this machine listens on a loopback port, without connecting to it."""
+    with socket.socket() as probe:
+        if sys.platform == "linux":  # ignore closed connections; elsewhere this would also ignore listeners
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((HERE, port))
+        except OSError as e:
+            return e.errno == errno.EADDRINUSE
+    return False
+
+
 class ComposeCluster(ForeignCluster):
     """Compose starts the services. From then on the harness stops and starts them, and applies restart policies."""
 
@@ -75,9 +92,31 @@ class ComposeCluster(ForeignCluster):
         self._crashes: dict[str, list[float]] = {node: [] for node in self.nodes}
         self._received: dict[str, int] = {}
         self._traffic: dict[str, Any] = {}
+        self._event_loop = asyncio.get_running_loop()
+        self._redirects = {name: advertised.redirects(one) for name, one in stack.project.services.items()}
+
+    def address(self, node: str, port: int) -> str:
+        """Also end the run if a client would be sent on from there to a broker of the user's own."""
+        try:
+            self._check_redirect(node, port)
+        except UsageError as e:
+            self._event_loop.call_soon_threadsafe(
+                self._fail, e
+            )  # a driver's exception alone would not end it
+            raise
+        return super().address(node, port)
+
+    def _check_redirect(self, node: str, port: int) -> None:
+        service = self._stack.replicas[node].service
+        if (outer := self._redirects[service].get(port)) and _is_taken(outer):
+            why = advertised.warning(service, outer)
+            raise UsageError(f"system: another program listens on port {outer}, and {why}")
 
     async def start_all(self) -> None:
         """Start the stack, and wait until all services are ready. Raises StartError."""
+        assert isinstance(self._adapter, ComposeAdapter)
+        for node in self.nodes:
+            self._check_redirect(node, self._adapter.port())  # that of the client file
         try:
             async with asyncio.timeout(self._start_s):
                 await self._stack.start()

@@ -73,7 +73,9 @@ class Pod:
         ]
         lines = ["*filter", f":{CHAIN} - [0:0]", *(f"-A {CHAIN} {rule}" for rule in rules)]
         text = "\\n".join([*lines, f"-A OUTPUT -j {CHAIN}", "COMMIT", ""])
-        checked(self.remote, f"printf '{text}' | {RESTORE}")
+        dns = f"-d {agent.NAME_SERVER} -p udp --dport 53 -j DNAT --to {agent.NAME_SERVER}:{agent.PORT}"
+        # Without NAT, outside names still fail, only with another error.
+        checked(self.remote, f"iptables -w -t nat -A OUTPUT {dns}; printf '{text}' | {RESTORE}")
         if self._container.attrs["Mounts"]:
             checked(
                 self.remote, f"set -e; for d in {COPIES}/*; do cp -a $d/from/. $d/to; done", timeout_s=COPY_S

@@ -7,19 +7,18 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
-from hashlib import blake2b
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
-
-import msgspec
 
 from harness.errors import UsageError
 from harness.live.compose import agent
+from harness.live.compose.copies import copied, real_source
+from harness.live.compose.images import Images
 from harness.live.third_party import sdk_output
 from harness.systems.compose import safety
-from harness.systems.compose.project import Project, host_path, replicas
+from harness.systems.compose.project import Project, replicas
 
 OF_POD = ("hostname", "domainname", "dns", "dns_search", "dns_opt", "extra_hosts", "mac_address")
 """keys that belong to the owner of a network namespace"""
@@ -39,8 +38,11 @@ AGENT = "/splitbrain-agent.py"
 ASSERTIONS = "/splitbrain-assertions.jsonl"
 COPIES = "/copies"
 """A pod has each directory that it copies at ``COPIES/NAME/from``, and the volume for it at ``COPIES/NAME/to``."""
+ENGINE_NAME_SERVER = "127.0.0.11"
 HEALTH_S = 2.0
 """the longest interval between health checks; with the usual 10 to 30 s, runs would mostly wait"""
+USUAL_HEALTH_S, USUAL_START_HEALTH_S = 30.0, 5.0
+"""the engine's default intervals, after and within the start period"""
 UNITS_S = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
 
 
@@ -63,6 +65,12 @@ class Private(NamedTuple):
     nodes: Path
     """the directory that has a directory for each node"""
     needs_tun: bool = False
+    pod_platform: str = ""
+    """that of the pods' image, which DOCKER_DEFAULT_PLATFORM must not override"""
+    engine_root: str = "/var/lib/docker"
+    """where the engine keeps its volumes, on its own machine"""
+    shared: Path | None = None
+    """a directory that the engine can mount in place of ``nodes``"""
 
 
 def replicas_of(project: Project, nodes: Mapping[str, Sequence[str]]) -> list[Replica]:
@@ -92,12 +100,12 @@ def assertions_file(nodes: Path, node: str) -> Path:
 
 
 def rewrite(project: Project, containers: Sequence[Replica], run: Private) -> dict[str, Any]:
-    """Return the model of the run's own project."""
+    """Return the model of the run's own project. Its images must have been built, as ``Images`` describes."""
     model = deepcopy({key: project.model.get(key, {}) for key in ("volumes", "secrets", "configs", "models")})
     model = {"name": run.name, "services": {}, "networks": _networks(project, run), **model}
     for name, volume in model["volumes"].items():
         model["volumes"][name] = _volume(project, name, volume or {}, run)
-    images, copies = _built_images(project), _copies(project)
+    images, copies = Images(project), copied(project)
     model["volumes"] |= {name: {"labels": dict(run.labels)} for name in copies.values()}
     for replica in containers:
         service = deepcopy(project.services[replica.service])
@@ -105,7 +113,7 @@ def rewrite(project: Project, containers: Sequence[Replica], run: Private) -> di
             model["services"][pod_of(replica.name)] = _pod(project, replica, service, run)
             service["network_mode"] = f"service:{pod_of(replica.name)}"
         _detach(project, service, run)
-        _use_image(replica, service, images)
+        images.use(replica.service, service)
         _mount(project, replica, service, copies, run)
         _hasten(service.get("healthcheck") or {})
         needs = service.get("depends_on", {})
@@ -159,7 +167,9 @@ def _pod(project: Project, replica: Replica, service: dict[str, Any], run: Priva
         at.pop("ipv6_address", None)
         at["aliases"] = list(dict.fromkeys(filter(None, [*names, *at.get("aliases", ())])))
     if not may_leave(project, replica.service):
-        pod["dns"] = [agent.NAME_SERVER]  # or the engine would look up outside names on the service's behalf
+        pod["dns"] = _name_servers(project, pod.get("dns", ()))
+    if run.pod_platform:
+        pod["platform"] = run.pod_platform
     return pod | {
         "image": run.pod_image,
         "pull_policy": "never",
@@ -172,6 +182,18 @@ def _pod(project: Project, replica: Replica, service: dict[str, Any], run: Priva
         "cap_add": ["NET_ADMIN"],
         "devices": ["/dev/net/tun"] if run.needs_tun else [],
     }
+
+
+def _name_servers(project: Project, given: Sequence[str]) -> list[str]:
+    """Replace all name servers outside the stack by the pod's own, or the engine would look up outside names."""
+    networks = (at for service in project.services.values() for at in service.get("networks", {}).values())
+    inside = {at.get("ipv4_address") for at in networks if at}
+    servers = [at if at in inside or _is_in_pod(at) else agent.NAME_SERVER for at in given]
+    return list(dict.fromkeys(servers)) or [agent.NAME_SERVER]
+
+
+def _is_in_pod(name_server: str) -> bool:
+    return name_server.startswith("127.") and name_server != ENGINE_NAME_SERVER
 
 
 def may_leave(project: Project, service: str) -> bool:
@@ -187,91 +209,77 @@ def _detach(project: Project, service: dict[str, Any], run: Private) -> None:
     for key in DROPPED:
         service.pop(key, None)
     (service.get("deploy") or {}).pop("replicas", None)
-    # A proxy such as Traefik sends real traffic to any container with its labels. Keep them for the stack's own one.
-    is_read = any(map(safety.sees_engine, project.services.values()))
-    service["labels"] = {**(service.get("labels", {}) if is_read else {}), **run.labels}
-    if not is_read:
-        service.get("build", {}).pop("labels", None)  # a container inherits those of its image
+    service["labels"] = {**(service.get("labels", {}) if safety.reads_labels(project) else {}), **run.labels}
     service["logging"] = {"driver": "json-file"}
     service["environment"] = {**service.get("environment", {}), sdk_output.VARIABLE: ASSERTIONS}
 
 
-def _built_images(project: Project) -> dict[str, str]:
-    """Map the names of built images to tags of our own. They are the same in every run, and so is the build cache."""
-    images = {}
-    for name, service in project.services.items():
-        if "build" in service:
-            digest = blake2b(msgspec.json.encode(service["build"], order="sorted"), digest_size=8).hexdigest()
-            own = _tagged(service.get("image", f"{project.model['name']}-{name}"))
-            images[name] = images[own] = f"splitbrain-build:{digest}"
-    return images
+def _literal(path: object) -> str:
+    """Write a path so that Compose finds no variable in it."""
+    return str(path).replace("$", "$$")
 
 
-def _tagged(image: str) -> str:
-    return image if ":" in image.rpartition("/")[2] else f"{image}:latest"
-
-
-def _use_image(replica: Replica, service: dict[str, Any], images: Mapping[str, str]) -> None:
-    """Use our own tag for a built image, and build it only once. Not even a pull replaces a user's image."""
-    built = images.get(replica.service if "build" in service else _tagged(service.get("image", "")))
-    if built is None:
-        service["pull_policy"] = "never" if service.get("pull_policy") == "never" else "missing"
-        return
-    build = service.pop("build", None)
-    service |= {"image": built, "pull_policy": "never"}
-    if build and replica.name == next(name for name, image in images.items() if image == built):
-        service["build"] = {
-            key: value for key, value in build.items() if key not in ("tags", "cache_to", "pull")
-        }
-
-
-def _copies(project: Project) -> dict[str, str]:
-    """Map the sources of bind mounts that are replaced by volumes to the names of these.
-
-    They are the directories that do not exist, which Docker would create, and those that ``isolate`` copies.
-    The copy of a socket leads nowhere.
-    """
-    sources = [
-        mount["source"]
-        for name, service in project.services.items()
-        for mount in service.get("volumes", ())
-        if mount["type"] == "bind" and not safety.is_socket(path := host_path(mount["source"]))
-        if not project.settings.allows(safety.BIND_MOUNTS, name)
-        if not path.exists() or (path.is_dir() and not safety.is_only_read(mount))
-    ]
-    return {source: f"splitbrain-copy-{number}" for number, source in enumerate(dict.fromkeys(sources))}
-
-
-def _copy_mounts(copies: Mapping[str, str]) -> list[dict[str, Any]]:
+def _copy_mounts(copies: Mapping[Path, str]) -> list[dict[str, Any]]:
     return [
         mount
         for source, name in copies.items()
-        if host_path(source).exists()
+        if not safety.is_missing(source)
         for mount in (
-            {"type": "bind", "source": source, "target": f"{COPIES}/{name}/from", "read_only": True},
+            {
+                "type": "bind",
+                "source": _literal(source),
+                "target": f"{COPIES}/{name}/from",
+                "read_only": True,
+            },
             {"type": "volume", "source": name, "target": f"{COPIES}/{name}/to"},
         )
     ]
 
 
 def _mount(
-    project: Project, replica: Replica, service: dict[str, Any], copies: Mapping[str, str], run: Private
+    project: Project, replica: Replica, service: dict[str, Any], copies: Mapping[Path, str], run: Private
 ) -> None:
     mounts = service.setdefault("volumes", [])
-    for mount in mounts:
+    for mount in list(mounts):
         volume = project.model.get("volumes", {}).get(mount.get("source")) or {}
         if mount.get("read_only") and safety.is_outside(volume):
             # Even for a read-only mount, the engine fills an empty volume with the image's files.
             mount["volume"] = {**mount.get("volume", {}), "nocopy": True}
         if mount["type"] != "bind" or project.settings.allows(safety.BIND_MOUNTS, replica.service):
             continue
-        if mount["source"] in copies:
+        source = real_source(mount)
+        if root := next((path for path in copies if source.is_relative_to(path)), None):
             mount.pop("bind", None)
-            mount |= {"type": "volume", "source": copies[mount["source"]], "volume": {"nocopy": True}}
+            mount.update(_part_of_copy(copies[root], source.relative_to(root), run))
         else:
             mount["read_only"] = True
-    source = str(assertions_file(run.nodes, replica.node)).replace("$", "$$")
-    mounts.append({"type": "bind", "source": source, "target": ASSERTIONS})
+            mounts += _copies_below(mount, service, copies)
+    file = _literal(assertions_file(run.shared or run.nodes, replica.node))
+    mounts.append({"type": "bind", "source": file, "target": ASSERTIONS, "bind": {"create_host_path": False}})
+
+
+def _part_of_copy(volume: str, part: Path, run: Private) -> dict[str, Any]:
+    """Return the keys that mount a path in a volume. Engines before 26 have no ``subpath``."""
+    if part == Path():
+        return {"type": "volume", "source": volume, "volume": {"nocopy": True}}
+    source = PurePosixPath(run.engine_root, "volumes", f"{run.name}_{volume}", "_data", part)
+    # With this option the path need not exist until the container starts, which is after the copying.
+    return {"type": "bind", "source": _literal(source), "bind": {"create_host_path": True}}
+
+
+def _copies_below(
+    mount: dict[str, Any], service: dict[str, Any], copies: Mapping[Path, str]
+) -> Iterator[dict[str, Any]]:
+    """Yield the mounts that show copies in their places below a read-only mount, unless other mounts hide these."""
+    source, top = real_source(mount), PurePosixPath(mount["target"])
+    targets = [*(one["target"] for one in service["volumes"]), *service.get("tmpfs", ())]
+    inner = [at for one in targets if top in (at := PurePosixPath(one.partition(":")[0])).parents]
+    for path, name in copies.items():
+        if source in path.parents and not safety.is_missing(path):
+            target = top / _literal(path.relative_to(source))
+            if not any(map(target.is_relative_to, inner)):
+                volume = {"type": "volume", "source": name, "volume": {"nocopy": True}}
+                yield volume | {"target": str(target), "read_only": True}
 
 
 def _hasten(check: dict[str, Any]) -> None:
@@ -279,7 +287,25 @@ def _hasten(check: dict[str, Any]) -> None:
     if "test" not in check:
         return
     parts = re.findall(r"([\d.]+)(\D+)", check.get("interval", "30s"))
-    interval_s = sum(float(number) * UNITS_S[unit] for number, unit in parts)
-    if interval_s > HEALTH_S:
-        retries = math.ceil((check.get("retries") or 3) * interval_s / HEALTH_S)
-        check |= {"interval": f"{HEALTH_S:g}s", "retries": retries}
+    check |= _faster(sum(float(number) * UNITS_S[unit] for number, unit in parts), check.get("retries"))
+
+
+def hasten_inherited(service: dict[str, Any], actual: Mapping[str, Any]) -> bool:
+    """Hasten what a service's health check inherits from its image, and return whether that changed the service.
+
+    ``actual`` is the health check of its container, in which the engine has merged the two.
+    """
+    if (actual.get("Test") or ["NONE"])[0] == "NONE":
+        return False
+    changes = _faster(actual.get("Interval", 0) / 1e9 or USUAL_HEALTH_S, actual.get("Retries"))
+    if actual.get("StartPeriod") and actual.get("StartInterval", 0) / 1e9 > USUAL_START_HEALTH_S:
+        changes |= {"start_interval": f"{HEALTH_S:g}s", "start_period": f"{actual['StartPeriod']}ns"}
+    if changes:
+        service["healthcheck"] = service.get("healthcheck", {}) | changes
+    return bool(changes)
+
+
+def _faster(interval_s: float, retries: int | None) -> dict[str, Any]:
+    if interval_s <= HEALTH_S:
+        return {}
+    return {"interval": f"{HEALTH_S:g}s", "retries": math.ceil((retries or 3) * interval_s / HEALTH_S)}

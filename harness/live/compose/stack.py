@@ -14,12 +14,14 @@ from typing import Any
 
 import msgspec
 
-from harness.live.compose import cleanup, rewrite
+from harness.live.compose import cleanup, rewrite, sharing
+from harness.live.compose.images import Images
 from harness.live.compose.pod import Pod, pod_image
 from harness.live.compose.rewrite import Private, Replica, pod_of
 from harness.live.containers import engine
 from harness.live.containers.engine import TROUBLE
 from harness.live.errors import StartError
+from harness.live.leftovers import scratch
 from harness.live.members.member import last_error
 from harness.live.reaper import Reaper, kill_group
 from harness.systems.compose.project import Project, complaint, program
@@ -49,15 +51,13 @@ class Stack:
     async def create(self) -> None:
         """Build or pull the images, create all containers, and start the pods. No service runs yet."""
         for node in self.replicas:
-            file = rewrite.assertions_file(self._run.nodes, node)
-            file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_bytes(b"")
-            file.chmod(0o666)  # the service may run as any user
-        await self._compose("up", "--no-start", "--build")
-        own = {"label": f"{cleanup.PROJECT}={self._run.name}"}
-        listed = await asyncio.to_thread(self._client.containers.list, all=True, filters=own)
-        found = {container.labels[SERVICE]: container for container in listed}
-        self.containers = {node: found[replica.name] for node, replica in self.replicas.items()}
+            self._create_assertions_file(node)
+        images = Images(self.project)
+        async with images.locked():
+            await self._build(images)
+            found = await self._create_containers()
+            if self._hasten_health_checks():
+                found = await self._create_containers()
 
         def start(replica: Replica) -> None:
             self.pods[replica.node] = Pod(replica.node, found[pod_of(replica.name)], self._run.token)
@@ -65,6 +65,41 @@ class Stack:
         owners = [replica for replica in self.replicas.values() if pod_of(replica.name) in found]
         await asyncio.gather(*(asyncio.to_thread(start, replica) for replica in owners))
         await asyncio.gather(*(asyncio.to_thread(self._prepare, replica) for replica in owners))
+
+    def _create_assertions_file(self, node: str) -> None:
+        read = rewrite.assertions_file(self._run.nodes, node)
+        written = rewrite.assertions_file(self._run.shared or self._run.nodes, node)
+        for file in (read, written):
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.unlink(missing_ok=True)
+        written.touch()
+        written.chmod(0o666)  # the service may run as any user
+        if written != read:
+            read.symlink_to(written)
+
+    async def _build(self, images: Images) -> None:
+        with scratch() as directory:
+            model = images.model(Path(directory))
+            for services in images.rounds():
+                await self._compose(model, "build", *services)
+
+    async def _create_containers(self) -> dict[str, Any]:
+        """Create the containers that are missing or have changed. Return all, by their service in the model."""
+        self.containers = {}
+        await self._compose(self._model, "up", "--no-start")
+        own = {"label": f"{cleanup.PROJECT}={self._run.name}"}
+        listed = await asyncio.to_thread(self._client.containers.list, all=True, filters=own)
+        found = {container.labels[SERVICE]: container for container in listed}
+        self.containers = {node: found[replica.name] for node, replica in self.replicas.items()}
+        return found
+
+    def _hasten_health_checks(self) -> bool:
+        """Change the model where an image has a slow health check, and return whether any has."""
+        changed = False
+        for node, replica in self.replicas.items():
+            actual = self.containers[node].attrs["Config"].get("Healthcheck") or {}
+            changed |= rewrite.hasten_inherited(self._model["services"][replica.name], actual)
+        return changed
 
     def _prepare(self, replica: Replica) -> None:
         pod = self.pods[replica.node]
@@ -75,7 +110,7 @@ class Stack:
 
     async def start(self) -> None:
         """Start the services in the order of their dependencies. Raises StartError."""
-        await self._compose("up", "--detach", "--no-recreate", "--no-build")
+        await self._compose(self._model, "up", "--detach", "--no-recreate", "--no-build")
 
     def pod_for(self, node: str) -> Pod | None:
         """Return the pod whose network a node uses: its own, or another service's. None if it has none."""
@@ -120,12 +155,12 @@ class Stack:
                 return f"; {self.clues(node)}"
         return ""
 
-    async def _compose(self, *words: str) -> None:
+    async def _compose(self, model: dict[str, Any], *words: str) -> None:
         """Run Compose. The project comes through a pipe, so that its secrets are never written to a file."""
         log = self._run.nodes.parent / LOG
         directory = f"--project-directory={self.project.files[0].parent}"
         env_files = [f"--env-file={name}" for name in self.project.settings.env_files]
-        command = [*program(), "--ansi=never", f"--project-name={self._run.name}", directory, *env_files]
+        command = [*program(), "--ansi=never", f"--project-name={model['name']}", directory, *env_files]
         with log.open("ab") as output:
             process = await asyncio.create_subprocess_exec(
                 *command,
@@ -138,7 +173,7 @@ class Stack:
             )
         self._reaper.watch(process.pid)
         try:
-            await process.communicate(msgspec.json.encode(self._model))
+            await process.communicate(msgspec.json.encode(model))
         finally:
             if process.returncode is None:
                 self.was_cut_short = True
@@ -168,11 +203,23 @@ async def created(
         with engine.reported():
             image = await asyncio.to_thread(pod_image, client, base)
             labels = engine.labels(**{engine.RUN: str(folder).replace("$", "$$")})
-            run = Private(name, labels, image, secrets.token_hex(16), folder / "nodes", needs_tun)
+            platform, root = await asyncio.to_thread(_platform_and_root, client, image)
+            token, logs = secrets.token_hex(16), folder / "nodes"
+            shared = leaving.enter_context(
+                sharing.shared(client, image, labels | {cleanup.PROJECT: name}, logs)
+            )
+            run = Private(name, labels, image, token, logs, needs_tun, platform, root, shared)
             stack = Stack(project, nodes, run, client, reaper)
             leaving.callback(_remove, stack, client, name, reaper)
             await stack.create()
         yield stack, client
+
+
+def _platform_and_root(client: Any, image: str) -> tuple[str, str]:
+    """Return the platform of an image, and the engine's data directory."""
+    found = client.api.inspect_image(image)
+    platform = "/".join(filter(None, map(found.get, ("Os", "Architecture", "Variant"))))
+    return platform, client.info()["DockerRootDir"]
 
 
 def _remove(stack: Stack, client: Any, name: str, reaper: Reaper) -> None:

@@ -3,6 +3,9 @@
 | module | what |
 |---|---|
 | `project` | asks Docker Compose what the user's files mean |
+| `printed` | corrects what Compose prints but does not read back |
+| `builds`, `dockerfile` | find the builds that a project needs, and their order |
+| `advertised` | finds brokers that send their clients out of the run |
 | `inputs` | finds the files and variables that a project reads |
 | `safety` | refuses what could reach the user's own data or machine |
 | `adapter` | describes the services to planning |

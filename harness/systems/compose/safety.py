@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from harness.errors import UsageError, nearest
+from harness.systems.compose import builds
 from harness.systems.compose.project import Project, host_path
 from nemeses.phrases import count
 
@@ -55,7 +56,7 @@ def check(project: Project) -> None:
             raise UsageError(
                 f"options.compose.allow: unknown {permission!r}{nearest(permission, PERMISSIONS)}"
             )
-        if service and service not in project.services:
+        if service and service not in project.model["services"]:
             raise UsageError(
                 f"options.compose.allow: unknown service {service!r}{nearest(service, project.services)}"
             )
@@ -78,9 +79,11 @@ def check(project: Project) -> None:
 def dangers(project: Project) -> list[Danger]:
     """Return the dangers that the project's settings neither allow nor remove."""
     settings = project.settings
+    services, needed = project.services, builds.needed(project)
+    only_built = {name: {"build": needed[name].section} for name in needed if name not in services}
     return [
         danger
-        for name, service in project.services.items()
+        for name, service in (services | only_built).items()
         for danger in (*_privileges(name, service), *_mounts(project, name, service))
         if not settings.allows(danger.permission, name)
         if not (settings.isolate and danger.permission in ISOLATED)
@@ -96,7 +99,27 @@ def is_outside(volume: dict[str, Any]) -> bool:
 
 def is_socket(source: Path) -> bool:
     """Return whether a bind mount gives access to a socket, which even a read-only mount does."""
-    return source.suffix == ".sock" or source.is_socket() or any(s.is_relative_to(source) for s in SOCKETS)
+    is_named_so = source.suffix == ".sock" or any(socket.is_relative_to(source) for socket in SOCKETS)
+    return is_named_so or stat.S_ISSOCK(_mode(source))
+
+
+def is_missing(source: Path) -> bool:
+    """Return whether the source of a bind mount is known not to exist."""
+    return not _mode(source)
+
+
+def may_be_directory(source: Path) -> bool:
+    return stat.S_ISDIR(_mode(source))
+
+
+def _mode(source: Path) -> int:
+    """Return a path's mode; 0 if it does not exist. One that only the engine can reach counts as a directory."""
+    try:
+        return source.stat().st_mode
+    except PermissionError:
+        return stat.S_IFDIR
+    except OSError:
+        return 0
 
 
 def socket_in(directory: Path) -> Path | None:
@@ -132,6 +155,11 @@ def sees_engine(service: dict[str, Any]) -> bool:
     """Return whether a service may be talking to the Docker engine, and so reading containers' labels."""
     binds = (mount["source"] for mount in service.get("volumes", ()) if mount["type"] == "bind")
     return bool(service.get("use_api_socket")) or any(is_socket(host_path(source)) for source in binds)
+
+
+def reads_labels(project: Project) -> bool:
+    """Return whether the stack needs its labels. Otherwise a proxy such as Traefik would send it real traffic."""
+    return any(map(sees_engine, project.services.values()))
 
 
 def _privileges(name: str, service: dict[str, Any]) -> Iterator[Danger]:
@@ -173,7 +201,7 @@ def _mounts(project: Project, name: str, service: dict[str, Any]) -> Iterator[Da
                 yield Danger(EXTERNAL_VOLUMES, name, f"{verb} the external volume {source}", *where)
         elif is_socket(path := host_path(source)):
             yield Danger(PRIVILEGED, name, f"mounts {path}, which gives it access to this machine", *where)
-        elif path.exists() and not is_only_read(mount):
+        elif not is_missing(path) and not is_only_read(mount):
             yield Danger(BIND_MOUNTS, name, f"{verb} {path}", *where)
     for kind in ("secrets", "configs"):  # their files are bind mounts too
         for source in (used["source"] for used in service.get(kind, ())):

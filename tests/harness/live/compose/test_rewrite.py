@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import os
 import socket
 from pathlib import Path
 from textwrap import dedent
@@ -9,9 +11,11 @@ from typing import Any
 
 import pytest
 
+from harness.cli import init_compose
 from harness.errors import UsageError
-from harness.live.compose import rewrite
-from harness.systems.compose import project, safety
+from harness.live.compose import agent, rewrite
+from harness.live.compose.images import Images
+from harness.systems.compose import advertised, project, safety
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.compose.project import Project
 
@@ -26,7 +30,7 @@ def read(folder: Path, text: str, **option: Any) -> Project:
 
 def rewritten(found: Project) -> dict[str, Any]:
     safety.check(found)
-    run = rewrite.Private("run", {}, "pod-image", "token", Path("/nodes"))
+    run = rewrite.Private("run", {}, "pod-image", "token", Path("/nodes"), pod_platform="linux/arm64")
     return rewrite.rewrite(found, rewrite.replicas_of(found, {}), run)
 
 
@@ -102,11 +106,12 @@ def test_nothing_is_shared_with_a_running_copy(tmp_path: Path) -> None:
         volumes: {named: {name: production}, theirs: {external: true}}
         networks: {proxy: {external: true}}
     """
-    model = rewritten(read(tmp_path, text, isolate=True))
+    found = read(tmp_path, text, isolate=True)
+    model = rewritten(found)
     app = model["services"]["app"]
     assert not {"container_name", "ports"} & app.keys()
     assert not app["labels"]
-    assert "tags" not in app["build"]
+    assert "tags" not in Images(found).model(tmp_path)["services"]["app"]["build"]
     assert {model["services"][name]["image"] for name in ("app", "worker", "worker--2")} == {app["image"]}
     assert app["image"].startswith("splitbrain-build:")
     assert not any(
@@ -167,7 +172,7 @@ def test_labels_stay_only_for_a_proxy_in_the_stack_and_ipv6_stays_off(tmp_path: 
     found.services["app"]["label_file"] = ["labels"]  # older versions of Compose reject this key
     services = rewritten(found)["services"]
     assert "label_file" not in services["app"]
-    assert "labels" not in services["app"]["build"]
+    assert "labels" not in Images(found).model(tmp_path)["services"]["app"]["build"]
     assert not services["app"]["labels"]
     assert list(services["app--pod"]["sysctls"]) == ["net.core.somaxconn"]
     found.services["app"]["volumes"] = [{"type": "bind", "source": "/run/docker.sock", "target": "/engine"}]
@@ -203,6 +208,122 @@ def test_profiles_variables_and_dependencies_on_replicas_are_honoured(tmp_path: 
     assert {name for name in services if not name.endswith("--pod")} == {"db", "db--2", "admin"}
     assert set(services["admin"]["depends_on"]) == {"db", "db--2"}
     assert services["db"]["healthcheck"] | {"test": 0} == {"test": 0, "interval": "2s", "retries": 90}
+
+
+@pytest.mark.parametrize(
+    ("actual", "expected"),
+    [
+        ({"Interval": 300 * 10**9}, {"interval": "2s", "retries": 450}),
+        ({"Retries": 1}, {"interval": "2s", "retries": 15}),
+        (
+            {"Interval": 10**9, "StartPeriod": 7, "StartInterval": 300 * 10**9},
+            {"start_interval": "2s", "start_period": "7ns"},
+        ),
+        ({"Interval": 2 * 10**9}, None),
+        ({"Test": ["NONE"]}, None),
+        ({"Test": None}, None),
+    ],
+)
+def test_a_slow_health_check_of_an_image_is_hastened(actual: dict[str, Any], expected: object) -> None:
+    service: dict[str, Any] = {}
+    assert rewrite.hasten_inherited(service, {"Test": ["CMD", "true"]} | actual) == bool(expected)
+    assert service.get("healthcheck") == expected
+
+
+def test_pods_have_their_own_platform_and_the_name_servers_inside_the_stack(tmp_path: Path) -> None:
+    text = """
+        services:
+          resolver: {image: dns, networks: {default: {ipv4_address: 198.18.0.9}}}
+          inside: {image: app, dns: 198.18.0.9}
+          mixed: {image: app, dns: [127.0.0.1, 192.0.2.1, 198.18.0.1]}
+        networks: {default: {ipam: {config: [{subnet: 198.18.0.0/24}]}}}
+    """
+    services = rewritten(read(tmp_path, text))["services"]
+    assert services["resolver--pod"]["platform"] == "linux/arm64"
+    assert "platform" not in services["resolver"]
+    assert services["resolver--pod"]["dns"] == [agent.NAME_SERVER]
+    assert services["inside--pod"]["dns"] == ["198.18.0.9"]
+    assert services["mixed--pod"]["dns"] == ["127.0.0.1", agent.NAME_SERVER]
+
+
+def test_overlapping_mounts_share_one_copy(tmp_path: Path) -> None:
+    (tmp_path / "app" / "media").mkdir(parents=True)
+    (tmp_path / "app" / "file").touch()
+    (tmp_path / "app" / "elsewhere").symlink_to(Path(agent.__file__).parent)
+    (tmp_path / "link").symlink_to("app")
+    text = """
+        services:
+          web: {image: app, volumes: ["./app/media:/m:ro", "./app/file:/f", "./link:/l", "./app:/a"]}
+          above: {image: app, volumes: [".:/one:ro", ".:/two:ro", "/two/app", "./app/elsewhere:/out:ro"]}
+    """
+    services = rewritten(read(tmp_path, text, isolate=True))["services"]
+    web, above = ({m["target"]: m for m in services[name]["volumes"]} for name in ("web", "above"))
+    copy = web["/a"]["source"]
+    assert web["/l"]["source"] == above["/one/app"]["source"] == copy
+    assert web["/m"]["source"].endswith(f"/run_{copy}/_data/media")
+    assert web["/f"]["source"].endswith(f"/run_{copy}/_data/file")
+    assert [one.get("read_only") for one in (web["/m"], web["/f"], above["/one/app"])] == [True, None, True]
+    assert "source" not in above["/two/app"]
+    assert above["/out"]["source"].endswith("/app/elsewhere")
+
+
+def test_a_mount_that_only_the_engine_can_reach_is_taken_to_exist(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    found = read(tmp_path, "services: {app: {image: app, volumes: ['/closed/a:/a:ro', '/closed/b:/b']}}")
+    real_stat = os.stat
+
+    def stat(path: Any, **options: Any) -> os.stat_result:  # no mode stops root
+        if str(path).startswith("/closed/"):
+            raise PermissionError(13, "Permission denied")
+        return real_stat(path, **options)
+
+    monkeypatch.setattr(os, "stat", stat)
+    assert [danger.word for danger in safety.dangers(found)] == ["/b"]
+    mounts = rewritten(with_settings(found, isolate=True))["services"]["app"]["volumes"]
+    assert [mount["type"] for mount in mounts[:2]] == ["bind", "volume"]
+
+
+def test_files_are_chosen_as_compose_chooses_them(tmp_path: Path) -> None:
+    for name in ("docker-compose.yaml", "docker-compose.yml", "other.yaml"):
+        (tmp_path / name).touch()
+    assert init_compose.compose_file(tmp_path) == tmp_path / "docker-compose.yml"
+    for name in ("docker-compose.override.yaml", "docker-compose.override.yml", "compose.override.yaml"):
+        (tmp_path / name).write_text(f"services: {{app: {{hostname: {name}}}}}")
+        assert read(tmp_path, "services: {app: {image: app}}").services["app"]["hostname"] == name
+    assert len(project.files_of(str(tmp_path / "other.yaml"), project.Settings())) == 1
+
+
+@pytest.mark.parametrize("ssh", ["[default]", "[default, key=./key, agent=]"])
+def test_compose_reads_back_what_it_prints(tmp_path: Path, ssh: str) -> None:
+    text = f"""
+        services:
+          app:
+            build: {{ssh: {ssh}, ulimits: {{core: 0}}}}
+            ulimits: {{core: 0, nofile: {{soft: 0, hard: 5}}, memlock: -1}}
+            memswap_limit: -1
+            mem_swappiness: 10
+            blkio_config: {{weight: 300, device_read_bps: [{{path: /dev/sda, rate: 1mb}}]}}
+            environment: {{A: "=", B: "<<", C: "on", D: "2001-12-14 21:59:43.10 -5"}}
+    """
+    first = read(tmp_path, text)
+    app = first.services["app"]
+    assert app["ulimits"] == {"core": {"soft": 0, "hard": 0}, "nofile": {"soft": 0, "hard": 5}, "memlock": -1}
+    assert list(app["environment"].values())[:3] == ["=", "<<", "on"]
+    assert (f"key={tmp_path}/key" in app["build"]["ssh"]) == ("key" in ssh)
+    assert read(tmp_path, json.dumps(first.model)).model == first.model
+
+
+@pytest.mark.parametrize(
+    ("service", "expected"),
+    [
+        ({"environment": {"KAFKA_ADVERTISED_LISTENERS": "A://broker:1, B://localhost:29092"}}, {9092: 29092}),
+        ({"command": ["start", "--advertise-kafka-addr", "127.0.0.1:29092"]}, {9092: 29092}),
+        ({"environment": {"KAFKA_ADVERTISED_LISTENERS": "A://broker:29092", "UI": "localhost:29092"}}, {}),
+    ],
+)
+def test_a_broker_that_advertises_this_machine_is_found(service: dict[str, Any], expected: object) -> None:
+    assert advertised.redirects(service | {"ports": [{"target": 9092, "published": "29092"}]}) == expected
 
 
 def test_a_mistake_in_the_file_gives_composes_own_message(tmp_path: Path) -> None:
