@@ -29,13 +29,15 @@ PROGRAMS = {
     "docker",
     "git",
     "sudo",
+    ".",
+    "source",
     "cd",
     "export",
 }
 """words that begin a command, even if this machine has no such program"""
 FENCED = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-PASSAGE = re.compile(rf"{FENCED.pattern}|^ {{4}}([^\n]+)|`([^`]+)`", FENCED.flags)
-"""a fenced block, an indented line, or code in a sentence"""
+PASSAGE = re.compile(rf"{FENCED.pattern}|((?:^ {{4}}[^\n]+\n)+)|`([^`]+)`", FENCED.flags)
+"""a fenced block, an indented block, or code in a sentence"""
 
 
 @dataclass(frozen=True)
@@ -55,6 +57,7 @@ class Expected:
 KNOWN: dict[str, Expected | str] = {
     r"git clone .*": "the machine starts with a clone of this commit",
     r"cd splitbrain": "commands run in the clone",
+    r"(\.|source) \.venv/bin/activate": "the environment that uv made is active instead",
     r"pip install( \.| PATH_TO_THE_CLONE)?": "uv does this first, in an environment without pip",
     r"make (demo|fleet-demo|gate)": Expected(),
     r"make test": Expected(shows=r"\d+ passed", minutes=60),
@@ -93,14 +96,19 @@ INSTALL = "uv venv ../venv && uv pip install --python ../venv . && ! ../venv/bin
 
 
 def commands(readme: str) -> list[str]:
-    """Return the commands of a page in order, each once and without its comment."""
+    """Return the commands of a page in order, each once and without its comment.
+
+    If one line of a block is a command, all are.
+    """
     found: list[str] = []
     for language, block, indented, inline in PASSAGE.findall(readme):
-        lines = block.replace("\\\n", "").splitlines() if language in ("", "sh", "bash", "console") else []
-        for line in (*lines, indented, inline if len(inline.split()) > 1 else ""):
-            words = re.sub(r"^\s*\$ |(^|\s)#.*", "", line).split()
-            if words and (language in ("sh", "bash") or _is_command(words)):
-                found.append(" ".join(words))
+        text = block if language in ("", "sh", "bash", "console") else ""
+        text += indented + (inline.replace("\n", " ") if len(inline.split()) > 1 else "")
+        lines = [
+            re.sub(r"^\s*\$ |(^|\s)#.*", "", line).split() for line in text.replace("\\\n", "").splitlines()
+        ]
+        if language in ("sh", "bash") or any(map(_is_command, lines)):
+            found += [" ".join(words) for words in lines if words]
     return list(dict.fromkeys(found))
 
 

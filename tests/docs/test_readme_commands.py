@@ -10,9 +10,13 @@ PAGE = """Run `check`, then `splitbrain init
 --protocol` or `make demo`. `exit_code` and `valid or not` are no commands.
 
     FIXED=1 splitbrain run x    # a comment
+    make demo
+    never-seen
+
+It prints:
+
     On 5 of 16 keys, a read was stale.
     raft    valid    valid
-    make demo
 
 ```python
 make = `splitbrain no`
@@ -35,8 +39,21 @@ def script(monkeypatch):
 
 
 def test_commands_are_told_from_output_and_other_code(script):
-    found = ["splitbrain init --protocol", "make demo", "FIXED=1 splitbrain run x", "unheard-of --flag"]
+    found = [
+        "splitbrain init --protocol",
+        "make demo",
+        "FIXED=1 splitbrain run x",
+        "never-seen",
+        "unheard-of --flag",
+    ]
     assert script.commands(PAGE) == found
+
+
+def test_every_command_of_the_readme_is_known(script):
+    readme = (script.CLONE / "README.md").read_text(encoding="utf-8")
+    known = {command: script.expected(command) is not None for command in script.commands(readme)}
+    assert known["make demo"]
+    assert [command for command in known if not known[command]] == [], "add them to KNOWN in .ci/readme.py"
 
 
 @pytest.mark.parametrize(("page", "status"), [("    make demo\n", 0), (PAGE, 1)])
