@@ -35,6 +35,7 @@ BUILT_IN: dict[str, str] = {
     "causal": "checkers.consistency.causal:Causal",
     "causal-register": "checkers.consistency.causal_register:CausalRegister",
     "causal-reverse": "checkers.consistency.causal_reverse:CausalReverse",
+    "compatibility": "checkers.replicas.compatibility:Compatibility",
     "convergence": "checkers.replicas.convergence:Convergence",
     "counter": "checkers.collections.counters:Counter",
     "crdt": "checkers.replicas.crdt:Crdt",

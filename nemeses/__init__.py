@@ -12,6 +12,7 @@
 | ``partition``, ``link``, ``kill``, ``power_loss``, ``pause``, ``clock`` | one family of faults in each |
 | ``disk``, ``resource``, ``byzantine``, ``membership`` | one family of faults in each |
 | ``restart``, ``lose_reply`` | graceful restarts and lost replies; for third-party systems only |
+| ``upgrade`` | restarts on another version of a protocol |
 | ``step``, ``request`` | faults at single steps, and requests at critical moments; mostly in simulation |
 | ``crash_points`` | the variants of ``step`` for third-party programs |
 | ``variants`` | variants with a file of their own |

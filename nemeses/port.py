@@ -120,6 +120,8 @@ class NodeState(msgspec.Struct):
     """how often the node has misbehaved so far, by its own count"""
     asleep: bool = False
     """whether the node is a spare, which belongs to no cluster and stays down until it is added"""
+    version: str = ""
+    """``old`` or ``new``: the version of its latest start, in a run with upgrades (nemeses/upgrade.py)"""
 
 
 class FaultPort(Protocol):

@@ -26,6 +26,7 @@ from nemeses import (
     resource,
     restart,
     step,
+    upgrade,
     user_file,
 )
 from nemeses.family import Family, Shape
@@ -67,7 +68,9 @@ SIMULATED: dict[str, Family] = {f.name: _with_variants(f) for f in (step.FAMILY,
 """built-in families that only the simulator injects, except for their ``third_party`` variants"""
 THIRD_PARTY: dict[str, Family] = {f.name: _with_variants(f) for f in (restart.FAMILY, lose_reply.FAMILY)}
 """built-in families that only clusters of third-party systems inject"""
-_REPLACEABLE = SIMULATED | THIRD_PARTY
+VERSIONED: dict[str, Family] = {upgrade.NAME: upgrade.FAMILY}
+"""built-in families that need two versions of a protocol"""
+_REPLACEABLE = SIMULATED | THIRD_PARTY | VERSIONED
 """a plug-in with one of these names takes precedence"""
 
 SYNONYMS = {

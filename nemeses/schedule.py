@@ -18,6 +18,7 @@ from typing import Literal, NamedTuple
 import msgspec
 import yaml
 
+from nemeses import upgrade
 from nemeses.aiming import Places, aim, aimed_shapes, without_leader
 from nemeses.crash_points import CRASH_AT, POINT_TARGETS, is_at_points
 from nemeses.draws import Draws, weighted
@@ -347,6 +348,10 @@ def _check(fault: Fault, where: str) -> None:
     if fault.permanent and family.visits:
         raise MalformedScheduleError(
             f"{where}.permanent: permanent `{family.name}` faults are not supported; set `permanent` to `false`"
+        )
+    if fault.permanent and family is upgrade.FAMILY:
+        raise MalformedScheduleError(
+            f"{where}.permanent: a node keeps its version until the next `upgrade` fault; set `permanent` to `false`"
         )
     if is_at_points(fault):
         _check_at_points(fault, where)

@@ -74,6 +74,8 @@ HUNT_FIELDS = (
     "bin",
     "checks",
     "hosts",
+    "version",
+    "upgrade_from",
     "nodes",
     "options",
     "promises",

@@ -30,7 +30,7 @@ STEPS = 8
 CANDIDATES_MAX = 64
 """each partition may double the number of candidate quorums; only this many of the largest are kept"""
 
-STOPPING = frozenset({"kill", "power-loss", "pause"})
+STOPPING = frozenset({"kill", "power-loss", "pause", "upgrade"})
 """families of faults whose targets do nothing at all, and so cannot disrupt others"""
 ENDS = frozenset({"killed", "power_lost", "panic"})
 LIVES = frozenset({*ENDS, *earlier.READINESS, "started", "ready", "members"})

@@ -35,7 +35,20 @@ PANICS_MAX = 3
 SHOWN_MAX = 5
 """how many trace events an anomaly lists"""
 
-OUTSIDE = frozenset({"paused", "resumed", "clock", "synced", "usage", "members", "invariant", "invariants"})
+OUTSIDE = frozenset(
+    {
+        "paused",
+        "resumed",
+        "clock",
+        "synced",
+        "usage",
+        "members",
+        "invariant",
+        "invariants",
+        "incompatible",
+        "compatibility",
+    }
+)
 """kinds of events that do not show that a node works: somebody else causes or writes them, or they are part of every
 start
 """

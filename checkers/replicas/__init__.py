@@ -8,6 +8,7 @@
 | leadership | one leader at a time, which nobody disturbs |
 | catch_up | healthy nodes catch up and become ready |
 | invariants | the invariants in a protocol's description hold after every step |
+| compatibility | two versions of a protocol read each other's messages and records |
 | convergence, in_flight | replicas agree after the last heal, and how soon |
 | spreading | how soon an update reaches all members |
 | crdt, crdt_merges, resurrections | replicas show the merge of all acknowledged updates |

@@ -29,7 +29,7 @@ from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result, not_checked
 from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, integer, number
 
-CRASHES = frozenset({"kill", "power-loss"})
+CRASHES = frozenset({"kill", "power-loss", "upgrade"})
 """fault types whose whole effect shows in the trace, as the end of a process"""
 ABRUPT = frozenset({"partition", "pause"})
 """fault types whose effect ends with them. Others may leave delayed messages or a backlog behind"""

@@ -23,6 +23,7 @@ from harness.planning.promises import with_fitting_workload
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
 from harness.planning.system_registry import under_test, with_groups
+from harness.planning.upgrades import with_upgrade
 from harness.user_input import decode, load_yaml
 from nemeses import registry as nemeses
 from nemeses.fault import Fault, Trigger
@@ -282,6 +283,8 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
             if overrides.time_limit is not None:
                 fields["time_limit"] = overrides.time_limit
             spec = _with_groups(decode(_with_lists(fields), RunSpec, source, _known), fields, expect)
+            with as_usage_error(UsageError, f"{source}: "):
+                spec = with_upgrade(spec)
             if expect == "valid":
                 spec = _with_thresholds(campaign.gate, spec)
             seeded = (msgspec.structs.replace(spec, seed=seed) for seed in seeds)
@@ -381,19 +384,28 @@ def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
         if run.expect == "invalid" and spec.bug is None:
             continue
         key = msgspec.json.encode(
-            [spec.system, spec.bin, spec.args, spec.workload, spec.env, spec.nodes, spec.functions]
+            [
+                spec.system,
+                spec.bin,
+                spec.args,
+                spec.workload,
+                spec.env,
+                spec.nodes,
+                spec.functions,
+                spec.version,
+            ]
         ).decode()
         if key not in found:
             limit = spec.time_limit if spec.simulated else min(spec.time_limit, 5.0)
             found[key] = msgspec.structs.replace(
-                spec, nemesis=[], faults=[], heal="all", bug=None, time_limit=limit
+                spec, nemesis=[], faults=[], heal="all", bug=None, upgrade_from=None, time_limit=limit
             )
     return list(found.values())
 
 
 LATER = (
     *("checkers", "histories", "invariants", "liars", "operations", "recovery_s", "spares"),
-    *("promises", "groups", "drivers", "always", "eventually", "checks"),
+    *("promises", "groups", "drivers", "always", "eventually", "checks", "version", "upgrade_from"),
 )
 """Run keys added by later versions. The digest omits empty ones, so that older campaigns can be continued."""
 

@@ -26,7 +26,7 @@ from harness.campaigns.journal_entry import Entry
 from harness.campaigns.recurrence import Recurrence
 from harness.errors import UsageError, nearest
 from harness.planning.random_settings import drawn_settings
-from harness.planning.spec import RunSpec
+from harness.planning.spec import VERSION_FIELDS, RunSpec
 from harness.running.replay import SCHEDULE_FILE, load_spec
 from harness.shrinking.real_search import REPEATS
 from harness.shrinking.regression import FILE as TEST_FILE
@@ -103,7 +103,8 @@ def drop(store: Store, name: str) -> None:
 
 
 def same_system(one: RunSpec, other: RunSpec) -> bool:
-    return (one.system, one.bin, one.args, one.bug) == (other.system, other.bin, other.args, other.bug)
+    fields = ("system", "bin", "args", "bug", *VERSION_FIELDS)
+    return all(getattr(one, field) == getattr(other, field) for field in fields)
 
 
 def asks(spec: RunSpec, failure: RunSpec) -> bool:
@@ -136,7 +137,8 @@ def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[Failure]:
     if not known:
         return []
     places = {
-        msgspec.json.encode([s.system, s.bin, s.args, s.bug, s.env, _config(s)]): s for s in specs
+        msgspec.json.encode([s.system, s.bin, s.args, s.bug, s.version, s.upgrade_from, s.env, _config(s)]): s
+        for s in specs
     }.values()
     return [failure for failure in known if any(_replays(spec, failure.spec) for spec in places)]
 

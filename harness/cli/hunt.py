@@ -31,7 +31,16 @@ from harness.cli.common import (
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.run import say_known
 from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
-from harness.cli.test import ChecksOption, RecoveryOption, default_env, one_of_envs, options, spec_of
+from harness.cli.test import (
+    AtOption,
+    ChecksOption,
+    RecoveryOption,
+    UpgradeFromOption,
+    default_env,
+    one_of_envs,
+    options,
+    spec_of,
+)
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError
 from harness.storage.store import slug, utc_now
 from nemeses.phrases import count
@@ -145,6 +154,8 @@ def hunt(
             metavar="S",
         ),
     ] = None,
+    version: AtOption = None,
+    upgrade_from: UpgradeFromOption = None,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     until = time.monotonic() + minutes * 60
@@ -156,6 +167,8 @@ def hunt(
     stated: dict[str, object] = {
         "system": system,
         "bug": bug,
+        "version": version,
+        "upgrade_from": upgrade_from,
         "env": one_of_envs(env, "hunt: --env") if env else default_env(system, binary),
         "bin": binary,
         "hosts": None if hosts is None else str(hosts.absolute()),
@@ -189,7 +202,15 @@ def hunt(
     hunter = Hunter(space, first_seed, stated, bounds, where, progress, known, prepared)
     hunter.open(resume=False)
     tested = {"system": system} if binary is None else {"bin": binary}
-    again = {**tested, "bug": bug, "env": env, "hosts": hosts, **fixed}
+    again = {
+        **tested,
+        "bug": bug,
+        "env": env,
+        "hosts": hosts,
+        **fixed,
+        "at": base.version,
+        "upgrade_from": base.upgrade_from,
+    }
     flags = [f"--{flag.replace('_', '-')}={value}" for flag, value in again.items() if value is not None]
     flags += [f"--{flag}={','.join(names)}" for flag, names in limits(workload, nemesis).items() if names]
     flags += [f"--option={given}" for given in option or []]

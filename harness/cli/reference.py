@@ -70,6 +70,8 @@ def _parameters(shapes: Sequence[Shape]) -> list[tuple[str, ...]]:
 
 def environments(family: Family) -> list[str]:
     """List the environments that can inject a fault type into some system."""
+    if nemeses.VERSIONED.get(family.name) is family:
+        return ["sim"]
     if family.visits:
         return ["process", "docker"]
     if nemeses.THIRD_PARTY.get(family.name) is family:
@@ -178,7 +180,7 @@ CATEGORIES = {
     "nemeses": Category(
         fault,
         ("Fault type", "Effect"),
-        [*nemeses.FAMILIES, *nemeses.SIMULATED, *nemeses.THIRD_PARTY],
+        [*nemeses.FAMILIES, *nemeses.SIMULATED, *nemeses.THIRD_PARTY, *nemeses.VERSIONED],
         lambda n: (nemeses.get(n).doc,),
     ),
     "checkers": Category(

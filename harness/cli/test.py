@@ -39,6 +39,8 @@ from harness.planning.random_settings import room_s
 from harness.planning.spec import ENVIRONMENTS, SECOND, EnvName, RunSpec, known
 from harness.planning.system_registry import under_test, with_groups
 from harness.planning.timeouts import quiet_s
+from harness.planning.upgrades import with_upgrade
+from harness.planning.versions import pinned
 from harness.running.run import execute
 from harness.storage import node_data
 from harness.storage.store import slug
@@ -49,7 +51,7 @@ from splitbrain_io import strict_yaml
 
 FAULTY_NODES_MIN = 3
 """A smaller cluster does not get the faults of its system's defaults, as it tolerates none."""
-FLAGS = {field: "--" + field.replace("_", "-") for field in RunSpec.__struct_fields__}
+FLAGS = {field: "--" + field.replace("_", "-") for field in RunSpec.__struct_fields__} | {"version": "--at"}
 
 RecoveryOption = Annotated[
     float | None,
@@ -65,6 +67,23 @@ ChecksOption = Annotated[
     typer.Option(
         help="Python file with lists of functions named `drivers`, `always` and `eventually` (docs/drivers.md).",
         metavar="FILE",
+    ),
+]
+
+AtOption = Annotated[
+    str | None,
+    typer.Option(
+        "--at",
+        help="Test the protocol as it is in this git ref or directory, not in the working tree.",
+        metavar="REF",
+    ),
+]
+
+UpgradeFromOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Start the nodes on the protocol in this git ref or directory, and upgrade them (docs/upgrades.md).",
+        metavar="REF",
     ),
 ]
 
@@ -190,6 +209,8 @@ def one_run(
             metavar="N",
         ),
     ] = 0,
+    version: AtOption = None,
+    upgrade_from: UpgradeFromOption = None,
 ) -> int:
     """Execute one test run, check its history, and return the exit code for the verdict."""
     env = default_env(system, binary) if env is None else one_of_envs(env, "test: --env")
@@ -225,6 +246,8 @@ def one_run(
         "transport": transport,
         "hosts": None if hosts is None else str(hosts.absolute()),
         "bug": bug,
+        "version": version,
+        "upgrade_from": upgrade_from,
         "bin": binary,
         "args": arg or [],
         **{field: value for field, value in pace.items() if value is not None},
@@ -236,7 +259,7 @@ def one_run(
     chosen = fields["options"]
     if "config" in usual and isinstance(chosen, dict) and isinstance(chosen.get("config", {}), dict):
         chosen["config"] = {**usual["config"], **chosen.get("config", {})}
-    if (any(texts), schedule, heal, time_limit) == (False, None, "all", None) and (
+    if (any(texts), schedule, heal, time_limit, upgrade_from) == (False, None, "all", None, None) and (
         nodes is None or nodes >= FAULTY_NODES_MIN
     ):
         fields["faults"] = usual.get("faults", [])
@@ -250,6 +273,7 @@ def one_run(
 
 def plan_of(spec: RunSpec) -> Plan:
     """Plan a single run. In simulation its faults are scaled to the system's recovery time, as a campaign's are."""
+    spec = with_upgrade(spec)
     planned = make_plan(spec)  # first, because a recovery time needs valid settings
     if spec.simulated and (timed := Recoveries().with_recovery_time(spec)) != spec:
         planned = make_plan(timed)
@@ -326,7 +350,7 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
             _, _, what = str(e).removeprefix(": ").partition(": ")
             got = "" if what.startswith("unknown") else f", got {value!r}"
             raise UsageError(f"{command}: {FLAGS[field]}: {what or e}{got}") from e
-    spec = decode(fields, RunSpec, command, known)
+    spec = pinned(decode(fields, RunSpec, command, known))
     sut = under_test(spec)
     if "time_limit" not in fields and spec.nemesis and long_fault.dispensable(sut):
         spec.time_limit = long_fault.TIME_LIMIT_S

@@ -23,6 +23,7 @@ from harness.hunting.generate_short_run import (
     short_settings,
     writing_workloads,
 )
+from harness.hunting.generate_upgrades import upgrading
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
@@ -73,7 +74,7 @@ def dense_run(space: SearchSpace, seed: int, stated: Container[str], rates: Mapp
         barred = shape == request.RETRY and not keeps_sessions(system, options["config"])
         if shape != request.HAND_OVER and not barred and draws.below(6):
             faults.append(dense.fault(request.FAMILY.name, shape, "all", times=FOLLOW_UPS))
-    return replace(
+    spec = replace(
         spec,
         faults=sorted((f for f in faults if f.family in space.faults), key=lambda fault: fault.start_ms),
         recovery_s=recovery_ms / 1000,
@@ -84,6 +85,7 @@ def dense_run(space: SearchSpace, seed: int, stated: Container[str], rates: Mapp
         op_timeout=round(max(answer_s, draws.choice((0.5, 1.0, 2.0)) * recovery_s), 3),
         options=options,
     )
+    return upgrading(space, spec)
 
 
 def _workload(draws: Stream, space: SearchSpace) -> str:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from checkers.replicas.growth import ENTRIES_SLACK, INTERVALS
 from harness.hunting.first_runs import choices, first_runs
+from harness.hunting.generate_upgrades import upgrading
 from harness.hunting.services import service_run
 from harness.hunting.space import LIVE_NODES, SearchSpace, runnable
 from harness.planning.random_settings import RECOVERIES, varied
@@ -62,6 +63,10 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
     """
     if space.turns:
         return service_run(space, seed, number)
+    return upgrading(space, _random_run(space, seed, stated, number))
+
+
+def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: int) -> RunSpec:
     draws = Streams(seed).stream("hunt")
     opening = [] if space.base.simulated else first_runs(space)[number : number + 1]
     first = [fault for _, fault in opening]

@@ -12,6 +12,7 @@ from typing import Any, get_args
 from msgspec.structs import replace
 
 from harness.hunting.generate_long_run import ROUNDS, SLOWER, deaths, replaces
+from harness.hunting.generate_upgrades import upgrading
 from harness.hunting.space import SearchSpace
 from harness.planning.random_settings import tuned_config
 from harness.planning.random_streams import Stream, Streams
@@ -19,6 +20,7 @@ from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
+from harness.planning.upgrades import is_upgrade
 from nemeses import registry as nemeses
 from nemeses import request, step
 from nemeses.aiming import without_leader
@@ -127,7 +129,7 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
         options=options,
     )
     has_tail = not spares and _may_have_long_tail(space, system, spec) and draws.chance(LONG_TAIL_PPM)
-    return _with_long_tail(space, spec, draws) if has_tail else spec
+    return upgrading(space, _with_long_tail(space, spec, draws) if has_tail else spec)
 
 
 def _may_have_long_tail(space: SearchSpace, system: SystemUnderTest, spec: RunSpec) -> bool:
@@ -503,6 +505,6 @@ def _shapes(names: tuple[str, ...], nodes: int) -> dict[str, list[tuple[Shape, i
     found: dict[str, list[tuple[Shape, int]]] = {}
     for name in names:
         family, shape = nemeses.parse(name)
-        if shape is not None and shape.nodes_min <= nodes and name not in DENSE_ONLY:
+        if shape is not None and shape.nodes_min <= nodes and name not in DENSE_ONLY and not is_upgrade(name):
             found.setdefault(family.name, []).append((shape, shape.likelihood(nodes)))
     return found

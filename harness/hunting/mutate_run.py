@@ -15,8 +15,9 @@ from harness.planning.plan import looked_up
 from harness.planning.random_streams import Stream
 from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
+from harness.planning.upgrades import is_upgrade
 from nemeses import registry as nemeses
-from nemeses import request, step
+from nemeses import request, step, upgrade
 from nemeses.disk import DAMAGES, LOST
 from nemeses.draws import weighted
 from nemeses.family import Slot
@@ -44,6 +45,7 @@ def derived_run(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | No
     if draws.chance(SECOND_PPM):
         at.move(added)
         added += at.act()
+    added += at.first_upgrade(added)
     end_ms = max(fault.stop_ms for fault in added)
     if draws.chance(UNRELIABLE_PPM):
         at.ms = draws.choice((at.ms, end_ms))
@@ -69,6 +71,7 @@ def _challenged(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | No
     added = at.supported(at.lose_unsynced(start.unsynced))
     if not added:
         return None
+    added += at.first_upgrade(added)
     ended = [f for f in at.spec.faults if f.start_ms <= start.ms and not f.permanent]
     limit_ms = max(fault.stop_ms for fault in added)
     kept = [_ended_by(f, limit_ms if _is_throughout(f) else added[0].stop_ms) for f in ended]
@@ -100,7 +103,7 @@ class _At:
 
     def __init__(self, space: SearchSpace, start: Start, draws: Stream) -> None:
         self.spec = start.spec()
-        self.ms = start.ms
+        self.ms = self._moment_ms = start.ms
         self.recovery_ms = max(1, self.spec.short_ns // MS)
         self._space = space
         self._draws = draws
@@ -126,6 +129,7 @@ class _At:
             (self.stay_down, 2),
             (self.operator, 4),
             (self.misdeliver, 24) if self._message else (self.miss, 4),
+            *([(self.change_version, 8)] if self.spec.upgrade_from is not None else []),
         ]
         found = (self.supported(weighted(self._draws, actions)()) for _ in range(TRIES))
         return next((faults for faults in found if faults), [])
@@ -224,6 +228,24 @@ class _At:
             replace(self._lasting("kill", (n,), shorter=6), permanent=True)
             for n in self._draws.shuffle(choices)[:1]
         ]
+
+    def change_version(self) -> list[Fault]:
+        """Upgrade nodes, or roll them back if the first of them has been upgraded."""
+        whom = self._whom()
+        earlier = [f for f in self._upgrades(self.ms) if whom[0] in f.target]
+        is_new = bool(earlier) and upgrade.destination(earlier[-1]) == upgrade.NEW
+        shape = upgrade.ROLLBACK if is_new else upgrade.ALL if whom == self._nodes else upgrade.CANARY
+        return [replace(self._lasting(upgrade.NAME, whom, shorter=6), shape=shape)]
+
+    def first_upgrade(self, added: list[Fault]) -> list[Fault]:
+        """Return an upgrade if the hunt is for upgrades, and neither the run so far nor ``added`` has one."""
+        has_one = self._upgrades(self._moment_ms) or any(is_upgrade(fault.family) for fault in added)
+        if self.spec.upgrade_from is None or has_one:
+            return []
+        return [replace(fault, shape=upgrade.CANARY) for fault in self.change_version()]
+
+    def _upgrades(self, ms: int) -> list[Fault]:
+        return [fault for fault in self.spec.faults if is_upgrade(fault.family) and fault.start_ms <= ms]
 
     # --- messages -------------------------------------------------------------------------------------------
 

@@ -173,6 +173,7 @@ def _trial(base: RunSpec, workload: str) -> tuple[Sequence[Op], list[Result]]:
     """Return the history and results of a brief, fault-free run. Raises UsageError if its setup is rejected."""
     spec = replace(
         base,
+        upgrade_from=None,
         workload=workload,
         nemesis=[],
         nodes=base.nodes if base.groups else min(base.nodes, max(LIVE_NODES, under_test(base).nodes_min)),

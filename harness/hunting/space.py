@@ -27,6 +27,8 @@ from harness.planning.spec import RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
+from harness.planning.upgrades import is_upgrade
+from harness.planning.versions import pinned
 from nemeses import crash_points
 from nemeses import registry as nemeses
 from nemeses.aiming import aim, kind_of, needs_leader
@@ -66,7 +68,9 @@ class SearchSpace(msgspec.Struct, frozen=True):
     """fault type or variant -> why it does not apply to the system"""
 
     def allows(self, fault: Fault) -> bool:
-        """Return whether ``nemesis`` includes a fault."""
+        """Return whether ``nemesis`` includes a fault. A rollback needs an upgrade, so these are always included."""
+        if is_upgrade(fault.family):
+            return True
         aims = (aim(name, self.places) for name in self.nemesis)
         return not self.nemesis or any(
             one.covers(fault) and (one.shape is None or one.shape.name == fault.shape) for one in aims
@@ -98,6 +102,7 @@ class SearchSpace(msgspec.Struct, frozen=True):
 
 def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[str] = ()) -> SearchSpace:
     """Find a system's workloads and faults, unless they are named. Raises UsageError if none fits."""
+    base = pinned(base)
     system = under_test(base)
     base = with_groups(base, sut=system)
     unpromised = frozenset(system.unpromised)
@@ -197,6 +202,7 @@ def measured(
     subject = looked_up(
         replace(
             space.base,
+            upgrade_from=None,
             workload=space.workloads[0],
             nodes=min(space.base.nodes, LIVE_NODES),
             rate=50.0,

@@ -21,6 +21,7 @@ from harness.planning.spec import INTERVAL_S, VERSION_FIELDS, RunSpec
 from harness.planning.subject import MEMBERSHIP, Subject
 from harness.planning.system_registry import under_test, upgraded_from, with_groups
 from harness.planning.system_under_test import SystemUnderTest
+from harness.planning.upgrades import is_upgrade, old_settings, upgrade_faults
 from harness.planning.versions import pinned
 from nemeses import crash_points, lose_reply
 from nemeses import registry as nemeses
@@ -248,7 +249,8 @@ def _check_versions(planned: Plan) -> None:
             raise UsageError(
                 f"{field}: environment {spec.env!r} cannot run another version; set `env` to `sim`"
             )
-    upgraded_from(spec)
+    if (old := upgraded_from(spec)) is not None:
+        old_settings(spec, old)
 
 
 def _workload_options(spec: RunSpec, workload: Workload, sut: SystemUnderTest) -> dict[str, Any]:
@@ -297,6 +299,10 @@ def _capability(family: str, shape: Shape | None) -> str:
 
 def _check_supported(planned: Plan, able: frozenset[str], place: str, name: str) -> None:
     """Raise UsageError if the environment lacks a built-in capability. Plug-ins do their own checking."""
+    if is_upgrade(name) and planned.spec.upgrade_from is None:
+        raise UsageError(
+            f"{place}: {name!r} needs the version to start on; set `upgrade_from` (--upgrade-from REF)"
+        )
     if nemeses.built_in(name.partition(":")[0]) and name not in able:
         why = planned.environment.lacking(planned).get(name, "")
         raise UsageError(
@@ -310,7 +316,8 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
     variant.
     """
     spec, sut = subject.spec, subject.sut
-    nemesis, places = spec.nemesis, subject.places
+    nemesis, places = [name for name in spec.nemesis if not is_upgrade(name)], subject.places
+    upgrades = [*filter(is_upgrade, spec.nemesis)]
     if swarm:
         draws = streams.stream("swarm")
         nemesis = draws.shuffle(nemesis)[: 1 + draws.below(swarm)]
@@ -349,7 +356,10 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         lying = liars if any(a.family.liars for a in wanted) else 0
         faults = [*schedule.faults, *_permanent(subject, streams, lying, limit_ms, wanted)]
         schedule = Schedule(faults=sorted(faults, key=lambda fault: fault.start_ms))
-    return nemesis, schedule
+    if upgrades:
+        added = upgrade_faults(spec, [aim(name, places) for name in upgrades], limit_ms, streams)
+        schedule = Schedule(faults=sorted([*schedule.faults, *added], key=lambda fault: fault.start_ms))
+    return [*nemesis, *upgrades], schedule
 
 
 def _tolerated(planned: Plan, aims: list[Aim], schedule: Schedule) -> Schedule:

@@ -210,8 +210,7 @@ class Recording:
         sees = planned.workload.sees
         input_of = inputs(Record(ops, trace, planned.spec.member_names(), self._options), sees)
         record = input_of("")
-        stated = planned.spec.simulated and (planned.sut.invariants or planned.sut.step_invariants)
-        names = (*planned.checkers, *planned.sut.monitors, *(["invariants"] if stated else []), "bite")
+        names = (*planned.checkers, *planned.sut.monitors, *_simulator_checkers(planned), "bite")
         results = judge([name for name in names if name not in sees], record, self._monitors.all)
         if planned.sut.is_probed:
             results = leader_changes.annotate(results, ops, self._trace)
@@ -273,6 +272,17 @@ async def _metered(meter: Meter, main: Callable[[Cluster], Awaitable[None]], clu
     """Measure only the phases: building an image or checking a history slows no node down."""
     with meter:
         await main(cluster)
+
+
+def _simulator_checkers(planned: Plan) -> list[str]:
+    """Return the checkers that report what the simulator finds. With two versions it checks no step invariants."""
+    spec, sut = planned.spec, planned.sut
+    is_mixed = spec.upgrade_from is not None
+    applies = {
+        "invariants": sut.invariants or (sut.step_invariants and not is_mixed),
+        "compatibility": is_mixed,
+    }
+    return [name for name in applies if applies[name] and spec.simulated]
 
 
 def late_s(schedule: Schedule, ops: Sequence[Op]) -> float:

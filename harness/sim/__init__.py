@@ -17,6 +17,7 @@ Modules with a ``.pxd`` file may run as machine code (harness/compiled.py).
 | `step_faults`, `timed_requests` | faults at single steps; requests at critical moments |
 | `malformed` | malformed requests at the end of a run |
 | `invariants` | evaluates the invariants of a description after every step |
+| `mixed_versions`, `translation` | two versions of a protocol in one cluster; what is lost between them |
 | `storm_limit` | detection of message storms |
 | `frame_balance` | the check that every frame sent was delivered, lost or refused |
 | `environment` | the environment `sim` |

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, BinaryIO
 
@@ -19,6 +19,7 @@ from harness.runtime import Believe, Mailbox
 from harness.sim.event_loop import Observer, World
 from harness.sim.frame_balance import balance, leaked
 from harness.sim.invariants import Invariants
+from harness.sim.mixed_versions import MixedVersions
 from harness.sim.network import ActiveFaults, Latency, SimLink
 from harness.sim.node import PANIC, Program, SimNode
 from harness.sim.node_log import DiskLatency
@@ -30,7 +31,7 @@ from harness.user_input import decode
 from nemeses.family import one_by_one
 from nemeses.links import Links
 from nemeses.port import ANY, EACH_MAX, Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
-from nemeses.registry import SIMULATED
+from nemeses.registry import SIMULATED, VERSIONED
 from nemeses.step import Strike, Trap
 from nodes import kernel
 from nodes.kernel import Core
@@ -50,6 +51,11 @@ OPTIONS: dict[str, type[Latency | DiskLatency]] = {"latency": Latency, "disk": D
 
 OWN_STREAMS_MAX = 1_000
 """In clusters with more nodes than this, the links of a node share one random stream."""
+
+
+def capabilities(spec: RunSpec) -> frozenset[str]:
+    """Return the fault types that the simulator can inject in a run, whatever its protocol."""
+    return CAPABILITIES if spec.upgrade_from is None else CAPABILITIES.union(VERSIONED)
 
 
 def option(spec: RunSpec, name: str) -> Any:
@@ -98,7 +104,9 @@ class SimCluster:
     ) -> None:
         make_node, make_link = parts or (SimNode, SimLink)
         self.nodes = spec.node_names()
-        self.capabilities = CAPABILITIES | ({MEMBERSHIP} if system.membership is not None else frozenset())
+        self.capabilities = capabilities(spec) | (
+            {MEMBERSHIP} if system.membership is not None else frozenset()
+        )
         self.size, self._system = spec.nodes, system
         self._fair = partial(fair_damage, spec, system)
         self.may_lie = system.may_lie(spec.nodes)
@@ -130,12 +138,14 @@ class SimCluster:
         """type of request -> the first one that a client sent"""
         self._armed: list[Armed] = []
         self._drain_ns = max(DRAIN_NS, int((spec.recovery_s or 0.0) * SECOND))
-        self.invariants = Invariants(self.world, system, self._nodes)
+        mixed = None if spec.upgrade_from is None else MixedVersions(self.world, spec, system, self._nodes)
+        self._mixed = mixed
+        self.invariants = Invariants(self.world, system, self._nodes, mixed.is_new if mixed else None)
 
         def link(src: str, dst: str) -> SimLink:
             # To save memory in large clusters, all links from one node share a random number stream.
             stream = f"{src}>{dst}" if spec.nodes <= OWN_STREAMS_MAX else src
-            receive = self._nodes[dst].receive
+            receive = self._nodes[dst].receive if mixed is None else partial(mixed.receive, dst)
             return make_link(
                 self.world, src, dst, latency, receive, self._in_force, self._troubled[src], stream
             )
@@ -148,7 +158,7 @@ class SimCluster:
         addresses = {name: f"{name}:7000" for name in self.nodes} if introduced else {}
         self._roster = Roster(self, spec, system.membership, addresses)
         stepped = self.invariants.check if system.invariants else None
-        check_step = self.invariants.check_step if system.step_invariants else None
+        check_step = self.invariants.check_step if system.step_invariants and mixed is None else None
 
         def observed_step(*step: Any) -> None:
             assert on_step is not None
@@ -158,19 +168,20 @@ class SimCluster:
 
         for name in self.nodes:
             book = {n: addresses[n] for n in (*spec.member_names(), name)} if introduced else {}
+            program = Program(
+                partial(build, name),
+                system.records,
+                system.log(spec.bug),
+                system.lies,
+                book,
+                stepped,
+                on_message,
+                check_step if on_step is None else observed_step,
+            )
             self._nodes[name] = make_node(
                 self.world,
                 name,
-                Program(
-                    partial(build, name),
-                    system.records,
-                    system.log(spec.bug),
-                    system.lies,
-                    book,
-                    stepped,
-                    on_message,
-                    check_step if on_step is None else observed_step,
-                ),
+                program if mixed is None else mixed.first_program(name, program),
                 OutgoingLinks(partial(link, name)),
                 self._in_force,
                 self._pace,
@@ -196,6 +207,12 @@ class SimCluster:
         """Whether a node is down after an exception, has violated an invariant or has caused a message storm."""
         crashed = any(node.exit_status == PANIC for node in self._nodes.values())
         return crashed or self.invariants.violated or self._pace.has_reported
+
+    def conclude(self) -> None:
+        """Record in the trace how much the simulator itself has checked."""
+        self.invariants.conclude()
+        if self._mixed is not None:
+            self._mixed.conclude()
 
     def audit(self) -> None:
         """Raise HarnessError if the simulated network's frame counters do not add up."""
@@ -387,8 +404,19 @@ class SimCluster:
 
     def restart(self, node: str) -> None:
         if not self._nodes[node].up and self._roster.may_start(node):
+            if self._mixed is not None:
+                self._mixed.prepare(node)
             self._nodes[node].start()
             self._prompts.restarted(node)
+
+    @property
+    def versions(self) -> Mapping[str, str]:
+        assert self._mixed is not None
+        return self._mixed.names
+
+    async def install(self, node: str, version: str) -> None:
+        assert self._mixed is not None
+        self._mixed.installed[node] = version
 
     async def pause(self, node: str) -> None:
         """Pause a node that is up. A node that is paused twice needs two resumes."""
@@ -437,6 +465,8 @@ class SimCluster:
         raise UsageError(f"{node} is simulated, so it has no client port; set `env` to `process`")
 
     async def lie(self, node: str, lie: Lie) -> None:
+        if self._mixed is not None:
+            self._mixed.byzantine.add(node)
         with as_usage_error(ValueError):
             self._nodes[node].lie(kernel.Lie(*astuple(lie)))
 
@@ -484,6 +514,8 @@ class SimCluster:
         states = {name: self._nodes[name].state() for name in self.nodes}
         for name in self._roster.asleep:
             states[name].asleep = True
+        for name, version in self._mixed.running.items() if self._mixed else ():
+            states[name].version = version
         return states
 
     async def refresh(self) -> None:

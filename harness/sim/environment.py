@@ -12,7 +12,7 @@ from harness.errors import UsageError
 from harness.planning.environment import Cluster, Environment, Observer
 from harness.planning.subject import Subject
 from harness.sim import probes
-from harness.sim.cluster import CAPABILITIES, SimCluster, check_options
+from harness.sim.cluster import SimCluster, capabilities, check_options
 from harness.sim.malformed import send_malformed
 from harness.sim.tap import Tap
 
@@ -68,7 +68,7 @@ def drive(
 
     async def whole() -> None:
         await main(cluster)
-        cluster.invariants.conclude()
+        cluster.conclude()
         if count := subject.spec.options.get("malformed"):
             await send_malformed(subject, cluster, count)
 
@@ -79,4 +79,4 @@ def drive(
     return {"delivered": world.delivered, "steps": world.steps, "hash": world.hash, "virtual_ns": world.time}
 
 
-ENVIRONMENT = Environment(lambda subject: CAPABILITIES | subject.changes, check, drive)
+ENVIRONMENT = Environment(lambda subject: capabilities(subject.spec) | subject.changes, check, drive)

@@ -14,9 +14,19 @@ from nodes.kernel import Core, Now
 
 
 class Invariants:
-    """The invariants of one run. Each is reported once, at the first step after which it does not hold."""
+    """The invariants of one run. Each is reported once, at the first step after which it does not hold.
 
-    def __init__(self, world: World, system: System, nodes: Mapping[str, SimNode]) -> None:
+    In a cluster of two versions, they see only the nodes for which ``is_own`` holds, as if the others were down.
+    """
+
+    def __init__(
+        self,
+        world: World,
+        system: System,
+        nodes: Mapping[str, SimNode],
+        is_own: Callable[[str], bool] | None = None,
+    ) -> None:
+        self._is_own = is_own
         self._world = world
         self._holding = list(system.invariants)
         self._stepwise = [make() for make in system.step_invariants]
@@ -30,6 +40,8 @@ class Invariants:
         """Check the invariants after a step of ``node``."""
         self._steps += 1
         cores = {name: core for name, one in self._nodes.items() if (core := one.honest_core) is not None}
+        if self._is_own is not None:
+            cores = {name: core for name, core in cores.items() if self._is_own(name)}
         for invariant in tuple(self._holding):
             why = _violation(invariant, cores)
             if why is not None:

@@ -37,6 +37,8 @@ class LogAudit:
         self._draws = draws
         self._damaged = self._ever_damaged = False
         """whether a fault has changed the files since the last recovery, and whether one ever has"""
+        self._reencoded_as: Any = None
+        """the type of records with which ``_log`` was rebuilt after damage"""
         self._log: list[bytes] = []
         """what recovery returns if only the synced writes survive"""
         self._summary: list[bytes] = []
@@ -76,11 +78,17 @@ class LogAudit:
         if existed and files.appended > appended:
             raise AssertionError("recovery needs free space, so it would fail on a full disk")
         found = [*map(_encode, recovered)]
+        # Another version of the protocol may read fields that the one which rebuilt the model has dropped.
+        self._damaged |= self._reencoded_as not in (None, self.records)
         while not self._damaged and not self._holds(found):
             if not self._unsynced:
                 raise AssertionError("the log has lost a record that was synced, or contains a gap")
             self._keep(*self._unsynced.popleft())
-        self._damaged, self._log, self._began = False, found, 0
+        if self._damaged:
+            self._log, self._reencoded_as = found, self.records
+        else:  # as they were written, which is what the disk holds
+            self._log = self._log[len(self._log) - len(found) :]
+        self._damaged, self._began = False, 0
         self._unsynced.clear()
         if name := next(
             files.volatile(MORE_AT), None
@@ -116,7 +124,10 @@ class LogAudit:
 
     def _equals(self, log: list[bytes], found: list[bytes]) -> bool:
         """Compare records. Decoding may change a record's encoding, as when an int becomes a float."""
-        return len(found) == len(log) and all(
-            mine == theirs or _encode(msgspec.msgpack.decode(mine, type=self.records)) == theirs
-            for mine, theirs in zip(log, found, strict=True)
-        )
+        try:
+            return len(found) == len(log) and all(
+                mine == theirs or _encode(msgspec.msgpack.decode(mine, type=self.records)) == theirs
+                for mine, theirs in zip(log, found, strict=True)
+            )
+        except msgspec.ValidationError:  # another version's record, which is not among those found
+            return False

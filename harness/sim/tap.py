@@ -17,7 +17,7 @@ from harness.storage import messages_file as kinds
 from harness.storage.messages_file import Activity
 from nodes import kernel, usage
 
-UNTOLD = frozenset({usage.KIND, "invariants"})
+UNTOLD = frozenset({usage.KIND, "invariants", "compatibility"})
 """kinds of trace events that are the harness's bookkeeping"""
 
 

@@ -206,6 +206,7 @@ def test_registry() -> None:
         "request",
         "restart",
         "lose-reply",
+        "upgrade",
     ]
     with pytest.raises(UnknownNameError):
         get("")

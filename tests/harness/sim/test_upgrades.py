@@ -1,0 +1,278 @@
+"""Two versions of a protocol in one simulated cluster: the fault ``upgrade`` and the checker ``compatibility``."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from checkers.faults import faults
+from checkers.result import merge
+from harness.errors import UsageError
+from harness.hunting.execute_short_runs import batch
+from harness.hunting.generate_dense_run import dense_run
+from harness.hunting.generate_long_run import drawn
+from harness.hunting.generate_short_run import short_run
+from harness.hunting.space import search_space
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.planning.upgrades import with_upgrade
+from harness.running.run import Recording
+from nemeses import upgrade
+from nemeses.fault import Fault
+from splitbrain_loader.names import ROOT
+from tests.text import mentions
+
+PROTOCOL = """
+import dataclasses, msgspec
+from splitbrain import *
+
+class Config(msgspec.Struct, forbid_unknown_fields=True):
+    period_ms: int = 50
+
+@dataclasses.dataclass
+class Lease:
+    until: int = 0
+
+class Entry(msgspec.Struct, array_like=True):
+    term: int
+    index: int
+    lease: Lease
+
+class Ping(Message, frozen=True, tag="ping"):
+    entries: dict[str, list[Entry]]
+    commit: int = 0
+
+class Saved(Record, frozen=True, tag="saved"):
+    entry: Entry
+    vote: int = 0
+
+class Core:
+    def __init__(self, name, names, config):
+        self.peers = [peer for peer in names if peer != name]
+
+    def handle(self, event, now):
+        entry = Entry(term=1, index=2, lease=Lease(until=3))
+        if isinstance(event, Request):
+            return [Reply(event.client, event.msg_id, {**event.body, "type": "echo_ok"})]
+        if isinstance(event, Receive):
+            assert type(event.message) is Ping
+        if isinstance(event, Start):
+            return [Persist(1, (Saved(entry=entry, vote=4),)), SetTimer("ping", 1, 1)]
+        if isinstance(event, Timer):
+            ping = Ping(entries={"a": [entry]}, commit=5)
+            return [*(Send(peer, ping) for peer in self.peers), SetTimer("ping", 50_000_000, 50_000_000)]
+        return []
+
+def own_class(cores):
+    return all(type(core) is Core for core in cores.values())
+
+SYSTEM = System(
+    "pings", builder("pings", Core, Config, {}), Ping, Saved, frozenset({"echo"}), invariants=(own_class,)
+)
+"""
+THERE_AND_BACK = [
+    Fault(start_ms=start, stop_ms=start + 20, family="upgrade", shape=shape, target=("n0",))
+    for start, shape in ((100, "canary"), (300, "rollback"), (500, "canary"))
+]
+BOTH = (("old", "new"), ("new", "old"))
+
+
+def pings(directory: Path, *edits: str, **fields) -> RunSpec:
+    """Return a run that upgrades ``PROTOCOL`` to a version with these replacements."""
+    changed = PROTOCOL
+    for before, after in zip(edits[::2], edits[1::2], strict=True):
+        assert before in changed
+        changed = changed.replace(before, after)
+    for name, text in (("old", PROTOCOL), ("new", changed)):
+        (directory / name).mkdir()
+        (directory / name / "pings.py").write_text(text)
+    spec = RunSpec(
+        system=str(directory / "new/pings.py"), upgrade_from=str(directory / "old"), workload="echo"
+    )
+    return replace(spec, **{"nodes": 3, "time_limit": 0.7, "quiet": 0.2, "faults": THERE_AND_BACK, **fields})
+
+
+def executed(spec: RunSpec):
+    (recording := Recording(make_plan(spec), None)).make(None)
+    return recording, {result.checker: result for result in recording.results()}
+
+
+@pytest.mark.parametrize(
+    "edits",
+    [
+        (),
+        ("    commit: int = 0", "    commit: int = 0\n    hint: int = 7"),
+        ("    vote: int = 0", "    vote: int = 0\n    hint: int = 0", "vote=4", "vote=4, hint=9"),
+        ("    lease: Lease", "    lease: Lease\n    hint: int = 7"),
+        ("    vote: int = 0", "", ", vote=4", ""),
+        ("index", "position"),
+        (
+            "commit: int = 0",
+            "applied: int = msgspec.field(default=0, name='commit')",
+            "commit=5",
+            "applied=5",
+        ),
+        ("commit: int = 0", "hint: str = ''", "commit=5", "hint='x'"),
+        ("list[Entry]", "tuple[Entry, ...]", "[entry]", "(entry,)"),
+    ],
+)
+def test_compatible_changes_pass(tmp_path, edits):
+    _, results = executed(pings(tmp_path, *edits))
+    assert merge(results.values()) == "valid"
+    assert results["invariants"].coverage["steps"]
+    coverage = results["compatibility"].coverage
+    assert coverage["changes"] == 3
+    assert coverage["records"]["saved"]
+    assert coverage["messages"]["ping"]
+
+
+@pytest.mark.parametrize(
+    ("edits", "expected"),
+    [
+        (
+            ("commit", "applied"),
+            {("dropped-field", "ping", "commit", "old"), ("dropped-field", "ping", "applied", "new")},
+        ),
+        (
+            ("until", "expiry"),
+            {
+                ("dropped-field", tag, f"{path}.lease.{name}", writer)
+                for tag, path in (("ping", "entries"), ("saved", "entry"))
+                for name, writer in (("until", "old"), ("expiry", "new"))
+            },
+        ),
+        (
+            ("    term: int\n    index: int", "    index: int\n    term: int"),
+            {
+                ("moved-field", tag, f"{path}.{name}", writer)
+                for tag, path in (("ping", "entries"), ("saved", "entry"))
+                for name in ("term", "index")
+                for writer in ("old", "new")
+            },
+        ),
+        (
+            ("    vote: int", "    hint: int = 0\n    vote: int"),
+            {("moved-field", "saved", "vote", "old"), ("moved-field", "saved", "vote", "new")},
+        ),
+        (
+            ('"ping"):', '"beat"):'),
+            {("undecodable-message", "ping", "", "old"), ("undecodable-message", "beat", "", "new")},
+        ),
+        (
+            ("commit: int = 0", "commit: int\n    hint: int", "commit=5", "commit=5, hint=1"),
+            {("undecodable-message", "ping", "hint", "old")},
+        ),
+        (('"saved"', '"kept"'), {("undecodable-record", "saved", "", "old")}),
+        (
+            ("vote: int = 0", "vote: int | str = 0", "vote=4", "vote='n0'"),
+            {("undecodable-record", "saved", "vote", "new")},
+        ),
+    ],
+)
+def test_incompatible_changes_name_the_type_the_field_and_the_direction(tmp_path, edits, expected):
+    _, results = executed(pings(tmp_path, *edits))
+    found = results["compatibility"].anomalies
+    assert {(a.type, a.data["tag"], a.data["field"], a.data["writer"]) for a in found} == expected
+    assert all((a.data["writer"], a.data["reader"]) in BOTH for a in found)
+    assert results["bite"].verdict == "valid"
+
+
+def test_a_node_keeps_its_version_and_the_record_names_both(tmp_path):
+    kill = Fault(start_ms=200, stop_ms=220, family="kill", shape="all", target="all")
+    spec = pings(tmp_path, faults=[THERE_AND_BACK[0], kill, THERE_AND_BACK[1]])
+    recording, results = executed(spec)
+    up, _, back = faults(recording.history)
+    changes = [
+        (f.evidence["nodes"]["n0"]["version_before"], f.evidence["nodes"]["n0"]["version_after"])
+        for f in (up, back)
+    ]
+    assert tuple(changes) == BOTH
+    assert results["compatibility"].coverage["changes"] == 2
+    assert mentions(
+        upgrade.FAMILY.words.phrase(["n0"], back.detail).clause,
+        "rolled back",
+        spec.upgrade_from,
+        "working tree",
+    )
+    assert executed(spec)[0].history == recording.history
+
+
+def test_a_run_in_which_no_version_changed_is_unknown(tmp_path):
+    _, results = executed(pings(tmp_path, faults=[THERE_AND_BACK[1]]))
+    assert (results["compatibility"].verdict, results["bite"].verdict) == ("unknown", "unknown")
+
+
+def test_the_old_version_runs_without_a_new_setting(tmp_path):
+    edits = ("    period_ms", "    burst: int = 1\n    period_ms")
+    _, results = executed(pings(tmp_path, *edits, options={"config": {"burst": 2, "period_ms": 9}}))
+    assert merge(results.values()) == "valid"
+
+
+def test_upgrade_from_implies_the_fault_unless_faults_are_listed(tmp_path):
+    spec = pings(tmp_path)
+    assert with_upgrade(spec) == spec
+    assert with_upgrade(replace(spec, faults=[], nemesis=["kill"])).nemesis == ["kill", "upgrade"]
+
+
+def test_unusable_upgrades_are_rejected(tmp_path):
+    with pytest.raises(UsageError, match="--upgrade-from"):
+        make_plan(RunSpec(nemesis=["upgrade"]))
+    with pytest.raises(UsageError, match="permanent"):
+        make_plan(pings(tmp_path, faults=[replace(THERE_AND_BACK[0], permanent=True)]))
+
+
+@pytest.mark.parametrize("shape", [shape.name for shape in upgrade.FAMILY.shapes])
+def test_each_planned_fault_changes_its_nodes_and_moves_no_other(tmp_path, shape):
+    spec = pings(tmp_path, faults=[], time_limit=5.0)
+    for seed, nodes in enumerate((2, 3, 5, 20) * 3):
+        plain = replace(spec, seed=seed, nodes=nodes, nemesis=["kill"], upgrade_from=None)
+        mixed = replace(plain, nemesis=[f"upgrade:{shape}", "kill"], upgrade_from=spec.upgrade_from)
+        planned = make_plan(mixed).schedule.faults
+        assert [f for f in planned if f.family != "upgrade"] == make_plan(plain).schedule.faults
+        new, free_ms = set(), 0
+        for fault in (f for f in planned if f.family == "upgrade"):
+            assert free_ms <= fault.start_ms < fault.stop_ms <= 5000
+            assert all((node in new) == (fault.shape == "rollback") for node in fault.target)
+            new, free_ms = new ^ set(fault.target), fault.stop_ms
+        assert len(new) in {"canary": range(1, nodes), "rollback": range(nodes)}.get(shape, [nodes])
+
+
+@pytest.fixture(scope="module")
+def copy(tmp_path_factory) -> str:
+    path = tmp_path_factory.mktemp("protocols")
+    for package in ("nodes", "fleet"):
+        shutil.copytree(ROOT / package, path / package, ignore=shutil.ignore_patterns("__pycache__"))
+    return str(path)
+
+
+@pytest.mark.parametrize("nemesis", [(), ("partition",), ("upgrade:rollback",)])
+def test_every_run_of_a_hunt_has_an_upgrade(copy, nemesis):
+    space = search_space(RunSpec(upgrade_from=copy), ["register"], nemesis)
+    for seed in range(5):
+        for spec in (drawn(space, seed), short_run(space, seed), dense_run(space, seed, (), {"append": 5.0})):
+            allowed = [fault for fault in make_plan(spec).schedule.faults if space.allows(fault)]
+            assert any(f.family == "upgrade" and upgrade.destination(f) == "new" for f in allowed)
+
+
+def test_byzantine_nodes_cause_no_alarm(copy):
+    spec = RunSpec(
+        system="bft",
+        upgrade_from=copy,
+        nodes=4,
+        nemesis=["byzantine", "upgrade:rolling"],
+        time_limit=2.0,
+        rate=10,
+    )
+    _, results = executed(spec)
+    assert merge(results.values()) == "valid"
+    assert results["compatibility"].coverage["messages"]
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("system", ["raft", "gossip", "bft", "fleet", "notes", "hybrid", "fleet-bft"])
+def test_a_protocol_upgrades_to_itself(copy, system):
+    made = batch(search_space(RunSpec(system=system, upgrade_from=copy)), frozenset(), range(40))
+    assert made.failed == []
