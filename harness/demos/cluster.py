@@ -37,8 +37,6 @@ PLANTED = "planted-bug"
 """the name of the group of runs that searches for the bug"""
 SEEDS_MAX = 60
 """The maximum number of seeds tried to expose the planted bug, which only shows with the right timing."""
-STRIDE = 1_000_003
-"""The step between the seeds of successive attempts. It is large so that demos with nearby seeds share no runs."""
 SEED_BOUND = 1 << 63
 TRIES_MAX = 300
 """how many runs may be tried to shrink the failing run of the broken build"""
@@ -103,8 +101,11 @@ class _Progress(PlainProgress):
     def finished(self, entry: Entry, remaining: int) -> None:
         del remaining
         self.note("", entry.folder)
-        faults = ", ".join(entry.nemesis)
-        say(f"  {run_line(entry) if surprising(entry) else f'{entry.verdict:<8}{entry.group}: {faults}'}")
+        if surprising(entry):
+            say(f"  {run_line(entry)}")
+            return
+        expected = ", as expected" if entry.caught else ""
+        say(f"  {entry.group} ({', '.join(entry.bite)}): {entry.verdict}{expected}")
 
 
 class Demo:
@@ -160,7 +161,7 @@ class Demo:
         else:
             settings |= {"nemesis": FAULTS, "nodes": 5, "rate": 200, "time_limit": 10, "interval": 1}
             signs = []
-        seeds = [(self.seed + attempt * STRIDE) % SEED_BOUND for attempt in range(SEEDS_MAX)]
+        seeds = [(self.seed + attempt) % SEED_BOUND for attempt in range(SEEDS_MAX)]
         return Group(name=PLANTED, defaults=settings, seeds=seeds, expect="invalid", signs=signs, table={})
 
     def _explain(self, folder: Path) -> None:
