@@ -34,9 +34,13 @@ def compare(
         ),
     ],
     tolerance: Annotated[
-        float,
-        typer.Option(min=0, max=1000, help="Ignore differences below this percentage.", metavar="N"),
-    ] = 5.0,
+        list[str] | None,
+        typer.Option(
+            help="Ignore smaller differences in this metric, or without NAME in all. Can be repeated. "
+            "Default: 10, and 25 for tail latency and recovery times.",
+            metavar="[NAME=]PERCENT",
+        ),
+    ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     report: Annotated[
         Path | None, typer.Option(help="Write an HTML report to this file.", metavar="FILE")
@@ -51,12 +55,14 @@ def compare(
     from harness.comparing import sentences  # noqa: PLC0415
     from harness.comparing.comparison import compare as compared  # noqa: PLC0415
     from harness.comparing.html_report import comparison_report  # noqa: PLC0415
+    from harness.comparing.metrics import OF_CAMPAIGNS, parse_tolerances  # noqa: PLC0415
     from harness.comparing.sides import side  # noqa: PLC0415
 
+    percents = parse_tolerances(tolerance or (), OF_CAMPAIGNS)
     if report is not None:
         check_output(report, "--report")
     opened = open_store(store)
-    found = compared(side(opened, first), side(opened, second), tolerance / 100)
+    found = compared(side(opened, first), side(opened, second), percents)
     if report is not None:
         comparison_report(found, report)
     if json:
@@ -69,7 +75,7 @@ def compare(
     say(f"compared: {sentences.compared(found)}")
     for answer in found.answers:
         figures = f"{sentences.figure(answer, 0)} -> {sentences.figure(answer, 1)}"
-        told = [figures, sentences.change(answer), sentences.outcome(answer, found.tolerance)]
+        told = [figures, sentences.change(answer), sentences.outcome(answer)]
         text = f"{answer.words}: {'; '.join(filter(None, told))}"
         say(f"  {answer.outcome:<8}{text}", COLOURS[answer.outcome])
     return found.code

@@ -8,21 +8,20 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from statistics import NormalDist, median
 from typing import Literal, NamedTuple
 
 import msgspec
 import numpy as np
 
-from harness.comparing.sides import Measured, Side, kinds
+from harness.comparing.metrics import METRICS, OF_CAMPAIGNS, Metric
+from harness.comparing.sides import DELIVERED, Measured, Side, kinds
 from harness.comparing.significance import Sample, adjusted
 from harness.errors import INVALID, OK, UNKNOWN, UsageError
 
 SURE = 0.01
 """The significance level: the probability of a false alarm on any metric when two builds are equal."""
-TOLERANCE = 0.05
-"""figures that differ by less than this share count as equal"""
 END = 1.96
 """a 95 % interval reaches this many standard deviations to either side of the estimate"""
 POWER = 0.84
@@ -30,37 +29,10 @@ POWER = 0.84
 RUNS_MAX = 100_000
 DOZEN = 12
 """the number of pairs that is enough to show a clear difference; with fewer there may not even be a 95 % interval"""
+LARGE = 1.0
+"""an estimated increase that does not pass while it is undecided, however wide its interval is"""
 
 Outcome = Literal["worse", "better", "same", "unsure"]
-
-
-class Question(msgspec.Struct, frozen=True):
-    """A metric to compare; higher is worse. Values below ``least`` are negligible and are clamped to it.
-
-    ``unit`` is ``s`` for durations, ``share`` for fractions, or ``runs`` for counts, to which each run contributes
-    0 or 1.
-    """
-
-    name: str
-    words: str
-    unit: Literal["runs", "s", "share"]
-    source: str
-    """the verdict that is counted, or the name of a run's figure"""
-    least: float = 0.0
-
-    def value(self, run: Measured) -> float | None:
-        return run.entry.verdict == self.source if self.unit == "runs" else run.figures.get(self.source)
-
-
-QUESTIONS = (
-    Question("invalid", "runs that failed", "runs", "invalid"),
-    Question("unknown", "runs without a verdict", "runs", "unknown"),
-    Question("latency_p50", "median latency", "s", "p50", 1e-5),
-    Question("latency_p99", "99th percentile latency", "s", "p99", 1e-5),
-    Question("unanswered", "requests without a response", "share", "unanswered", 0.001),
-    Question("recovery", "longest recovery after a fault", "s", "recovery", 0.05),
-    Question("gap", "longest time without a response", "s", "gap", 0.05),
-)
 
 
 class Answer(msgspec.Struct, kw_only=True):
@@ -85,13 +57,17 @@ class Answer(msgspec.Struct, kw_only=True):
     more: int | None = None
     where: str = ""
     """if the outcome is worse and there are several kinds of runs: the kind in which the figure got worse most"""
+    tolerance: float = 0.0
+    suspicious: bool = False
+    """whether the outcome is unsure although the metric looks much worse, which makes the verdict unknown"""
 
 
 class Comparison(msgspec.Struct, kw_only=True):
     """The result of comparing two sets of runs.
 
     ``pairs`` counts runs paired by seed, ``others`` the unpaired runs compared on each side, and ``left_out`` the
-    runs whose configuration exists on one side only.
+    runs whose configuration exists on one side only. ``tolerance`` is that of the median latency; each answer has its
+    own.
     """
 
     verdict: Literal["worse", "not worse", "unknown"]
@@ -117,15 +93,21 @@ class _Block(NamedTuple):
     is_pair: bool
 
 
-def compare(first: Side, second: Side, tolerance: float = TOLERANCE) -> Comparison:
-    """Compare two sets of runs. Raises UsageError if they have no configuration in common."""
+def compare(first: Side, second: Side, tolerance: float | Mapping[str, float] | None = None) -> Comparison:
+    """Compare two sets of runs. Raises UsageError if they have no configuration in common.
+
+    ``tolerance`` is a share for all metrics, or has percentages for some of them (``parse_tolerances``).
+    """
+    percents = (
+        dict.fromkeys(METRICS, 100 * tolerance) if isinstance(tolerance, int | float) else tolerance or {}
+    )
     matched = _match(first, second)
     if not matched:
         raise UsageError(
             f"{second.name} has no run configuration in common with {first.name}. Compare campaigns with the "
             "same workloads and faults, or select runs with CAMPAIGN:FIELD=VALUE."
         )
-    answers = [_measure(question, matched, tolerance) for question in QUESTIONS]
+    answers = [_measure(METRICS[name], matched, METRICS[name].allowed(percents)) for name in OF_CAMPAIGNS]
     found = [(answer, sample) for answer, sample in answers if sample is not None]
     results = [answer for answer, _ in found]
     # Split the significance level: half for the failure count, which matters most, half for all other metrics.
@@ -134,19 +116,21 @@ def compare(first: Side, second: Side, tolerance: float = TOLERANCE) -> Comparis
             answer.chance = min(1.0, 2 * chance)
     sure = [SURE / 2, *[SURE / 2 / len(results[1:])] * len(results[1:])]
     for (answer, sample), least in zip(found, sure, strict=True):
-        _judge(answer, sample, tolerance, least)
+        _judge(answer, sample, least)
+        answer.suspicious = _is_suspicious(answer, sample)
     too_few = all(sample.min_p_value() > least for (_, sample), least in zip(found, sure, strict=True))
     worse = any(answer.outcome == "worse" for answer in results)
+    is_open = too_few or any(answer.suspicious for answer in results)
     others = [side for block in matched if not block.is_pair for _, side in block.members]
     return Comparison(
-        verdict="worse" if worse else "unknown" if too_few else "not worse",
+        verdict="worse" if worse else "unknown" if is_open else "not worse",
         first=first.label(second),
         second=second.label(first),
         folders=(str(first.folder), str(second.folder)),
         pairs=sum(block.is_pair for block in matched),
         others=(others.count(0), others.count(1)),
         left_out=len(first.runs) + len(second.runs) - sum(len(block.members) for block in matched),
-        tolerance=tolerance,
+        tolerance=METRICS["latency_p50"].allowed(percents),
         answers=results,
     )
 
@@ -176,47 +160,68 @@ def _match(first: Side, second: Side) -> list[_Block]:
     return matched
 
 
-def _measure(question: Question, matched: Sequence[_Block], tolerance: float) -> tuple[Answer, Sample | None]:
+def _source(metric: Metric, matched: Sequence[_Block]) -> str:
+    """Return the name of a metric's figure. Real clusters and older releases count only delivered messages."""
+    counted = {side for block in matched for run, side in block.members if metric.name in run.figures}
+    return DELIVERED if metric.name == "messages" and len(counted) < 2 else metric.name
+
+
+def _measure(metric: Metric, matched: Sequence[_Block], tolerance: float) -> tuple[Answer, Sample | None]:
     """Compare one metric. The returned sample is None if there are no comparable runs with this metric."""
+    source = _source(metric, matched)
     rows = [
         (float(value), side, block)
         for block, (_, members, _) in enumerate(matched)
         for run, side in members
-        if (value := question.value(run)) is not None
+        if (value := run.figures.get(source)) is not None
     ]
     sides = defaultdict(set)
     for _, side, block in rows:
         sides[block].add(side)
     rows = [row for row in rows if len(sides[row[2]]) == 2]
     ours, theirs = ([value for value, side, _ in rows if side == n] for n in (0, 1))
-    typical = sum if question.unit == "runs" else median
+    typical = sum if metric.unit == "runs" else median
     answer = Answer(
-        name=question.name,
-        words=question.words,
-        unit=question.unit,
+        name=metric.name,
+        words=metric.words,
+        unit=metric.unit,
         first=typical(ours) if ours else 0.0,
         second=typical(theirs) if theirs else 0.0,
         runs=(len(ours), len(theirs)),
+        tolerance=tolerance,
     )
     if not rows:
         return answer, None
     values = np.array([value for value, _, _ in rows])
-    ranked = question.unit != "runs"
+    ranked = metric.unit != "runs"
     _, blocks = np.unique([block for _, _, block in rows], return_inverse=True)
     sample = Sample(
-        np.log(np.maximum(values, question.least)) if ranked else values,
+        np.log(np.maximum(values, metric.least)) if ranked else values,
         np.array([side == 1 for _, side, _ in rows]),
         blocks,
         ranked,
     )
     if ranked:
-        ends = [sample.shift_at(z_score) for z_score in (0.0, END, -END)]
-        answer.change, answer.low, answer.high = (
-            math.expm1(end) if math.isfinite(end) else None for end in ends
-        )
-        answer.where = _worst(question, matched)
+        estimate(answer, sample)
+        answer.where = _worst(metric, source, matched)
     answer.chance = _chance(sample, tolerance)
     return answer, sample
+
+
+def estimate(answer: Answer, sample: Sample) -> None:
+    """Set the relative change and its interval from a sample of logarithms."""
+    ends = [sample.shift_at(z_score) for z_score in (0.0, END, -END)]
+    answer.change, answer.low, answer.high = (math.expm1(end) if math.isfinite(end) else None for end in ends)
+
+
+def _is_suspicious(answer: Answer, sample: Sample) -> bool:
+    """Return whether an undecided metric has its whole interval beyond the tolerance, or has at least doubled."""
+    if answer.outcome != "unsure":
+        return False
+    if not sample.ranked:
+        return sample.z_score() > END
+    is_large = answer.change is not None and answer.change > max(LARGE, answer.tolerance)
+    return is_large or (answer.low is not None and answer.low > answer.tolerance)
 
 
 def _limit(sample: Sample, tolerance: float) -> float:
@@ -233,9 +238,9 @@ def _chance(sample: Sample, tolerance: float) -> float:
     return mirrored.chance(limit) if mirrored.z_score(limit) > 0 else 1.0
 
 
-def _judge(answer: Answer, sample: Sample, tolerance: float, sure: float) -> None:
+def _judge(answer: Answer, sample: Sample, sure: float) -> None:
     """Set ``answer.outcome`` to "worse", "better" or "same"; if inconclusive, estimate the ``more`` runs needed."""
-    limit, z_score = _limit(sample, tolerance), sample.z_score()
+    limit, z_score = _limit(sample, answer.tolerance), sample.z_score()
     deviations = NormalDist().inv_cdf(1 - sure)
     if answer.chance <= SURE:
         answer.outcome = "worse" if z_score > 0 else "better"
@@ -260,13 +265,13 @@ def _judge(answer: Answer, sample: Sample, tolerance: float, sure: float) -> Non
     answer.more = math.ceil(max(more, 1)) if more < RUNS_MAX else None
 
 
-def _worst(question: Question, matched: Sequence[_Block]) -> str:
+def _worst(metric: Metric, source: str, matched: Sequence[_Block]) -> str:
     """Return the configuration in which the metric regressed most, or "" if there is only one."""
     figures: dict[tuple[str, ...], tuple[list[float], list[float]]] = defaultdict(lambda: ([], []))
     for kind, members, _ in matched:
         for run, side in members:
-            if (value := question.value(run)) is not None:
-                figures[kind][side].append(max(value, question.least))
+            if (value := run.figures.get(source)) is not None:
+                figures[kind][side].append(max(value, metric.least))
     ratios = {kind: median(b) / median(a) for kind, (a, b) in figures.items() if a and b}
     if len(ratios) < 2:
         return ""

@@ -25,7 +25,6 @@ def comparison_page(found: Comparison, links: tuple[str, str] | None = None) -> 
     """Return the HTML that compares two campaigns. ``links`` optionally gives the URLs of their own reports."""
     ends = [abs(math.log1p(end)) for a in found.answers for end in (a.low, a.high) if end is not None]
     edge = next((edge for edge in AXIS_LIMITS if math.log(edge) > max(ends, default=0.0)), AXIS_LIMITS[-1])
-    calm = [_axis_percent(sign * math.log1p(found.tolerance), edge) for sign in (-1, 1)]
     return assets.render(
         "comparison.html.j2",
         (),
@@ -35,13 +34,14 @@ def comparison_page(found: Comparison, links: tuple[str, str] | None = None) -> 
         headline=sentences.headline(found),
         compared=sentences.compared(found),
         edge=edge,
-        calm=(calm[0], round(calm[1] - calm[0], 2)),
-        rows=[_row(answer, found.tolerance, edge) for answer in found.answers],
+        rows=[_row(answer, edge) for answer in found.answers],
     )
 
 
-def _row(answer: Answer, tolerance: float, edge: float) -> dict[str, Any]:
+def _row(answer: Answer, edge: float) -> dict[str, Any]:
+    left, right = (_axis_percent(sign * math.log1p(answer.tolerance), edge) for sign in (-1, 1))
     return {
+        "calm": (left, round(right - left, 2)),
         "words": answer.words,
         "first": sentences.figure(answer, 0),
         "second": sentences.figure(answer, 1),
@@ -49,7 +49,7 @@ def _row(answer: Answer, tolerance: float, edge: float) -> dict[str, Any]:
         "bar": _bar(answer, edge),
         "tag": TAGS[answer.outcome],
         "outcome": answer.outcome,
-        "rest": sentences.outcome(answer, tolerance),
+        "rest": sentences.outcome(answer),
     }
 
 

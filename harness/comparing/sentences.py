@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from harness.campaigns.failure_rate import said
 from harness.comparing.comparison import Answer, Comparison
+from harness.comparing.metrics import METRICS
 from nemeses.phrases import count, listing
 
 
@@ -13,7 +14,9 @@ def headline(found: Comparison) -> str:
     if worse:
         return f"{found.second} is worse than {found.first}: {listing([_worse(answer) for answer in worse])}."
     if found.verdict == "unknown":
-        return f"Too few runs to tell whether {found.second} is worse than {found.first}."
+        looks = [_worse(answer) for answer in found.answers if answer.suspicious]
+        rest = f". It looks worse in {listing(looks)}" if looks else ""
+        return f"Too few runs to tell whether {found.second} is worse than {found.first}{rest}."
     better = [answer.words for answer in found.answers if answer.outcome == "better"]
     more = f"; metrics that improved: {listing(better)}" if better else ""
     perhaps = [_worse(answer) for answer in found.answers if _suspicious(answer)]
@@ -60,9 +63,7 @@ def figure(answer: Answer, side: int) -> str:
     value = (answer.first, answer.second)[side]
     if answer.unit == "runs":
         return f"{value:.0f} of {answer.runs[side]}"
-    if answer.unit == "share":
-        return f"{100 * value:.2g} %"
-    return f"{1000 * value:.3g} ms" if value < 1 else f"{value:.3g} s"
+    return METRICS[answer.name].shown(value)
 
 
 def change(answer: Answer) -> str:
@@ -73,8 +74,8 @@ def change(answer: Answer) -> str:
         return "the same in all runs"
     ends = (answer.low, answer.high)
     if answer.change > 1:
-        low, high = ("?" if end is None else f"{1 + end:.2g}" for end in ends)
-        return f"{1 + answer.change:.2g} times as high ({low} to {high})"
+        low, high = ("?" if end is None else _times(end) for end in ends)
+        return f"{_times(answer.change)} times as high ({low} to {high})"
     low, high = ("?" if end is None else f"{round(100 * end):+d}" for end in ends)
     if abs(answer.change) < 0.005:
         return f"about the same ({low} to {high} %)"
@@ -83,7 +84,11 @@ def change(answer: Answer) -> str:
     )
 
 
-def outcome(answer: Answer, tolerance: float) -> str:
+def _times(change: float) -> str:
+    return f"{float(f'{1 + change:.2g}'):,g}"
+
+
+def outcome(answer: Answer) -> str:
     """Describe the significance of the difference in one metric, or how many more runs are needed."""
     if answer.outcome in {"worse", "better"}:
         where = f"worst in {answer.where}; " if answer.where and answer.outcome == "worse" else ""
@@ -91,7 +96,7 @@ def outcome(answer: Answer, tolerance: float) -> str:
     if answer.outcome == "same" and answer.unit == "runs":
         return f"no difference{''.join(said(round(answer.second), answer.runs[1]).partition(': ')[1:])}"
     if answer.outcome == "same":
-        return f"no difference beyond {100 * tolerance:g} %"
+        return f"no difference beyond {100 * answer.tolerance:g} %"
     if answer.more is None:
         return (
             "the difference is so close to the tolerance that more runs are unlikely to give a clear result"

@@ -12,13 +12,17 @@ import msgspec
 
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.runner import read_journal, read_state
+from harness.comparing.metrics import COSTS
 from harness.errors import UsageError, nearest
+from harness.planning.spec import SECOND
 from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, Store
 from harness.user_input import load_yaml
 
 _CHOICE = re.compile(r"(?P<campaign>.+?):(?P<field>[A-Za-z_][\w.-]*)=(?P<value>.*)", re.DOTALL)
 
 PPM = 1_000_000
+DELIVERED = "delivered"
+"""the figure of delivered messages per operation, which includes requests and replies"""
 
 
 class Measured(msgspec.Struct, frozen=True):
@@ -57,8 +61,21 @@ class _Checked(msgspec.Struct):
     coverage: msgspec.Raw = msgspec.Raw(b"{}")
 
 
+class _World(msgspec.Struct):
+    delivered: int | None = None
+    costs: dict[str, int] = {}
+    idle: dict[str, int] = {}
+
+
+class _Summary(msgspec.Struct):
+    world: _World = msgspec.field(default_factory=_World)
+    failover_s: float | None = None
+    quorum_recovery_s: float | None = None
+
+
 class _Results(msgspec.Struct):
     results: list[_Checked] = []
+    summary: _Summary = msgspec.field(default_factory=_Summary)
 
 
 class _Stats(msgspec.Struct):
@@ -138,21 +155,37 @@ def _text(value: Any) -> str:
 
 def _figures(folder: Path, entry: Entry) -> dict[str, float]:
     """Load the metrics of one run. Times are in seconds."""
-    found: dict[str, float | None] = {"recovery": entry.max_recovery_s}
+    found: dict[str, float | None] = {
+        "invalid": entry.verdict == "invalid",
+        "unknown": entry.verdict == "unknown",
+        "recovery": entry.max_recovery_s,
+        "convergence": entry.max_convergence_s,
+    }
     with suppress(OSError, msgspec.MsgspecError):
-        results = _RESULTS.decode((folder / entry.folder / "results.json").read_bytes()).results
-        coverage = {result.checker: result.coverage for result in results}
+        stored = _RESULTS.decode((folder / entry.folder / "results.json").read_bytes())
+        found |= {"failover": stored.summary.failover_s, "quorum_recovery": stored.summary.quorum_recovery_s}
+        found |= _costs(stored.summary.world, entry.ok)
+        coverage = {result.checker: result.coverage for result in stored.results}
         if "stats" in coverage:
             stats = msgspec.json.decode(coverage["stats"], type=_Stats)
             for name in ("p50", "p99"):
                 if name in stats.latency_ms:
-                    found[name] = stats.latency_ms[name] / 1000
+                    found[f"latency_{name}"] = stats.latency_ms[name] / 1000
             if stats.ok_ppm is not None:
                 found["unanswered"] = 1 - stats.ok_ppm / PPM
         if "availability" in coverage:
             gap_ms = msgspec.json.decode(coverage["availability"], type=_Availability).longest_gap_ms
             found["gap"] = None if gap_ms is None else gap_ms / 1000
     return {name: value for name, value in found.items() if value is not None}
+
+
+def _costs(world: _World, ok: int) -> dict[str, float]:
+    """Return a run's traffic and syncs, per successful operation and per second of its quiet period."""
+    totals = {DELIVERED: world.delivered, **{name: world.costs.get(name) for name in COSTS}}
+    found = {name: total / ok for name, total in totals.items() if total is not None and ok}
+    if idle_s := world.idle.get("ns", 0) / SECOND:
+        found |= {f"idle_{name}": world.idle[name] / idle_s for name in COSTS if name in world.idle}
+    return found
 
 
 def kinds(sides: tuple[Side, Side]) -> tuple[list[tuple[str, ...]], list[tuple[str, ...]]]:

@@ -97,6 +97,16 @@ class Sample(msgspec.Struct, frozen=True):
             permutations += BATCH
         return (reached + 1) / (permutations + 1)
 
+    def paired_chance(self, shift: float = 0.0) -> float:
+        """Return ``chance`` for values that are all in consecutive pairs. It is exact, however small it is."""
+        scores = self.scores(shift)
+        gains = np.rint(2 * (scores[self.second] - scores[~self.second])).astype(int)  # ranks may be halves
+        chances = np.ones(1)
+        """for each sum of the gains that are given a positive sign, its probability"""
+        for gain in np.sort(np.abs(gains)).tolist():
+            chances = (np.append(chances, np.zeros(gain)) + np.append(np.zeros(gain), chances)) / 2
+        return float(chances[gains[gains > 0].sum() :].sum())
+
     def min_p_value(self) -> float:
         """Return the smallest possible p-value: that of all the second group's values exceeding the first's."""
         size, second = np.bincount(self.block), np.bincount(self.block, self.second)

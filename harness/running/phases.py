@@ -151,7 +151,8 @@ async def take(
     await cluster.tend()
     if isinstance(rest, TimeLimit) and not (gone or spec.operations or spec.drivers):
         await retry_writes(planned, cluster, ledger, interpreter, Until(guard.over, rest.gen))
-    await cluster.sleep_until(cluster.now() + int((settle_s if early else quiet_s)(planned) * SECOND))
+    rest_until = getattr(cluster, "rest_until", cluster.sleep_until)  # the simulator measures idle traffic
+    await rest_until(cluster.now() + int((settle_s if early else quiet_s)(planned) * SECOND))
     if spec.short_ns:
         await await_backlog(cast("Simulated", cluster), spec.short_ns)
     await _await_detection(planned, cluster, away(recorded_faults(ledger.faults)))

@@ -40,6 +40,7 @@ from harness.running.checking import Monitors, judge, own_histories
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch, online_checkers
+from harness.running.outages import outages_s
 from harness.running.request_needs import RequestNeeds
 from harness.running.resource_use import Meter, mark_of
 from harness.running.self_checks.audit import Tally, raise_on, uncovered, unseen
@@ -71,6 +72,7 @@ class Outcome(msgspec.Struct):
       fault type, the changes during such a fault or within a second after it.
     - ``convergence``: quantiles of the replication lag, in total (``lag_ms``) and in its longest fault-free stretch
       (``lag_without_faults_ms``).
+    - ``failover_s``, ``quorum_recovery_s``: the longest outages (harness/running/outages.py), if there were any.
     - ``stopped``: with ``stop_on_violation``, the ``op`` and ``checker`` that ended the main phase, or null.
     - ``skipped``: the checkers that did not run, because the system's promises leave them out.
     - ``draws``: the number of draws from each random stream.
@@ -249,6 +251,7 @@ class Recording:
             "leaders": self._elections.count(),
             "leader_changes": self._elections.changes(),
             "deposed_by": self._elections.deposed_by(ops),
+            **outages_s(self._planned, ops),
             **({"convergence": lags} if lags else {}),
             **({"late_s": round(late, 3)} if late > LATE_S else {}),
             **({"starved": starved} if (starved := self._meter and self._meter.starvation()) else {}),

@@ -16,6 +16,7 @@ from harness.planning.subject import MEMBERSHIP, fair_damage
 from harness.running.caller import expel, farewell
 from harness.running.membership_changes import Roster
 from harness.runtime import Believe, Mailbox
+from harness.sim.costs import Costs
 from harness.sim.event_loop import Observer, World
 from harness.sim.frame_balance import balance, leaked
 from harness.sim.invariants import Invariants
@@ -130,6 +131,10 @@ class SimCluster:
         disk = option(spec, "disk")
         config = spec.options.get("config", {})
         self._nodes: dict[str, SimNode] = {}
+        self._earlier_bytes = self._earlier_syncs = 0
+        """the costs of incarnations that have been replaced, as a node counts these from its start"""
+        self.idle = Costs()
+        """the costs of the quiet period"""
         self._pace = Pace(limit(spec), self.world.trace)
         self._traps = Traps(self.world, self)
         served = tuple(node for group in system.groups if group.serves for node in group.nodes)
@@ -213,6 +218,22 @@ class SimCluster:
         self.invariants.conclude()
         if self._mixed is not None:
             self._mixed.conclude()
+
+    def costs(self) -> Costs:
+        """Return the costs of the run so far."""
+        nodes = self._nodes.values()
+        return Costs(
+            self.now(),
+            sum(node.sent for node in nodes),
+            self._earlier_bytes + sum(node.sent_bytes for node in nodes),
+            self._earlier_syncs + sum(node.state().syncs for node in nodes),
+        )
+
+    async def rest_until(self, time_ns: int) -> None:
+        """Sleep while no client is active, and record the costs of that time in ``idle``."""
+        before = self.costs()
+        await self.sleep_until(time_ns)
+        self.idle = self.costs().since(before)
 
     def audit(self) -> None:
         """Raise HarnessError if the simulated network's frame counters do not add up."""
@@ -406,6 +427,9 @@ class SimCluster:
         if not self._nodes[node].up and self._roster.may_start(node):
             if self._mixed is not None:
                 self._mixed.prepare(node)
+            self._earlier_bytes += self._nodes[node].sent_bytes
+            self._earlier_syncs += self._nodes[node].state().syncs
+            self._nodes[node].sent_bytes = 0
             self._nodes[node].start()
             self._prompts.restarted(node)
 

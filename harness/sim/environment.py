@@ -76,7 +76,14 @@ def drive(
         cluster.drive(whole())
     cluster.audit()
     world = cluster.world
-    return {"delivered": world.delivered, "steps": world.steps, "hash": world.hash, "virtual_ns": world.time}
+    return {
+        "delivered": world.delivered,
+        "steps": world.steps,
+        "hash": world.hash,
+        "virtual_ns": world.time,
+        "costs": cluster.costs()._asdict(),
+        "idle": cluster.idle._asdict(),
+    }
 
 
 ENVIRONMENT = Environment(lambda subject: capabilities(subject.spec) | subject.changes, check, drive)

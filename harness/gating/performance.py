@@ -1,0 +1,315 @@
+"""The gate's question "Did it get slower?": runs both versions in pairs until each metric is decided."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from statistics import median
+from typing import NamedTuple
+
+from msgspec.inspect import Field, StructType, Type, type_info
+from msgspec.structs import astuple, replace
+
+from harness.campaigns.jobs import Batch, Failure, results
+from harness.campaigns.limits import Limits, SpentError, within
+from harness.campaigns.worker_pool import LocalPool
+from harness.comparing import sentences, sequential
+from harness.comparing.comparison import Answer as Result
+from harness.comparing.metrics import METRICS, OF_THE_GATE
+from harness.comparing.metrics import parse_tolerances as parse_tolerances  # noqa: PLC0414  for the command
+from harness.comparing.sequential import LOOKS
+from harness.errors import UsageError, one_line
+from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.scenarios import REPAIR_MESSAGES, Key, Measurements, measure
+from harness.gating.setups import Setup, setups
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
+from nemeses.phrases import count, listing
+
+IDENTICAL = 2
+"""After this many pairs in which every step had the same time, equal values need no test."""
+SERIES_MAX = 8
+"""the most series that one scenario measures, including its stalls"""
+FIELD_BYTES = 20
+"""If messages have gained a field, each may grow by this much on top of the default tolerance."""
+COUNTED_BY = {"bytes": "messages", "idle_bytes": "idle_messages", "repair_bytes": REPAIR_MESSAGES}
+FLOORS = {"latency_p50": 0.001, "latency_p99": 0.001, "unanswered": 0.05}
+"""Smaller values count as these: a latency is then that of the clients' links, and a share a few operations."""
+STALLS: Key = ("stalls", "")
+HEADINGS = ["Metric", "Measured", "Base", "Change", "Difference", "Tolerance", "Pairs", "Outcome"]
+
+Pair = tuple[Measurements, Measurements]
+Series = dict[Key, list[sequential.Pair]]
+
+
+class _Rule(NamedTuple):
+    """How series are judged: the user's percentages, the room for new fields, and the level of each test."""
+
+    tolerances: Mapping[str, float]
+    field_bytes: int
+    sure: float
+
+    def tolerance(self, key: Key, series: Series) -> float:
+        name, when = key
+        tolerance = METRICS[name].allowed(self.tolerances)
+        if name not in COUNTED_BY or name in self.tolerances:
+            return tolerance
+        size, messages = (median(old for old, _ in series[one, when]) for one in (name, COUNTED_BY[name]))
+        return tolerance + round(self.field_bytes * messages / size, 2) if size else tolerance
+
+
+@dataclass
+class _Trial:
+    """The pairs of runs of one setup, and the latest result for each of its series of values."""
+
+    setup: Setup
+    pairs: dict[int, Pair] = field(default_factory=dict)
+    begun: int = 0
+    wanted: int = IDENTICAL
+    """the number of pairs at the next look; 0 if no more are needed"""
+    results: dict[Key, Result] = field(default_factory=dict)
+    error: str = ""
+
+    def is_open(self, key: Key) -> bool:
+        return key not in self.results or self.results[key].outcome == "unsure"
+
+    @property
+    def urgency(self) -> tuple[int, int]:
+        """Lower comes first: a first interval for everything, then what looks worst, then the fewest pairs."""
+        if self.wanted <= LOOKS[0]:
+            return 0, self.wanted
+        is_worse = any(r.outcome == "unsure" and (r.low or 0) > r.tolerance for r in self.results.values())
+        return (1, 0) if is_worse and self.wanted <= sequential.PATIENCE else (2, self.wanted)
+
+    def look(self, rule: _Rule, *, last: bool = False) -> None:
+        """Test the open series, and decide how many pairs are wanted next."""
+        pairs = [self.pairs[number] for number in sorted(self.pairs)]
+        last = last or len(pairs) >= LOOKS[-1]
+        is_identical = len(pairs) >= IDENTICAL and all(old.digest == new.digest for old, new in pairs)
+        series = _series(pairs)
+        compared = [key for key in series if key[0] in METRICS]
+        for key in filter(self.is_open, compared):
+            metric, values = METRICS[key[0]], series[key]
+            metric = replace(metric, least=FLOORS.get(metric.name, metric.least))
+            result = sequential.look(metric, values, rule.tolerance(key, series), rule.sure, last=last)
+            is_same = is_identical and all(old == new for old, new in values)
+            self.results[key] = sequential.unchanged(result) if is_same else result
+        is_over = last or not any(map(self.is_open, compared)) or self.results[STALLS].outcome == "worse"
+        self.wanted = 0 if is_over else next(size for size in LOOKS if size > len(pairs))
+
+    def stall(self, side: int) -> str:
+        """Return why the first run of a version that stalled did so."""
+        return next((pair[side].stall for _, pair in sorted(self.pairs.items()) if pair[side].stall), "")
+
+
+def answer(inquiry: Inquiry, tolerances: Mapping[str, float]) -> Answer:
+    """Compare the working tree with the base. ``tolerances`` has the percentages that the user has set."""
+    trials = [_Trial(setup) for setup in setups(inquiry.spec, inquiry.base)]
+    if not trials:
+        why = "no workload runs on both versions"
+        return Answer(summary="Performance was not measured.", undecided=why)
+    has_new_field = _fields(inquiry.spec) > _fields(replace(inquiry.spec, version=inquiry.base))
+    rule = _Rule(tolerances, FIELD_BYTES * has_new_field, sequential.level(SERIES_MAX * len(trials)))
+    running: dict[str, tuple[_Trial, int]] = {}
+
+    def next_pair() -> Batch | None:
+        waiting = [trial for trial in trials if trial.begun < trial.wanted]
+        if not waiting or inquiry.left_s() <= 0:
+            return None
+        trial = min(waiting, key=lambda trial: trial.urgency)
+        name = f"{trial.setup}, pair {trial.begun}"
+        running[name] = trial, trial.begun
+        trial.begun += 1
+        spec = replace(trial.setup.spec, seed=Streams(inquiry.seed).stream(name).bits() >> 1)
+        return Batch(name, partial(_pair, spec, trial.setup.scenario, inquiry.base, inquiry.left_s()), spec)
+
+    inquiry.note(f"measuring both versions in {count(len(trials), 'setup')}")
+    with LocalPool(inquiry.jobs) as pool:
+        for batch, pair in results(pool, next_pair):
+            trial, number = running.pop(batch.name)
+            if isinstance(pair, Failure):
+                trial.error, trial.wanted = pair.message, 0
+            elif pair is not None:
+                trial.pairs[number] = pair
+                if len(trial.pairs) == trial.wanted:
+                    trial.look(rule)
+    for trial in trials:
+        if trial.pairs and (trial.wanted or trial.error):
+            trial.look(rule, last=True)
+    return Answer(
+        summary=_summary(trials),
+        findings=[*_slowdowns(trials), *_unmeasured(trials)],
+        undecided=_undecided(trials),
+        table=[HEADINGS, *_rows(trials)],
+    )
+
+
+def _pair(spec: RunSpec, scenario: str, base: str, left_s: float) -> Pair | Failure | None:
+    """In a worker, run a scenario on the base and on the working tree. Return None if time runs out."""
+    end = time.monotonic() + left_s
+    try:
+        with within(Limits(real_s=math.ceil(max(left_s, 1)))):
+            return measure(replace(spec, version=base), scenario), measure(spec, scenario)
+    except SpentError as e:
+        return None if time.monotonic() >= end else Failure(str(e), "")
+    except UsageError as e:
+        return Failure(str(e), "")
+    except Exception as e:  # noqa: BLE001  such as an error in a function of the protocol's description
+        return Failure(one_line(f"{type(e).__name__}: {e}"), "")
+
+
+def _series(pairs: list[Pair]) -> Series:
+    """Return the values that both runs of a pair have, by metric and circumstances."""
+    series: Series = {STALLS: [(bool(old.stall), bool(new.stall)) for old, new in pairs]}
+    for old, new in pairs:
+        for key, value in old.values.items():
+            if key in new.values:
+                series.setdefault(key, []).append((value, new.values[key]))
+    return series
+
+
+def _fields(spec: RunSpec) -> int:
+    """Return the number of fields in a protocol's messages, and in the structs inside them."""
+    pending: list[object] = [type_info(under_test(spec).messages)]
+    structs: set[type] = set()
+    fields = 0
+    for part in pending:  # grows while it is read
+        if isinstance(part, StructType):
+            pending += () if part.cls in structs else part.fields
+            structs.add(part.cls)
+        elif isinstance(part, Field):
+            fields += 1
+            pending.append(part.type)
+        elif isinstance(part, Type):
+            pending += astuple(part)
+        elif isinstance(part, tuple):
+            pending += part
+    return fields
+
+
+@dataclass(frozen=True)
+class _Row:
+    trial: _Trial
+    when: str
+    result: Result
+
+    @property
+    def where(self) -> str:
+        setup = self.trial.setup
+        when = f"in the scenario {setup.scenario!r}" if self.result.unit == "runs" else self.when
+        return f"{when} on {setup.cluster}".strip()
+
+    @property
+    def excess(self) -> float:
+        result = self.result
+        if result.unit == "runs":
+            return 1 + (result.second - result.first) / result.runs[0]
+        return (1 + (result.change or 0.0)) / (1 + result.tolerance)
+
+    @property
+    def badness(self) -> tuple[bool, bool, float]:
+        return self.result.outcome == "worse", self.result.outcome == "unsure", self.excess
+
+    def __str__(self) -> str:
+        result = self.result
+        values = f"{sentences.figure(result, 1)}, and was {sentences.figure(result, 0)}"
+        return ": ".join(filter(None, [f"{result.words} {self.where} is {values}", sentences.change(result)]))
+
+
+def _by_metric(trials: list[_Trial]) -> dict[str, list[_Row]]:
+    """Return the results of each metric that was measured, the worst first."""
+    found: dict[str, list[_Row]] = {name: [] for name in OF_THE_GATE}
+    for trial in trials:
+        for (name, when), result in trial.results.items():
+            found[name].append(_Row(trial, when, result))
+    return {
+        name: sorted(rows, key=lambda row: row.badness, reverse=True) for name, rows in found.items() if rows
+    }
+
+
+def _slowdowns(trials: list[_Trial]) -> Iterator[Finding]:
+    for name, (worst, *others) in _by_metric(trials).items():
+        result = worst.result
+        if result.outcome != "worse":
+            continue
+        details = [str(row) for row in others if row.result.outcome == "worse"]
+        if result.unit == "runs":
+            text = (
+                f"The protocol stalled {worst.where} in {sentences.figure(result, 1)} runs, and the base in "
+                f"{result.first:.0f}: {worst.trial.stall(1)}."
+            )
+            yield Finding(text=text, key=name, details=details)
+        else:
+            text = f"The metric {worst}. The tolerance is {100 * result.tolerance:.3g} %."
+            yield Finding(
+                text=text, key=name, percent=round(100 * (result.change or 0.0), 1), details=details
+            )
+
+
+def _unmeasured(trials: list[_Trial]) -> Iterator[Finding]:
+    """Warn of the scenarios that the base does not get through."""
+    stalled = [trial for trial in trials if trial.pairs and all(old.stall for old, _ in trial.pairs.values())]
+    if stalled:
+        yield Finding(
+            text=f"Nothing could be compared in {count(len(stalled), 'setup')}, because the base stalls there.",
+            level="warning",
+            details=[f"{trial.setup}: {trial.stall(0)}" for trial in stalled],
+        )
+
+
+def _undecided(trials: list[_Trial]) -> str:
+    """Say what is still open, unless it looks no worse than a slowdown of the same metric that was found."""
+    if failed := next((trial for trial in trials if trial.error), None):
+        return f"{failed.setup} was not measured: {failed.error}"
+    if missing := [str(trial.setup) for trial in trials if not trial.pairs]:
+        return f"time ran out before these were measured: {listing(missing, 3)}; allow more minutes"
+    metrics = _by_metric(trials)
+    if metrics.keys() == {STALLS[0]}:
+        return f"no scenario ran to its end on both versions: {trials[0].stall(1) or trials[0].stall(0)}"
+    rows = []
+    for worst, *others in metrics.values():
+        rivals = [row for row in others if worst.result.outcome == "worse" and row.excess > worst.excess]
+        rows += [row for row in (worst, *rivals) if row.result.outcome == "unsure"][:1]
+    if not rows:
+        return ""
+    row = max(rows, key=lambda row: row.badness)
+    more = f", and so are {count(len(rows) - 1, 'other metric')}" if rows[1:] else ""
+    pairs = count(row.result.runs[0], "pair")
+    return (
+        f"{row}. That is undecided after {pairs} of runs{more}; allow more minutes, or change the tolerance"
+    )
+
+
+def _rows(trials: list[_Trial]) -> Iterator[list[str]]:
+    """Yield the worst result of each metric."""
+    for name, (row, *_) in _by_metric(trials).items():
+        result = row.result
+        if result.unit != "runs" or result.second:
+            values = (sentences.figure(result, side) for side in (0, 1))
+            tolerance = f"{100 * result.tolerance:.3g} %"
+            outcome = {"same": "not worse", "unsure": "undecided"}.get(result.outcome, result.outcome)
+            yield [
+                name,
+                row.where,
+                *values,
+                sentences.change(result),
+                tolerance,
+                str(result.runs[0]),
+                outcome,
+            ]
+
+
+def _summary(trials: list[_Trial]) -> str:
+    pairs = [pair for trial in trials for pair in trial.pairs.values()]
+    measured = _by_metric(trials)
+    sizes = listing([str(size) for size in sorted({trial.setup.spec.nodes for trial in trials})])
+    absent = [name for name in OF_THE_GATE if name not in measured]
+    return (
+        f"Compared {count(len(measured), 'metric')} in {count(len(pairs), 'pair')} of simulated runs on {sizes} nodes"
+        + ("; both versions measured the same" if pairs and all(old == new for old, new in pairs) else "")
+        + (f"; not measured for this protocol: {', '.join(absent)}." if pairs and absent else ".")
+    )
