@@ -1,0 +1,56 @@
+"""Finds classes and their fields in the source code."""
+
+from __future__ import annotations
+
+import ast
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from harness.gating.answers import Place
+
+
+def place_of(owner: type, attribute: str = "") -> Place | None:
+    """Return the lines that declare a class's attribute, which it may inherit, or else the line of the class."""
+    definitions = [found for base in owner.__mro__ if (found := _definition(base))]
+    for file, definition in definitions:
+        for statement in definition.body:
+            if isinstance(statement, ast.AnnAssign) and getattr(statement.target, "id", None) == attribute:
+                return Place(file, statement.lineno, statement.end_lineno or statement.lineno)
+    own = _definition(owner)
+    return Place(own[0], own[1].lineno, own[1].lineno) if own else None
+
+
+def is_instantiated(owner: type) -> bool:
+    """Return whether a module that has imported or defined the class calls it; True if its source is unknown."""
+    if _definition(owner) is None:
+        return True
+    home = sys.modules[owner.__module__]
+    for name, module in list(sys.modules.items()):
+        values = getattr(module, "__dict__", {})
+        names = {alias for alias, value in values.items() if value is owner}
+        if names or any(value is home for value in values.values()):
+            calls = (node.func for node in _nodes(name) if isinstance(node, ast.Call))
+            called = {getattr(call, "id", None) or getattr(call, "attr", None) for call in calls}
+            if called & {owner.__name__, *names}:
+                return True
+    return False
+
+
+def _definition(owner: type) -> tuple[str, ast.ClassDef] | None:
+    for node in _nodes(owner.__module__):
+        if isinstance(node, ast.ClassDef) and node.name == owner.__name__:
+            return _file(owner.__module__), node
+    return None
+
+
+def _file(module: str) -> str:
+    return getattr(sys.modules.get(module), "__file__", None) or ""
+
+
+def _nodes(module: str) -> Iterator[ast.AST]:
+    """Yield the syntax nodes of a loaded module; none if it has no readable source."""
+    try:
+        return ast.walk(ast.parse(Path(_file(module)).read_bytes()))
+    except (OSError, SyntaxError, ValueError):
+        return iter(())
