@@ -12,7 +12,7 @@ from typing import NamedTuple
 from checkers import registry as checkers
 from checkers.declarations import AnomalyType, Description
 from checkers.txn.isolation import VARIANTS
-from harness.planning.spec import ENVIRONMENTS
+from harness.planning.spec import ENVIRONMENTS, VERSIONED_ENVIRONMENTS
 from nemeses import registry as nemeses
 from nemeses import restart, targets
 from nemeses.family import Family, Parameter, Shape, single
@@ -71,7 +71,7 @@ def _parameters(shapes: Sequence[Shape]) -> list[tuple[str, ...]]:
 def environments(family: Family) -> list[str]:
     """List the environments that can inject a fault type into some system."""
     if nemeses.VERSIONED.get(family.name) is family:
-        return ["sim"]
+        return list(VERSIONED_ENVIRONMENTS)
     if family.visits:
         return ["process", "docker"]
     if nemeses.THIRD_PARTY.get(family.name) is family:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from harness.planning.subject import Subject
+from harness.planning.system_registry import upgraded_from
 
 SIGNING_KEYS = "signing-keys"
 """the name of the key directory in a node's directory"""
@@ -12,10 +13,11 @@ SIGNING_KEYS = "signing-keys"
 
 def generate(subject: Subject, run: Path) -> dict[str, Path]:
     """Write new keys into the run's directory, and return each node's; none if the system does not sign."""
-    if subject.system is None or subject.system.make_keys is None:
+    system = upgraded_from(subject.spec) or subject.system  # keys outlast an upgrade
+    if system is None or system.make_keys is None:
         return {}
     directories = {name: run / "nodes" / name / SIGNING_KEYS for name in subject.spec.node_names()}
-    subject.system.make_keys(directories, subject.spec.options.get("config", {}))
+    system.make_keys(directories, subject.spec.options.get("config", {}))
     return directories
 
 

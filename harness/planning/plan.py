@@ -17,7 +17,7 @@ from harness.planning.long_fault import long_fault
 from harness.planning.options import check_options
 from harness.planning.promises import check_workload
 from harness.planning.random_streams import Streams
-from harness.planning.spec import INTERVAL_S, VERSION_FIELDS, RunSpec
+from harness.planning.spec import INTERVAL_S, VERSION_FIELDS, VERSIONED_ENVIRONMENTS, RunSpec
 from harness.planning.subject import MEMBERSHIP, Subject
 from harness.planning.system_registry import under_test, upgraded_from, with_groups
 from harness.planning.system_under_test import SystemUnderTest
@@ -245,9 +245,9 @@ def _check_versions(planned: Plan) -> None:
             continue
         if planned.system is None:
             raise UsageError(f"{field}: {spec.bin or spec.system} is not a protocol written in Python")
-        if not spec.simulated:
+        if spec.env not in VERSIONED_ENVIRONMENTS:
             raise UsageError(
-                f"{field}: environment {spec.env!r} cannot run another version; set `env` to `sim`"
+                f"{field}: environment {spec.env!r} cannot run another version; set `env` to `sim` or `process`"
             )
     if (old := upgraded_from(spec)) is not None:
         old_settings(spec, old)

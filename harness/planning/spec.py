@@ -31,6 +31,8 @@ SECOND = 1_000_000_000
 MS = 1_000_000
 VERSION_FIELDS = ("version", "upgrade_from")
 """the fields of ``RunSpec`` that name a version of the protocol"""
+VERSIONED_ENVIRONMENTS = ("sim", "process")
+"""the environments that can run another version"""
 
 
 class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):

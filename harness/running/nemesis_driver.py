@@ -19,7 +19,7 @@ from harness.running.point_sweep import Sweep, Sweeping
 from harness.running.point_tally import PointTally
 from harness.running.self_checks.ledger import Ledger
 from harness.runtime import Mailbox, Runtime
-from nemeses import crash_points
+from nemeses import crash_points, upgrade
 from nemeses.family import LIFE, NEW_LEADER, Family
 from nemeses.fault import Fault, Trigger
 from nemeses.kill import NEVER_STARTS
@@ -141,7 +141,9 @@ class NemesisDriver:
             await self._watch.sleep_until(self._runtime, self._origin_ns + fault.start_ms * MS)
             if before is not None and not len(before):
                 await self._runtime.receive(before, None)
-            late = before is not None and self._runtime.now() >= self._origin_ns + fault.stop_ms * MS
+            # The steps of an upgrade build on one another, so none is skipped because nodes start slowly.
+            may_skip = before is not None and self._families[fault.family] is not upgrade.FAMILY
+            late = may_skip and self._runtime.now() >= self._origin_ns + fault.stop_ms * MS
             fired = self._watch.over() or (
                 not late and (fault.trigger is None or await self._triggered(fault))
             )

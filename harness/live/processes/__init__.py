@@ -5,4 +5,5 @@
 | `environment` | the environment `process` |
 | `process` | a member that speaks over stdio |
 | `tcp` | a member that has TCP links to the others |
+| `versions` | nodes that run another version, and upgrades between two |
 """

@@ -16,11 +16,13 @@ from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.members.member import Member, OnExit, OnLine
 from harness.live.processes.process import StdioMember, find_binary
 from harness.live.processes.tcp import TcpMember
+from harness.live.processes.versions import MixedCluster, builds_of, check_versions
 from harness.live.reaper import Reaper
 from harness.live.settings import latency
 from harness.planning.environment import Environment
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
+from nemeses import upgrade
 
 ANY = frozenset({"partition", "link", "kill", "pause", "resource", "byzantine"})
 """faults that any process can have"""
@@ -33,7 +35,8 @@ TCP_NODES_MAX = 50
 
 def faults(subject: Subject) -> frozenset[str]:
     if subject.spec.bin is None:
-        return ANY | OWN | subject.changes
+        upgrades = () if subject.spec.upgrade_from is None else (upgrade.NAME,)
+        return ANY.union(OWN, subject.changes, upgrades)
     return ANY | {"clock"} if _fakes_clocks(subject.spec) else ANY
 
 
@@ -47,6 +50,7 @@ def check(subject: Subject) -> None:
     """Raise UsageError if the binary cannot be run, or the requested faults or transport are unsupported."""
     spec = subject.spec
     latency(spec)
+    check_versions(spec)
     if spec.bin is not None:
         find_binary(spec.bin)
         for fault in spec.disturbances():
@@ -75,21 +79,24 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     if spec.bin is not None:
         find_binary(spec.bin)
     fake_clock = spec.bin is not None and _fakes_clocks(spec)
+    builds = builds_of(spec, folder)
     reaper = Reaper()
     proxies = LinkProxies(spec.node_names(), streams) if spec.transport == "tcp" else None
     secret = f"{streams.stream('secret').bits():016x}"
 
     def member(name: str, place: Path, on_line: OnLine, on_exit: OnExit) -> Member:
         seed = streams.stream("time-outs", name).bits() >> 2
+        build = builds[upgrade.NEW]
         if proxies is not None:
-            return TcpMember(name, place, spec, seed, reaper, proxies, secret, on_line, on_exit)
-        return StdioMember(name, place, spec, seed, reaper, on_line, on_exit, fake_clock=fake_clock)
+            return TcpMember(name, place, build, seed, reaper, proxies, secret, on_line, on_exit)
+        return StdioMember(name, place, build, seed, reaper, on_line, on_exit, fake_clock=fake_clock)
 
     try:
         if proxies is not None:
             signing_keys.generate(subject, folder)
             await proxies.open()
-        yield LiveCluster(subject, folder, faults(subject), member, hear, proxies)
+        make = LiveCluster if spec.upgrade_from is None else partial(MixedCluster, builds)
+        yield make(subject, folder, faults(subject), member, hear, proxies)
     finally:
         if proxies is not None:
             proxies.close()

@@ -13,7 +13,7 @@ import sys
 import threading
 from contextlib import suppress
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, NamedTuple
 
 import msgspec
 
@@ -36,6 +36,13 @@ PYTHONPATH = os.pathsep.join((PACKAGES, *os.environ.get("PYTHONPATH", "").split(
 )
 """The value of the variable PYTHONPATH for nodes. With it they can import the same systems as this process."""
 _libc = ctypes.CDLL(None, use_errno=True)
+
+
+class Build(NamedTuple):
+    """What a node runs: the system and settings in ``spec``, imported from ``python_path`` if it is built in."""
+
+    spec: RunSpec
+    python_path: str = PYTHONPATH
 
 
 def die_with_harness() -> None:
@@ -232,7 +239,7 @@ class StdioMember(ProcessMember):
         self,
         name: str,
         folder: Path,
-        spec: RunSpec,
+        build: Build,
         seed: int,
         reaper: Reaper,
         on_line: OnLine,
@@ -241,19 +248,19 @@ class StdioMember(ProcessMember):
         fake_clock: bool = False,
     ) -> None:
         super().__init__(name, folder, reaper, on_line, on_exit)
-        self._spec = spec
+        self.build = build
         self._seed = seed
-        self._own = spec.bin is None
+        self._own = build.spec.bin is None
         self.fake_clock = FakeClock(folder) if fake_clock else None
 
     def command(self, incarnation: int) -> list[str]:
-        spec = self._spec
+        spec = self.build.spec
         if spec.bin is not None:
             return [find_binary(spec.bin), *spec.args]
         return own_command(spec, self.folder, self._seed, incarnation)
 
     def environment(self) -> dict[str, str]:
-        own = {"PYTHONPATH": PYTHONPATH} if self._own else {}
+        own = {"PYTHONPATH": self.build.python_path} if self._own else {}
         if self.fake_clock is not None:
             own |= self.fake_clock.environment()
         return {**super().environment(), **own}

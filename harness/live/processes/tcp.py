@@ -14,10 +14,9 @@ import msgspec
 from harness.live.links.tcp_proxies import HOST, LinkProxies
 from harness.live.members.connection import Connection
 from harness.live.members.member import OnExit, OnLine, last_line
-from harness.live.processes.process import PYTHONPATH, ProcessMember, own_command
+from harness.live.processes.process import Build, ProcessMember, own_command
 from harness.live.reaper import Reaper
 from harness.live.signing_keys import SIGNING_KEYS
-from harness.planning.spec import RunSpec
 
 POLL_S = 0.005
 LISTEN_S = 20.0
@@ -41,7 +40,7 @@ class TcpMember(ProcessMember):
         self,
         name: str,
         folder: Path,
-        spec: RunSpec,
+        build: Build,
         seed: int,
         reaper: Reaper,
         proxies: LinkProxies,
@@ -50,7 +49,7 @@ class TcpMember(ProcessMember):
         on_exit: OnExit,
     ) -> None:
         super().__init__(name, folder, reaper, on_line, on_exit)
-        self._spec = spec
+        self.build = build
         self._seed = seed
         self._proxies = proxies
         self._secret = secret
@@ -63,7 +62,7 @@ class TcpMember(ProcessMember):
         book = {self.name: (HOST, 0), **self._proxies.address_book(self.name)}
         keys = self.folder / SIGNING_KEYS
         return [
-            *own_command(self._spec, self.folder, self._seed, incarnation),
+            *own_command(self.build.spec, self.folder, self._seed, incarnation),
             *("--tcp", "--node", self.name, "--peers", peers(book)),
             *("--client-port", "0", "--metrics-port", "0", "--ports-file", str(self._ports_file)),
             *(("--signing-keys", str(keys)) if keys.exists() else ()),
@@ -71,7 +70,7 @@ class TcpMember(ProcessMember):
         ]
 
     def environment(self) -> dict[str, str]:
-        return {**super().environment(), "PYTHONPATH": PYTHONPATH, "SPLITBRAIN_KEY": self._secret}
+        return {**super().environment(), "PYTHONPATH": self.build.python_path, "SPLITBRAIN_KEY": self._secret}
 
     def start(
         self, command: list[str], environment: dict[str, str], stderr: BinaryIO
