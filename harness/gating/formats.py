@@ -85,7 +85,7 @@ class _Comparison:
         """the pairs of classes that are being compared, at which a recursive type ends"""
 
     def unions(self, kind: str, old: Any, new: Any) -> None:
-        was, now = _by_tag(old), _by_tag(new)
+        was, now = by_tag(old), by_tag(new)
         added = {tag: struct for tag, struct in now.items() if tag not in was}
         for tag, struct in was.items():
             site = _Site(kind, (tag,))
@@ -278,7 +278,8 @@ def _members(kind: types.Type) -> tuple[types.Type, ...]:
     return (kind,)
 
 
-def _by_tag(union: Any) -> dict[str, types.StructType]:
+def by_tag(union: Any) -> dict[str, types.StructType]:
+    """Return the structs in a union of messages or records."""
     structs = (member for member in _members(types.type_info(union)) if isinstance(member, types.StructType))
     return {struct.cls.__name__ if struct.tag is None else str(struct.tag): struct for struct in structs}
 

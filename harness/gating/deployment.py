@@ -1,0 +1,217 @@
+"""Answers the gate's question "Can it be deployed?" (docs/gate.md).
+
+It compares the two versions' formats, simulates upgrades and rollbacks, and upgrades a built-in protocol as real
+processes. Each break is one finding, however many of the three show it.
+"""
+
+from __future__ import annotations
+
+import shutil
+from concurrent.futures import wait
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from checkers.replicas.compatibility import MESSAGE, RECORD
+from harness.campaigns.campaign import Planned
+from harness.campaigns.jobs import DiedError, Failure, Job, attempt
+from harness.campaigns.worker_pool import LocalPool
+from harness.diagnosis.console import run_headline
+from harness.errors import UsageError, one_line
+from harness.gating import real_upgrades
+from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.definitions import place_of
+from harness.gating.formats import Difference, by_tag, differences
+from harness.gating.real_upgrades import BEHAVIOR, Attempt
+from harness.gating.simulated_upgrades import Origin, Simulation, Trial, simulate, upgrade_space
+from harness.hunting.space import SearchSpace
+from harness.live.processes.versions import is_built_in
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import described
+from nemeses.phrases import count
+from nodes.description import System
+from splitbrain_io.platforms import is_linux
+
+MIXED = "mixed-versions"
+"""the key of a failure that needs both versions, although each can decode what the other writes"""
+REAL_S = 15.0
+"""with less time than this, real nodes run only if they must"""
+HEADLINE_MAX = 3
+TEXTS: dict[Origin, str] = {
+    "base": "The base fails when its nodes are restarted, even without an upgrade, so this does not stop the change",
+    "new": "The new version fails when its nodes are restarted, even without the base in the cluster",
+    "mixed": "An upgrade or a rollback fails, although each version passes alone",
+}
+
+
+def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
+    """Check whether a cluster can move from the base to the new version and back. Raises UsageError.
+
+    With ``host_changed``, the change edits code that a simulation shares between versions or does not run.
+    """
+    new, old = described(inquiry.spec), described(replace(inquiry.spec, version=inquiry.base))
+    assert new is not None
+    assert old is not None
+    try:
+        breaks = _Breaks(inquiry, new, differences(old, new))
+    except (TypeError, NameError) as e:
+        why = one_line(f"the types of the messages or records cannot be decoded: {e}")
+        return Answer(summary="No upgrade was checked.", undecided=why)
+    space = upgrade_space(inquiry)
+    can_be_real = is_built_in(inquiry.spec) and is_linux()
+    is_real = can_be_real and not breaks.any and (host_changed or inquiry.left_s() >= REAL_S)
+    simulation, real = _runs(inquiry, space, breaks, is_real=is_real, is_essential=host_changed)
+    findings, undecided = breaks.findings(), ""
+    if real is not None:
+        findings += _real_findings(*real, host_changed=host_changed)
+    is_upgraded = real is not None and (real[0] is not None or not real[1].doubt)
+    if host_changed and breaks.any:
+        text = "The change to the log or the transport was not checked, because real nodes would fail at the break."
+        findings.append(Finding(text=text, level="warning"))
+    elif host_changed and not is_upgraded:
+        why = real[1].doubt if real else "they run only for built-in protocols, and on Linux"
+        undecided = f"only real nodes can check this change, and their upgrade gave no result: {why}"
+    elif real is not None and real[0] is None and real[1].symptoms:
+        findings.append(Finding(text=f"With real nodes, {real[1].doubt}.", level="warning"))
+    if not simulation.checked and not breaks.any:
+        undecided = f"none of {count(simulation.runs, 'simulated run')} had an upgrade that could be checked"
+    summary = _summary(new, simulation, is_upgraded if can_be_real else None)
+    return Answer(summary=summary, findings=findings, undecided=undecided)
+
+
+def _runs(
+    inquiry: Inquiry, space: SearchSpace, breaks: _Breaks, *, is_real: bool, is_essential: bool
+) -> tuple[Simulation, tuple[Origin | None, Attempt] | None]:
+    """Simulate upgrades and add what they show to ``breaks``. Meanwhile real nodes run, which mostly wait."""
+    job = real_upgrades.first_run(inquiry, space) if is_real else None
+    result = None
+    with LocalPool(1) as pool:
+        running = pool.begin(job) if job else None
+        simulation = simulate(inquiry, space, has_break=breaks.any)
+        breaks.add(simulation)
+        if (
+            job
+            and running
+            and not breaks.any
+            and wait([running], None if is_essential else inquiry.left_s()).done
+        ):
+            try:
+                result = pool.ended(job, running)
+            except DiedError as e:
+                result = Failure(str(e), "")
+    if job and result is None:
+        shutil.rmtree(job.folder, ignore_errors=True)
+    if job is None or result is None:
+        return simulation, None
+    return simulation, real_upgrades.outcome(inquiry, space, job, result, may_repeat=is_essential)
+
+
+class _Breaks:
+    """The findings of the static comparison and of the simulated runs."""
+
+    def __init__(self, inquiry: Inquiry, new: System, static: list[Difference]) -> None:
+        self._inquiry, self._new, self._differences = inquiry, new, static
+        self._findings = {one.key: _finding(one) for one in static}
+        self._others: list[Finding] = []
+        self._directories: dict[bytes, Path] = {}
+
+    @property
+    def any(self) -> bool:
+        return any(found.level == "failure" for found in self.findings())
+
+    def findings(self) -> list[Finding]:
+        return sorted([*self._findings.values(), *self._others], key=lambda found: found.level != "failure")
+
+    def add(self, simulation: Simulation) -> None:
+        for subject, (anomaly, spec) in simulation.mismatches.items():
+            found = self._findings[self._cause(*subject).key]
+            if not found.run:
+                found.level, found.run = "failure", str(self._with_files(spec))
+                found.details.append(f"In a simulated upgrade {anomaly.explanation}")
+        for origin, trial in simulation.failures.items():
+            self._add_failure(origin, trial)
+
+    def _cause(self, kind: str, tag: str, field: str) -> Difference:
+        """Return the difference that explains a mismatch in a run. One that the types do not show is added."""
+        carrier, name = f"{kind}:{tag}", field.rpartition(".")[2]
+        if candidates := [one for one in self._differences if carrier in one.carriers]:
+            return max(candidates, key=lambda one: (one.key.endswith(f".{name}"), one.level == "failure"))
+        struct = by_tag(self._new.messages if kind == MESSAGE else self._new.records).get(tag)
+        text = f"One version cannot read the other's {kind} `{tag}`, although their types agree."
+        place = place_of(struct.cls, field.partition(".")[0]) if struct else None
+        found = Difference("_".join(carrier.split()), text, "failure", place, [carrier])
+        self._differences.append(found)
+        self._findings[found.key] = _finding(found)
+        return found
+
+    def _add_failure(self, origin: Origin, trial: Trial) -> None:
+        directory = self._with_files(trial.spec)
+        details = [trial.error] if trial.error else _headline(directory)
+        # A break that no run has reported directly, such as a changed default, shows only in its consequences.
+        unseen = (one for one in self._findings.values() if one.level == "failure" and not one.run)
+        if origin == "mixed" and (cause := next(unseen, None)):
+            cause.run = str(directory)
+            cause.details += [f"A simulated upgrade fails with {trial.signs[0]}.", *details]
+        else:
+            self._others.append(_failure(origin, trial.signs[0], MIXED, details, directory))
+
+    def _with_files(self, spec: RunSpec) -> Path:
+        """Repeat a simulated run with its files and its report."""
+        key = msgspec.msgpack.encode(spec)
+        if key not in self._directories:
+            name = f"simulated-{len(self._directories) + 1}"
+            directory = self._directories[key] = self._inquiry.directory / name
+            attempt(Job(Planned(0, 0, "", "valid", spec), str(directory), name, "all"))
+        return self._directories[key]
+
+
+def _finding(difference: Difference) -> Finding:
+    others = difference.carriers[1:]
+    return Finding(
+        text=difference.text,
+        level=difference.level,
+        key=difference.key,
+        details=[f"It also affects {', '.join(others)}."] if others else [],
+        places=[difference.place] if difference.place else [],
+    )
+
+
+def _failure(origin: Origin, what: str, key: str, details: list[str], directory: Path) -> Finding:
+    """Describe a failed run. Only an incompatibility can be accepted."""
+    return Finding(
+        text=f"{TEXTS[origin]}: {what.removesuffix('.')}.",
+        level="warning" if origin == "base" else "failure",
+        key=key if origin == "mixed" else "",
+        details=details,
+        run=str(directory),
+    )
+
+
+def _real_findings(origin: Origin | None, run: Attempt, *, host_changed: bool) -> list[Finding]:
+    if origin is None:
+        return []
+    details = ["The nodes ran as real processes.", *_headline(run.directory)]
+    # With an unchanged host, the break is the protocol's, and another seed's simulation may be the one to find it.
+    keys = {kind: f"host:{kind}" if host_changed and kind != BEHAVIOR else MIXED for kind in run.symptoms}
+    symptoms = {key: run.symptoms[kind] for kind, key in keys.items()}
+    return [_failure(origin, symptom, key, details, run.directory) for key, symptom in symptoms.items()]
+
+
+def _headline(directory: Path) -> list[str]:
+    with suppress(UsageError, OSError, msgspec.MsgspecError):
+        return run_headline(directory)[:HEADLINE_MAX]
+    return []
+
+
+def _summary(new: System, simulation: Simulation, is_upgraded: bool | None) -> str:
+    """Say what was checked. ``is_upgraded`` tells whether real nodes were; None if the protocol has none."""
+    unions = {MESSAGE: new.messages, RECORD: new.records}
+    kinds = [f"{kind}:{tag}" for kind, union in unions.items() for tag in by_tag(union)]
+    crossed = sum(kind in simulation.crossed for kind in kinds)
+    real = {True: "; real nodes were upgraded too", False: "; real nodes were not checked", None: ""}
+    return (
+        f"Compared {count(len(kinds), 'type')} of messages and records, of which {crossed} crossed versions in "
+        f"{count(simulation.runs, 'simulated upgrade')} under faults{real[is_upgraded]}."
+    )

@@ -1,0 +1,208 @@
+"""Upgrades a built-in protocol as real processes, each with the log and transport code of its own version.
+
+Such a run is not deterministic, and a busy machine can make it fail. So only symptoms that do not depend on timing
+count against a change. A run with other trouble is repeated at a slower pace.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import chain
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from checkers.faults import faults
+from checkers.history import read
+from harness.campaigns.campaign import Planned
+from harness.campaigns.jobs import Failure, Job, results
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.side_by_side import is_timing
+from harness.campaigns.worker_pool import LocalPool
+from harness.errors import one_line
+from harness.gating.answers import Inquiry
+from harness.gating.simulated_upgrades import Origin, on_base, on_new
+from harness.hunting.generate_short_run import NODES_MAX, NODES_MIN
+from harness.hunting.space import SearchSpace
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
+from harness.planning.system_under_test import SystemUnderTest
+from nemeses import upgrade
+from nemeses.fault import Fault
+from workloads import registry as workloads
+
+LINKS, DATA, BEHAVIOR = "links", "data", "behavior"
+"""the kinds of symptoms: a node rejects a peer, a node stops by itself, or a checker finds an anomaly"""
+REJECTIONS = frozenset({"handshake_refused", "peer_refused", "link_refused", "frame_forged"})
+"""the events in a node's log that say that it did not understand a peer"""
+TRANSIENT = re.compile(r"timed out|closed the connection|\[Errno|did not respond")
+"""the reasons that a killed peer or a slow machine explains"""
+ATTEMPTS = 3
+STEP_MS, SLOWNESS_MAX = 1000, 4
+"""how long nodes run between two steps. On a machine that is n times slower, they get n times as long to start"""
+WORKLOADS = ("set", "or-set", "notes")
+"""the preferred workloads, whose final reads show any write that was lost"""
+RATE, INIT_TIMEOUT_S = 30.0, 30.0
+RUN_S = 90.0
+"""how long a run may take, even after the answer is due"""
+
+
+@dataclass
+class Attempt:
+    """What one run has shown."""
+
+    directory: Path
+    symptoms: dict[str, str] = field(default_factory=dict)
+    """a description of the first symptom of each kind"""
+    doubt: str = ""
+    """why a run without symptoms is no evidence of compatibility; empty if it is"""
+
+
+def first_run(inquiry: Inquiry, space: SearchSpace) -> Job:
+    return _job(inquiry, "processes-1", _spec(space, inquiry.seed, _slowness()))
+
+
+def outcome(
+    inquiry: Inquiry, space: SearchSpace, job: Job, result: Entry | Failure, *, may_repeat: bool
+) -> tuple[Origin | None, Attempt]:
+    """Follow up on the first run. Return the origin of any failure, and the run that shows the outcome."""
+    attempt = _attempt(job, result)
+    for number in range(2, ATTEMPTS + 1):
+        if attempt.symptoms or not (attempt.doubt and may_repeat):
+            break
+        inquiry.note(f"repeating the upgrade of real nodes: {attempt.doubt}")
+        job = _job(inquiry, f"processes-{number}", _spec(space, inquiry.seed + number, number * _slowness()))
+        [attempt] = _attempts([job])
+    if not attempt.symptoms:
+        return None, attempt
+    inquiry.note("the upgrade of real nodes failed; running each version alone")
+    controls = {"base": on_base(job.spec), "new": on_new(job.spec), "again": job.spec}
+    if attempt.symptoms.keys() != {BEHAVIOR}:  # a node's own complaint needs no confirmation
+        del controls["again"]
+    base, new, *again = _attempts([_job(inquiry, f"processes-{name}", s) for name, s in controls.items()])
+    if base.symptoms.keys() >= attempt.symptoms.keys():
+        return "base", base
+    if new.symptoms.keys() - base.symptoms.keys():
+        return "new", new
+    if again and not again[0].symptoms:
+        attempt.doubt = f"a failure did not recur: {attempt.symptoms[BEHAVIOR]} ({attempt.directory})"
+        return None, attempt
+    return "mixed", attempt
+
+
+def _slowness() -> float:
+    """Measure how many times longer than on an idle machine a computation takes at present."""
+    began, until = time.monotonic(), time.thread_time() + (spin_s := 0.05)
+    while time.thread_time() < until:
+        pass
+    return min(SLOWNESS_MAX, (time.monotonic() - began) / spin_s)
+
+
+def _spec(space: SearchSpace, seed: int, slowness: float) -> RunSpec:
+    """Return a run that upgrades all nodes at once, rolls all back, and then upgrades half of them.
+
+    No node can repair another's data in the first two steps, and the last leaves links between the versions.
+    """
+    base, system = space.base, under_test(space.base)
+    sizes = range(max(NODES_MIN, system.nodes_min), NODES_MAX)
+    spec = replace(base, nodes=next(filter(system.may_fail, sizes), sizes[0]))
+    half = spec.node_names()[: spec.nodes // 2]
+    gap_ms = round(STEP_MS * (1 + slowness))
+    steps = ((upgrade.ALL, "all"), (upgrade.ROLLBACK, "all"), (upgrade.CANARY, half))
+    starts = (gap_ms * 3 // 4 + number * gap_ms for number in range(len(steps)))
+    schedule = [
+        Fault(start_ms=start, stop_ms=start + 1, family=upgrade.NAME, shape=shape, target=target)
+        for start, (shape, target) in zip(starts, steps, strict=True)
+    ]
+    config = {**system.defaults.get("config", {}), **_frequent_snapshots(system, seed)}
+    options = {**base.options, "config": config | base.options.get("config", {})}
+    preferred = (system.defaults.get("workload"), *WORKLOADS)
+    return replace(
+        spec,
+        env="process",
+        transport="tcp",
+        seed=seed,
+        workload=next((name for name in preferred if name in space.workloads), space.workloads[0]),
+        faults=schedule,
+        time_limit=(schedule[-1].stop_ms + gap_ms) / 1000,
+        quiet=1.0,
+        rate=RATE,
+        recovery_s=None,
+        options={**options, "init_timeout_s": INIT_TIMEOUT_S},
+    )
+
+
+def _frequent_snapshots(system: SystemUnderTest, seed: int) -> dict[str, Any]:
+    """Return those of a short run's settings that make snapshots frequent. Its timeouts are too tight for real."""
+    entries, draws = system.snapshot_entries, Streams(seed).stream("snapshots")
+    if entries is None:
+        return {}
+    drawn = (system.small(draws, system.tuned(draws, 1, 1)) for _ in range(20))
+    settings = [{name: value} for config in drawn for name, value in config.items()]
+    frequent = [setting for setting in settings if entries(setting) < entries({})]
+    # The largest of the small limits leaves records after the latest snapshot.
+    return max(frequent, key=entries, default={})
+
+
+def _job(inquiry: Inquiry, name: str, spec: RunSpec) -> Job:
+    return Job(Planned(0, 0, "", "valid", spec), str(inquiry.directory / name), name, "all", within_s=RUN_S)
+
+
+def _attempts(jobs: Sequence[Job]) -> list[Attempt]:
+    waiting = iter(jobs)
+    with LocalPool(len(jobs)) as pool:
+        ended = {job.name: result for job, result in results(pool, lambda: next(waiting, None))}
+    return [_attempt(job, ended[job.name]) for job in jobs]
+
+
+def _attempt(job: Job, result: Entry | Failure) -> Attempt:
+    """Read what a run has shown. One that was cut off has still left its logs and its trace."""
+    directory = Path(job.folder)
+    found = Attempt(directory)
+    for kind, complaint in chain(_rejections(directory), _exits(directory)):
+        if not TRANSIENT.search(complaint):
+            found.symptoms.setdefault(kind, one_line(complaint))
+    if isinstance(result, Failure):
+        found.doubt = result.message
+    elif result.verdict != "valid":
+        found.doubt = result.brief
+        is_wrong = result.verdict == "invalid" and not all(is_timing(sign, ()) for sign in result.anomalies)
+        if is_wrong and not found.symptoms:
+            found.symptoms[BEHAVIOR] = result.brief
+    elif not _wrote_in_every_stage(directory, job.spec):
+        found.doubt = "no write succeeded between two steps of the upgrade"
+    return found
+
+
+def _rejections(directory: Path) -> Iterator[tuple[str, str]]:
+    for log in sorted(directory.glob("nodes/*/stderr.log")):
+        for line in _json_lines(log):
+            if line.get("event") in REJECTIONS:
+                yield LINKS, f"{log.parent.name} logged {line['event']}: {line.get('reason', 'no reason')}"
+
+
+def _exits(directory: Path) -> Iterator[tuple[str, str]]:
+    for event in _json_lines(directory / "trace.jsonl"):
+        if event.get("kind") == "panic":
+            yield DATA, f"{event['node']} stopped by itself: {event['data'].get('why')}"
+
+
+def _json_lines(path: Path) -> Iterator[dict[str, Any]]:
+    for line in path.read_bytes().splitlines() if path.is_file() else ():
+        with suppress(msgspec.MsgspecError, UnicodeDecodeError):
+            yield msgspec.json.decode(line, type=dict[str, Any])
+
+
+def _wrote_in_every_stage(directory: Path, spec: RunSpec) -> bool:
+    """Return whether a write succeeded before, between and after the steps of the upgrade."""
+    history, reads = list(read(directory / "history.jsonl")), workloads.get(spec.workload).reads
+    steps = [fault.start.time for fault in faults(history) if fault.start]
+    writes = (op for op in history if op.type == "ok" and op.f not in reads)
+    return len({sum(step <= op.time for step in steps) for op in writes}) > len(spec.faults)

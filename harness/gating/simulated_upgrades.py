@@ -1,0 +1,225 @@
+"""Simulates upgrades and rollbacks under other faults, and finds out which version a failure belongs to.
+
+The runs are a hunt's short runs, whose limits are so small that snapshots and changes of members cross versions.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import closing
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import chain, islice
+from typing import Literal
+
+import msgspec
+from msgspec.structs import replace
+
+from checkers.replicas.compatibility import MESSAGE, RECORD, Compatibility
+from checkers.result import Anomaly, Result
+from harness.campaigns.jobs import Batch, Failure, results
+from harness.campaigns.limits import SpentError, within
+from harness.campaigns.worker_pool import LocalPool
+from harness.diagnosis.severity import signs
+from harness.errors import HarnessError, one_line
+from harness.gating.answers import Inquiry
+from harness.hunting.execute_short_runs import LIMITS
+from harness.hunting.generate_short_run import short_run
+from harness.hunting.generate_upgrades import upgrading
+from harness.hunting.preparation import prepare
+from harness.hunting.space import SearchSpace, search_space
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import upgraded_from
+from harness.planning.upgrades import is_upgrade, old_settings
+from harness.planning.versions import root_of, source_of
+from harness.running.run import Recording
+from harness.sim.environment import seldom_collecting
+
+Origin = Literal["base", "new", "mixed"]
+"""where a failure occurs: on the base alone, on the new version alone, or only with both"""
+
+ENOUGH, ENOUGH_WITH_BREAK = 600, 60
+"""how many runs are made at most; once a break is known, the rest only looks for a second one"""
+BATCH = 10
+LONGER_EVERY, LONGER_TIMES = 3, 6
+"""One in this many runs lasts this many times as long. Its state grows, and its slower timers expire."""
+CONTROLS, CONTROLS_PER_RUN, CONTROLS_S = 30, 5, 3.0
+"""The base alone gets this many other seeds on a failing schedule, and this many runs for each that it took to find
+the failure. They may go on for this long after the answer is due.
+"""
+RECURRENCES = 3
+"""an anomaly beside one that the base has may be its consequence, so it is examined only if it occurs this often"""
+ERROR = "run:error"
+"""in place of an anomaly: the run could not be completed"""
+
+
+class Trial(msgspec.Struct):
+    """What one run has shown."""
+
+    spec: RunSpec
+    signs: list[str] = []
+    """its anomalies, the worst first"""
+    mismatches: list[Anomaly] = []
+    """those of the checker ``compatibility``"""
+    crossed: list[str] = []
+    """the types that one version read of the other, as in ``record:snapshot``"""
+    is_checked: bool = False
+    """whether a node changed its version, a write succeeded, and the checkers passed the run"""
+    error: str = ""
+
+
+@dataclass
+class Simulation:
+    """What all runs have shown."""
+
+    runs: int = 0
+    checked: int = 0
+    crossed: Counter[str] = field(default_factory=Counter)
+    mismatches: dict[tuple[str, str, str], tuple[Anomaly, RunSpec]] = field(default_factory=dict)
+    """by kind, tag and field: the first anomaly and its run"""
+    failures: dict[Origin, Trial] = field(default_factory=dict)
+    """the first failing run of each origin, among those in which every message and record was read correctly"""
+
+
+def upgrade_space(inquiry: Inquiry) -> SearchSpace:
+    """Return the workloads and faults that both versions support, for runs that start on the base."""
+    space = prepare(replace(inquiry.spec, upgrade_from=inquiry.base), inquiry.until).space
+    old = search_space(replace(inquiry.spec, version=inquiry.base, upgrade_from=inquiry.base))
+    faults = {
+        family: shared
+        for family, shapes in space.faults.items()
+        if (shared := [shape for shape in shapes if shape in old.faults.get(family, ())])
+    }
+    workloads = [name for name in space.workloads if name in old.workloads]
+    return replace(space, workloads=workloads or space.workloads, faults=faults)
+
+
+def on_base(spec: RunSpec) -> RunSpec:
+    """Return the run in which each upgrade only restarts its nodes on the base."""
+    old = upgraded_from(spec)
+    assert old is not None
+    bug, config = old_settings(spec, old)
+    return replace(spec, version=spec.upgrade_from, bug=bug, options={**spec.options, "config": config})
+
+
+def on_new(spec: RunSpec) -> RunSpec:
+    """Return the run in which each upgrade only restarts its nodes on the new version."""
+    return replace(spec, upgrade_from=spec.version or str(root_of(source_of(spec))))
+
+
+def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simulation:
+    """Run upgrades until there are enough, the time is up, or one fails that the base alone would not."""
+    found, of_base, seen = Simulation(), set[str](), Counter[str]()
+    specs = (_run(space, inquiry.seed + number) for number in range(ENOUGH))
+    with closing(_trials(specs, inquiry.jobs)) as trials:
+        for trial in trials:
+            found.runs += 1
+            found.checked += trial.is_checked
+            found.crossed.update(trial.crossed)
+            for anomaly in trial.mismatches:
+                subject = anomaly.data["what"], anomaly.data["tag"], anomaly.data["field"]
+                found.mismatches.setdefault(subject, (anomaly, trial.spec))
+            own = [] if trial.mismatches else [sign for sign in trial.signs if sign not in of_base]
+            seen.update(own)
+            if own and (own == trial.signs or seen[own[0]] >= RECURRENCES):
+                trial.signs = own
+                origin, shown = _origin(inquiry, space, trial, found.runs, of_base)
+                found.failures.setdefault(origin, shown)
+                if origin != "base":
+                    break
+                of_base.update(shown.signs)
+            # However slow the machine is, the first runs are made: without them there is no answer.
+            is_due = inquiry.left_s() < 0 and found.runs >= (BATCH if found.checked else ENOUGH_WITH_BREAK)
+            if is_due or ((has_break or found.mismatches) and found.runs >= ENOUGH_WITH_BREAK):
+                break
+    return found
+
+
+def _run(space: SearchSpace, seed: int) -> RunSpec:
+    spec = short_run(space, seed)
+    if seed % LONGER_EVERY:
+        return spec
+    others = [fault for fault in spec.faults if not is_upgrade(fault.family)]
+    return upgrading(space, replace(spec, faults=others, time_limit=round(LONGER_TIMES * spec.time_limit, 3)))
+
+
+def _origin(
+    inquiry: Inquiry, space: SearchSpace, failed: Trial, runs: int, of_base: set[str]
+) -> tuple[Origin, Trial]:
+    """Return where the failure of the ``runs``-th run occurs, and a run that shows it there.
+
+    ``of_base`` are the anomalies that the base has shown so far. A change of timing gives a seed another history,
+    so the base may pass this run and still have the defect.
+    """
+    spec, until = on_base(failed.spec), max(inquiry.until, time.monotonic()) + CONTROLS_S
+    same = _trial(spec)
+    if failed.signs[0] in same.signs or not of_base.issuperset(same.signs):
+        return "base", same
+    reseeded = (replace(spec, seed=spec.seed + number) for number in range(1, CONTROLS + 1))
+    drawn = (on_base(_run(space, inquiry.seed + number)) for number in range(CONTROLS_PER_RUN * runs))
+    for control in map(_trial, chain(reseeded, drawn)):
+        if failed.signs[0] in control.signs:
+            return "base", control
+        if time.monotonic() > until:
+            break
+    alone = _trial(on_new(failed.spec))
+    alone.signs = [sign for sign in alone.signs if sign not in of_base]
+    return ("new", alone) if alone.signs else ("mixed", failed)
+
+
+def _trials(specs: Iterator[RunSpec], jobs: int) -> Generator[Trial, None, None]:
+    """Execute runs, in worker processes if there are several ``jobs``."""
+    if jobs == 1:
+        with seldom_collecting():
+            yield from map(_trial, specs)
+        return
+
+    def batch() -> Batch | None:
+        some = list(islice(specs, BATCH))
+        return (
+            Batch(f"upgrades from seed {some[0].seed}", partial(_executed, some), some[0]) if some else None
+        )
+
+    with LocalPool(jobs) as pool:
+        for job, made in results(pool, batch):
+            if isinstance(made, Failure):
+                raise HarnessError(f"{job.name}: {made.message}")
+            yield from made
+
+
+def _executed(specs: Iterable[RunSpec]) -> list[Trial]:
+    with seldom_collecting():
+        return [_trial(spec) for spec in specs]
+
+
+def _trial(spec: RunSpec) -> Trial:
+    """Execute a run without files."""
+    try:
+        with within(LIMITS):
+            planned = make_plan(spec)
+            recording = Recording(planned, None)
+            recording.make(None)
+            checked = recording.results()
+    except SpentError:
+        return Trial(spec)
+    except Exception as e:  # noqa: BLE001  like a failure, an error may belong to one version or to the mix
+        return Trial(spec, [ERROR], error=one_line(str(e)))
+    nothing = Result("unknown", Compatibility.name)
+    compatibility = next((one for one in checked if one.checker == Compatibility.name), nothing)
+    covered = compatibility.coverage
+    has_written = any(op.type == "ok" and op.f not in planned.workload.reads for op in recording.history)
+    doubts = {one.checker for one in checked if one.verdict == "unknown"} & set(planned.checkers)
+    return Trial(
+        spec,
+        signs(checked),
+        compatibility.anomalies,
+        [f"{kind}:{tag}" for kind in (MESSAGE, RECORD) for tag in covered.get(f"{kind}s", ())],
+        # A run this short need not have had a success for every kind of request.
+        is_checked=bool(covered.get("changes"))
+        and has_written
+        and doubts <= {"stats"}
+        and not signs(checked),
+    )
