@@ -10,7 +10,7 @@ import builtins
 import importlib
 import sys
 from collections.abc import Mapping, Sequence
-from functools import cache, reduce
+from functools import cache, lru_cache, reduce
 from hashlib import sha256
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import resolve_name
@@ -44,6 +44,12 @@ _PROTOCOLS = ("nodes", "fleet")
 """Splitbrain's packages that contain protocols"""
 
 
+@lru_cache(maxsize=256)
+def _compiled(source: bytes, file: str) -> CodeType:
+    """Compile a file once, however many directories link to it."""
+    return compile(source, file, "exec", dont_inherit=True)
+
+
 class _Loader(SourceFileLoader):
     """Runs a file with its version's ``__import__``."""
 
@@ -55,7 +61,7 @@ class _Loader(SourceFileLoader):
         if self._version.is_commit:
             return super().get_code(fullname)
         # Cached bytecode misses an edit that keeps a file's size and second.
-        return compile(self.get_data(self.path), self.path, "exec", dont_inherit=True)
+        return _compiled(self.get_data(self.path), str(Path(self.path).resolve()))
 
     def exec_module(self, module: ModuleType) -> None:
         vars(module)["__builtins__"] = self._version.builtins
@@ -87,6 +93,12 @@ class Version:
             sys.modules.update({f"{self._prefix}.{name}": importlib.import_module(name) for name in SHARED})
             self._stand_ins["splitbrain"] = self._api()
         sys.meta_path.insert(0, self)
+
+    def unload(self) -> None:
+        """Remove this version from the import system."""
+        sys.meta_path.remove(self)
+        for name in [name for name in sys.modules if name.partition(".")[0] == self._prefix]:
+            del sys.modules[name]
 
     def mirrored(self, path: Path) -> Path:
         """Return this version's counterpart of a path in the working tree."""
@@ -220,6 +232,13 @@ def _version(source: Path, version: str) -> Version:
     if not (tree / source.relative_to(root)).is_file():
         raise UsageError(f"{label(version)} has no file {source.relative_to(root)}")
     return Version(root, tree, source, is_commit=str(tree) != version)
+
+
+def unload(tree: Path) -> None:
+    """Remove the modules of a temporary directory, which must not be used as a version again."""
+    for finder in list(sys.meta_path):
+        if isinstance(finder, Version) and finder.tree == tree:
+            finder.unload()
 
 
 def system_at(spec: RunSpec, version: str) -> System:
