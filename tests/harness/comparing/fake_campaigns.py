@@ -12,7 +12,15 @@ from harness.campaigns.runner import Header
 from tests.harness.campaigns.entries import entry
 
 
-def run(number: int, *, latency_ms: float = 5.0, answered: float = 0.99, gap_ms: float = 300, **fields):
+def run(
+    number: int,
+    *,
+    latency_ms: float = 5.0,
+    answered: float = 0.99,
+    gap_ms: float = 300,
+    summary=None,
+    **fields,
+):
     """Return a run's entry and its results."""
     made = entry(number, **fields)
     stats = {"latency_ms": {"p50": latency_ms, "p99": 10 * latency_ms}, "ok_ppm": round(answered * 1_000_000)}
@@ -20,7 +28,7 @@ def run(number: int, *, latency_ms: float = 5.0, answered: float = 0.99, gap_ms:
         {"verdict": made.verdict, "checker": "stats", "coverage": stats},
         {"verdict": "valid", "checker": "availability", "coverage": {"longest_gap_ms": gap_ms}},
     ]
-    return made, {"verdict": made.verdict, "seed": made.seed, "results": results, "summary": {}}
+    return made, {"verdict": made.verdict, "seed": made.seed, "results": results, "summary": summary or {}}
 
 
 def campaign(

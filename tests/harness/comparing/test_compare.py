@@ -97,6 +97,73 @@ def test_few_runs_tell_nothing(call) -> None:
     assert "more runs" in told.out
 
 
+def test_a_large_difference_that_is_undecided_does_not_pass(call) -> None:
+    campaign(STORE, "main", [run(n, max_recovery_s=0.1) for n in range(12)])
+    campaign(STORE, "branch", [run(n, max_recovery_s=2 + n / 10 if n < 7 else None) for n in range(12)])
+    told = call("compare", "main", "branch")
+    assert told.code == 2
+    assert mentions(told.out.splitlines()[0], "looks worse", "recovery")
+
+
+def traffic(factor: float, *, is_counted: bool = True):
+    """Return runs with this much traffic. Older releases stored only the number of delivered messages."""
+    runs = []
+    for n in range(16):
+        sent = round(factor * (1000 + n))
+        costs = (
+            {"costs": {"ns": 10**10, "messages": sent, "bytes": 80 * sent, "syncs": 200}}
+            if is_counted
+            else {}
+        )
+        runs.append(run(n, summary={"world": {"delivered": sent + 200, **costs}}))
+    return runs
+
+
+def test_more_traffic_is_worse_unless_its_tolerance_allows_it(call) -> None:
+    campaign(STORE, "main", traffic(1))
+    campaign(STORE, "branch", traffic(4.6))
+    _, by_name = answers(call("compare", "main", "branch", "--json"))
+    assert [by_name[name]["outcome"] for name in ("messages", "bytes", "syncs")] == ["worse", "worse", "same"]
+    assert by_name["messages"]["change"] == pytest.approx(3.6, abs=0.01)
+    assert (by_name["syncs"]["tolerance"], by_name["latency_p99"]["tolerance"]) == (0.1, 0.25)
+    assert call("compare", "main", "branch", "--tolerance", "messages=400").code == 1
+    assert (
+        call("compare", "main", "branch", "--tolerance", "messages=400", "--tolerance", "bytes=400").code == 0
+    )
+    refused(call("compare", "main", "branch", "--tolerance", "mesages=5"), "--tolerance", "'messages'")
+
+
+def test_traffic_is_compared_with_that_of_an_older_release(call) -> None:
+    campaign(STORE, "old", traffic(1, is_counted=False))
+    campaign(STORE, "same", traffic(1))
+    campaign(STORE, "more", traffic(4.6))
+    assert [call("compare", "old", name).code for name in ("same", "more")] == [0, 1]
+
+
+def test_simulated_runs_record_their_costs_and_outages(call) -> None:
+    Path("c.yaml").write_text(
+        """
+        name: costs
+        baseline: false
+        seeds: [1]
+        defaults:
+          nodes: 3
+          time_limit: 5
+          rate: 40
+          faults:
+            - {start_ms: 1000, stop_ms: 2000, family: kill, shape: leader, target: leader}
+            - {start_ms: 3000, stop_ms: 3500, family: kill, shape: all, target: all}
+        """
+    )
+    assert call("run", "c.yaml", "--jobs", "1").code == 0
+    _, by_name = answers(call("compare", "costs", "costs", "--json"))
+    values = {name: answer["first"] for name, answer in by_name.items()}
+    assert 0.1 < values["failover"] < 1
+    assert 0.1 < values["quorum_recovery"] < 1
+    assert values["idle_messages"] == pytest.approx(80, rel=0.1)  # two heartbeats and replies every 50 ms
+    assert 0.5 < values["syncs"] < 3 < values["messages"] < values["bytes"] / 20
+
+
 def test_two_cells_of_one_campaign(call) -> None:
     random = np.random.default_rng(10)
     runs = noisy(random, count=12, cell=1) + [run(12 + n, cell=2, seed=n, latency_ms=40.0) for n in range(12)]

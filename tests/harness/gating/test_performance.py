@@ -1,0 +1,130 @@
+"""The gate's question "Did it get slower?", on edited copies of protocols."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from harness.errors import UsageError
+from harness.gating import performance
+from harness.gating.answers import Answer, Inquiry
+from harness.gating.scenarios import measure
+from harness.gating.setups import setups
+from harness.planning.spec import RunSpec
+from tests.text import mentions
+
+ROOT = Path(__file__).parents[3]
+PROTOCOLS = ROOT / "benchmarks" / "protocols"
+ACK = 'class Ack(Message, frozen=True, tag="ack"):\n    sequence: int\n'
+
+
+@pytest.fixture
+def ask(tmp_path, monkeypatch):
+    """Return a function that compares a protocol with an edited copy, in all scenarios or in one."""
+
+    def run(old="", new="", only="", *, file="delta_set.py", seconds=600.0, seed=1, **tolerances) -> Answer:
+        source = (PROTOCOLS / file).read_text()
+        assert old in source
+        for name, text in (("base", source), ("change", source.replace(old, new))):
+            (tmp_path / name).mkdir(exist_ok=True)
+            (tmp_path / name / file).write_text(text)
+        if only:
+            monkeypatch.setattr(
+                performance, "setups", lambda *a: [s for s in setups(*a) if s.scenario == only][:1]
+            )
+        spec, until = RunSpec(system=str(tmp_path / "change" / file)), time.monotonic() + seconds
+        inquiry = Inquiry(spec, str(tmp_path / "base"), seed, 1, tmp_path / "runs", until, lambda _: None)
+        return performance.answer(inquiry, tolerances)
+
+    return run
+
+
+def test_sending_the_whole_state_is_found(ask) -> None:
+    found = ask("if start < self.forgotten:", "if True:", "steady load")
+    (finding,) = found.findings
+    assert (found.verdict, finding.key) == ("invalid", "bytes")
+    assert finding.percent > 50
+    assert mentions(finding.text, "bytes per operation", "steady load", "3 nodes")
+    assert [row[0] for row in found.table if row[-1] == "worse"] == ["bytes"]
+
+
+def test_a_version_that_never_catches_up_is_found(ask) -> None:
+    found = ask("if acked < self.sequence:", "if acked < self.sequence < 20:", "restart")
+    assert [finding.key for finding in found.findings] == ["stalls"]
+    assert mentions(found.findings[0].text, "n2", "catch up")
+
+
+def test_a_new_field_passes(ask) -> None:
+    found = ask(ACK, f"{ACK}    priority: int = 0\n", "steady load")
+    assert found.verdict == "valid"
+    assert mentions(found.summary, "not measured", "failover")
+
+
+def test_no_time_is_no_pass(ask) -> None:
+    found = ask(seconds=0)
+    assert found.verdict == "unknown"
+    assert "time ran out" in found.undecided
+
+
+def test_tolerances_are_validated() -> None:
+    assert performance.parse_tolerances(["bytes=30", "failover=12.5%"]) == {"bytes": 30, "failover": 12.5}
+    general = performance.parse_tolerances(["bytes=30", "5"])
+    assert (general["bytes"], general["syncs"]) == (30, 5)
+    for text in ("byte=3", "bytes=", "bytes=-1", "bytes=nan", "=3", "stalls=3", "gap=3", "bytes"):
+        with pytest.raises(UsageError, match="--tolerance"):
+            performance.parse_tolerances([text])
+
+
+@pytest.mark.nightly
+def test_a_tolerance_replaces_the_room_for_a_new_field(ask) -> None:
+    found = ask(ACK, f"{ACK}    priority: int = 0\n", "steady load", bytes=2)
+    assert [finding.key for finding in found.findings] == ["bytes"]
+
+
+@pytest.mark.nightly
+def test_a_crash_is_found(ask) -> None:
+    found = ask("self.restore(record.state)", "self.restore(record.stat)", "restart")
+    assert [finding.key for finding in found.findings] == ["stalls"]
+    assert mentions(found.findings[0].text, "crashed", "AttributeError")
+
+
+@pytest.mark.nightly
+def test_a_slower_failover_is_found_again_with_the_same_seed(ask) -> None:
+    first, second = (
+        ask("election_ms: int = 200", "election_ms: int = 400", "failover", file="zab.py") for _ in "12"
+    )
+    assert [finding.key for finding in first.findings] == ["failover"]
+    assert first == second
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("seed", range(1, 4))
+def test_a_small_change_of_timing_passes(ask, seed) -> None:
+    assert ask("round_ms: int = 50", "round_ms: int = 52", seed=seed).verdict == "valid"
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    "system",
+    [
+        "raft",
+        "gossip",
+        "bft",
+        "fleet",
+        "notes",
+        "hybrid",
+        "fleet-bft",
+        *map(str, sorted(PROTOCOLS.glob("*.py"))),
+    ],
+    ids=lambda system: Path(system).stem,
+)
+def test_every_protocol_gets_through_its_scenarios(system) -> None:
+    measured = set()
+    for setup in setups(RunSpec(system=system), str(ROOT)):
+        found = measure(replace(setup.spec, seed=7), setup.scenario)
+        assert not found.stall, setup
+        measured |= {name for name, _ in found.values}
+    assert measured >= {"messages", "bytes", "syncs", "latency_p50", "idle_bytes", "quorum_recovery"}
