@@ -16,6 +16,7 @@ import msgspec
 import numpy as np
 
 from harness.comparing.metrics import METRICS, OF_CAMPAIGNS, Metric
+from harness.comparing.metrics import TOLERANCE as TOLERANCE  # noqa: PLC0414  a released name
 from harness.comparing.sides import DELIVERED, Measured, Side, kinds
 from harness.comparing.significance import Sample, adjusted
 from harness.errors import INVALID, OK, UNKNOWN, UsageError
@@ -33,6 +34,24 @@ LARGE = 1.0
 """an estimated increase that does not pass while it is undecided, however wide its interval is"""
 
 Outcome = Literal["worse", "better", "same", "unsure"]
+
+
+class Question(msgspec.Struct, frozen=True):
+    """The released form of ``Metric``. ``source`` is the verdict that is counted, or the name of a run's figure."""
+
+    name: str
+    words: str
+    unit: str
+    source: str
+    least: float = 0.0
+
+    def value(self, run: Measured) -> float | None:
+        return run.entry.verdict == self.source if self.unit == "runs" else run.figures.get(self.source)
+
+
+QUESTIONS = tuple(
+    Question(m.name, m.words, m.unit, m.name, m.least) for m in map(METRICS.__getitem__, OF_CAMPAIGNS)
+)
 
 
 class Answer(msgspec.Struct, kw_only=True):

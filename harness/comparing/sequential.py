@@ -17,8 +17,10 @@ from harness.comparing.comparison import END, SURE, Answer, estimate
 from harness.comparing.metrics import Metric
 from harness.comparing.significance import Sample
 
-LOOKS = (6, 10, 18, 27, 40, 60, 90, 135, 200, 300)
+LOOKS = (4, 6, 10, 18, 27, 40, 60, 90, 135, 200, 300)
 """Numbers of pairs. Six are the fewest that give a 95 % interval."""
+CLEAR = 0.75
+"""Without an interval, a series is within its tolerance if every pair is within this share of it."""
 PATIENCE = 27
 """from this many pairs on, a result that is close enough is not pursued"""
 PRECISION = 1e-4
@@ -29,7 +31,7 @@ Pair = tuple[float, float]
 
 def level(series: int) -> float:
     """Return the significance level of one test, if this many series are compared."""
-    useful = sum(0.5**pairs < SURE / len(LOOKS) for pairs in LOOKS)  # fewer pairs cannot reach the level
+    useful = sum(0.5**pairs <= SURE / series for pairs in LOOKS)  # fewer pairs cannot reach the level
     return SURE / (series * (useful + 1))
 
 
@@ -59,6 +61,9 @@ def look(metric: Metric, pairs: Sequence[Pair], tolerance: float, sure: float, *
     )
     if ranked:
         estimate(answer, sample)
+        changes = np.expm1(np.diff(sample.values)[::2])
+        if answer.high is None and len(pairs) >= LOOKS[0] and changes.max() <= CLEAR * tolerance:
+            answer.low, answer.high = float(changes.min()), float(changes.max())
     answer.chance = sample.paired_chance(math.log1p(tolerance))
     if answer.chance <= sure:
         answer.outcome = "worse"

@@ -25,7 +25,7 @@ from workloads.generators import Context, Emission, Gen, Pending
 CLIENTS = 48
 PATIENCE, PATIENCE_NS = 20, 20 * SECOND
 """A cluster has stalled if it keeps a scenario waiting for this many recovery times, and for at least this long."""
-POLL_NS, POLL_SHARE = 8 * MS, 12
+POLL_NS, POLL_SHARE = 8 * MS, 8
 """The pause between two attempts: the time waited so far divided by ``POLL_SHARE``, and at least ``POLL_NS``."""
 RETRY_NS = MS // 10
 """the first pause of a client that a node has sent elsewhere; a longer one would hide the cluster's own latency"""

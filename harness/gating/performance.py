@@ -80,7 +80,7 @@ class _Trial:
     @property
     def urgency(self) -> tuple[int, int]:
         """Lower comes first: a first interval for everything, then what looks worst, then the fewest pairs."""
-        if self.wanted <= LOOKS[0]:
+        if self.wanted <= LOOKS[1]:
             return 0, self.wanted
         is_worse = any(r.outcome == "unsure" and (r.low or 0) > r.tolerance for r in self.results.values())
         return (1, 0) if is_worse and self.wanted <= sequential.PATIENCE else (2, self.wanted)

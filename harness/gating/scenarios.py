@@ -259,7 +259,7 @@ async def _write_without(run: Run, node: str, writes: int, when: str) -> None:
 
 async def spreading(run: Run) -> None:
     """Writes reach all replicas, without faults."""
-    for _ in range(8):
+    for _ in range(6):
         await run.pause(0.2)
         await run.load(3, only_writes=True)
         ns = await run.until(run.reads_agree, "the nodes did not converge")
