@@ -28,9 +28,9 @@ def copied(project: Project) -> dict[Path, str]:
         for path, mount in mounts
         if safety.is_missing(path) or (safety.may_be_directory(path) and not safety.is_only_read(mount))
     ]
-    # A read-only mount can show a volume only where it already has a directory.
-    created = [path for path, mount in mounts if safety.is_missing(path) and not mount.get("read_only")]
-    paths += [path for path, _ in mounts if any(path in new.parents for new in created)]
+    if project.settings.isolate:  # a read-only mount can show a volume only where it already has a directory
+        created = [path for path, mount in mounts if safety.is_missing(path) and not mount.get("read_only")]
+        paths += [path for path, _ in mounts if any(path in new.parents for new in created)]
     outermost = [path for path in dict.fromkeys(paths) if not any(other in path.parents for other in paths)]
     return {path: f"splitbrain-copy-{number}" for number, path in enumerate(outermost)}
 

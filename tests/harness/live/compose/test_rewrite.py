@@ -267,6 +267,14 @@ def test_overlapping_mounts_share_one_copy(tmp_path: Path) -> None:
     assert above["/out"]["source"].endswith("/app/elsewhere")
 
 
+def test_a_read_only_directory_is_copied_only_with_isolate(tmp_path: Path) -> None:
+    found = read(tmp_path, "services: {app: {image: app, volumes: ['.:/all:ro', './absent:/new']}}")
+    for isolate, kind in ((False, "bind"), (True, "volume")):
+        assert (
+            rewritten(with_settings(found, isolate=isolate))["services"]["app"]["volumes"][0]["type"] == kind
+        )
+
+
 def test_a_mount_that_only_the_engine_can_reach_is_taken_to_exist(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
