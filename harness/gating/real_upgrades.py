@@ -35,7 +35,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
 from nemeses import upgrade
-from nemeses.fault import Fault
+from nemeses.fault import Fault, Target
 from workloads import registry as workloads
 
 LINKS, DATA, BEHAVIOR = "links", "data", "behavior"
@@ -47,7 +47,7 @@ TRANSIENT = re.compile(r"timed out|closed the connection|\[Errno|did not respond
 ATTEMPTS = 3
 STEP_MS, SLOWNESS_MAX = 1000, 4
 """how long nodes run between two steps. On a machine that is n times slower, they get n times as long to start"""
-WORKLOADS = ("set", "or-set", "notes")
+WORKLOADS = ("tasks", "g-set")
 """the preferred workloads, whose final reads show any write that was lost"""
 RATE, INIT_TIMEOUT_S = 30.0, 30.0
 RUN_S = 90.0
@@ -115,7 +115,11 @@ def _spec(space: SearchSpace, seed: int, slowness: float) -> RunSpec:
     spec = replace(base, nodes=next(filter(system.may_fail, sizes), sizes[0]))
     half = spec.node_names()[: spec.nodes // 2]
     gap_ms = round(STEP_MS * (1 + slowness))
-    steps = ((upgrade.ALL, "all"), (upgrade.ROLLBACK, "all"), (upgrade.CANARY, half))
+    steps: tuple[tuple[str, Target], ...] = (
+        (upgrade.ALL, "all"),
+        (upgrade.ROLLBACK, "all"),
+        (upgrade.CANARY, half),
+    )
     starts = (gap_ms * 3 // 4 + number * gap_ms for number in range(len(steps)))
     schedule = [
         Fault(start_ms=start, stop_ms=start + 1, family=upgrade.NAME, shape=shape, target=target)

@@ -210,7 +210,9 @@ def _trial(spec: RunSpec) -> Trial:
     nothing = Result("unknown", Compatibility.name)
     compatibility = next((one for one in checked if one.checker == Compatibility.name), nothing)
     covered = compatibility.coverage
-    has_written = any(op.type == "ok" and op.f not in planned.workload.reads for op in recording.history)
+    reads = planned.workload.reads
+    only_reads = reads.issuperset(planned.workload.requests)
+    has_written = any(op.type == "ok" and (only_reads or op.f not in reads) for op in recording.history)
     doubts = {one.checker for one in checked if one.verdict == "unknown"} & set(planned.checkers)
     return Trial(
         spec,
