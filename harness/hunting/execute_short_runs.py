@@ -16,6 +16,7 @@ from harness.campaigns.hunt_coverage import Reason, ShortRuns, add_counts
 from harness.campaigns.limits import Limits, SpentError, within
 from harness.diagnosis.severity import signs
 from harness.hunting import code_coverage
+from harness.hunting.focus import Watch, focused_run, is_watched
 from harness.hunting.frontier import Frontier, Start
 from harness.hunting.generate_dense_run import dense_run
 from harness.hunting.generate_long_run import drawn
@@ -50,6 +51,8 @@ class Made(msgspec.Struct):
     elapsed_s: float = 0.0
     measured: int = 0
     """the number of runs that ``arcs`` comes from"""
+    differing: int = 0
+    """the number of watched runs in which the base version would have acted differently"""
 
 
 def batch(
@@ -60,6 +63,7 @@ def batch(
     *,
     first: bool = False,
     measure: bool = False,
+    base: str | None = None,
 ) -> Made:
     """Execute as many short runs as there are ``seeds``, or with ``first`` those up to the first failure.
 
@@ -68,6 +72,8 @@ def batch(
 
     With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
     burst or a large state reaches.
+
+    With the version ``base``, many runs are directed at what has changed since then (focus.py).
     """
     made = Made(ShortRuns(), frontier or Frontier())
     system = under_test(space.base)
@@ -79,15 +85,12 @@ def batch(
         for seed in seeds:
             draws = Streams(seed).stream("derive")
             dense = made.frontier.recoveries > 0 and Streams(seed).stream("kind").chance(dense_ppm)
-            start = made.frontier.choose(draws) if not dense and draws.chance(DERIVED_PPM) else None
-            derived = derived_run(space, start, draws) if start else None
-            if dense:
-                spec = dense_run(space, seed, stated, made.frontier.rates)
-            else:
-                spec = derived or short_run(space, seed, stated)
+            focused = focused_run(space, stated, seed, made.frontier, draws, dense=dense)
+            spec, new_ms = focused or _usual_run(space, stated, seed, made.frontier, draws, dense=dense)
+            watched = base is not None and not focused and is_watched(made.frontier, draws)
             spec.faults = [fault for fault in spec.faults if space.allows(fault)]
             try:
-                sign = _explored(spec, None if dense else start.ms if start and derived else 0, made, draws)
+                sign = _explored(spec, new_ms, made, draws, base if watched else None)
             except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
                 sign = BROKEN
             if sign is not None:
@@ -103,14 +106,30 @@ def batch(
     return made
 
 
-def _explored(spec: RunSpec, new_ms: int | None, made: Made, draws: Stream) -> str | None:
+def _usual_run(
+    space: SearchSpace, stated: frozenset[str], seed: int, frontier: Frontier, draws: Stream, *, dense: bool
+) -> tuple[RunSpec, int | None]:
+    """Return a dense, derived or fresh run, and the time from which it is new; None for a dense one."""
+    if dense:
+        return dense_run(space, seed, stated, frontier.rates), None
+    start = frontier.choose(draws) if draws.chance(DERIVED_PPM) else None
+    if start and (derived := derived_run(space, start, draws)):
+        return derived, start.ms
+    return short_run(space, seed, stated), 0
+
+
+def _explored(
+    spec: RunSpec, new_ms: int | None, made: Made, draws: Stream, base: str | None = None
+) -> str | None:
     """Execute a short run, and add what it reached from ``new_ms`` on to the frontier. Return its worst anomaly.
 
-    With None, no run is derived from this one.
+    With None, no run is derived from this one. With ``base``, the run is watched for leads.
     """
     planned = make_plan(spec)
     situations, recording = Situations(planned.sut), Recording(planned, None)
     planned.on_message = situations.sent
+    watch = None if base is None else Watch(spec, base)
+    planned.on_step = None if watch is None else watch.step
     sign = _counted(planned, recording, situations, made.totals)
     sent = situations.messages()
     made.frontier.sent += sent
@@ -118,15 +137,15 @@ def _explored(spec: RunSpec, new_ms: int | None, made: Made, draws: Stream) -> s
     add_counts(made.totals.messages, {**dict.fromkeys(message_types(planned.sut.messages), 0), **sent})
     add_counts(made.totals.points, Counter(_points(recording.history)))
     made.totals.dense += new_ms is None
-    if (
-        sign is None
-        and new_ms is not None
-        and sum(fault.family != request.FAMILY.name for fault in spec.faults) <= FAULTS_MAX
-    ):
-        origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
-        made.frontier.add(
-            spec, situations, origin_ns, range(new_ms, RECOVERIES_MAX * spec.short_ns // MS), draws
-        )
+    made.differing += watch is not None and watch.differs
+    if sign is not None or sum(fault.family != request.FAMILY.name for fault in spec.faults) > FAULTS_MAX:
+        return sign
+    origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
+    if watch is not None:
+        watch.add_to(made.frontier, origin_ns, draws)
+    if new_ms is not None:
+        new = range(new_ms, RECOVERIES_MAX * spec.short_ns // MS)
+        made.frontier.add(spec, situations, origin_ns, new, draws)
         if early := next(_early_acknowledgements(planned, recording.history, situations), None):
             op, unsynced = early
             run, ms = msgspec.msgpack.encode(spec), (op.time - origin_ns) // MS

@@ -52,6 +52,15 @@ class Entry(msgspec.Struct, array_like=True, gc=False):
     """
 
 
+class Lead(msgspec.Struct, array_like=True, gc=False):
+    """A step that has to do with a change to the protocol (focus.py), and how many more ``runs`` are to follow it."""
+
+    start: Start
+    runs: int
+    differs: bool
+    """whether the base version would have acted differently there"""
+
+
 class Table:
     """The situations of one kind."""
 
@@ -105,6 +114,11 @@ class Frontier:
 
     def __init__(self) -> None:
         self.tables = (Table(), Table())
+        self.leads: list[Lead] = []
+        self.watched = self.differing = 0
+        """how many runs were watched for leads, and in how many the base version would have acted differently"""
+        self.led: Counter[object] = Counter()
+        """how many runs had each kind of lead"""
         self.sent: Counter[str] = Counter()
         """how many messages of each type the runs have sent"""
         self.recoveries = 0.0

@@ -90,7 +90,8 @@ class Bounds(msgspec.Struct, frozen=True):
 class Hunter(CampaignRunner):
     """A campaign runner that generates random runs with consecutive seeds, starting at ``seed``.
 
-    ``stated`` names the settings that the user fixed, which are not randomized.
+    ``stated`` names the settings that the user fixed, which are not randomized. With the version ``base``, the short
+    runs are directed at what has changed since then.
     """
 
     def __init__(
@@ -103,7 +104,11 @@ class Hunter(CampaignRunner):
         progress: HuntProgress,
         known: Sequence[KnownFailure] = (),
         prepared: Prepared | None = None,
+        base: str | None = None,
     ) -> None:
+        self._base = base
+        self.differing = 0
+        """how many short runs had a step at which ``base`` would have acted differently"""
         prepared = prepared or Prepared(space)
         self._space = space
         self._trials, self._untried = prepared.trials, list(prepared.trials.pending)
@@ -142,7 +147,7 @@ class Hunter(CampaignRunner):
         self.short = ShortRuns()
         self._repeats: deque[RunSpec] = deque()
         """the failed short runs that wait to be repeated with files"""
-        self._kept: Counter[str] = Counter()
+        self._kept: Counter[tuple[str, bool]] = Counter()
         self._arcs: code_coverage.Arcs = {}
         self._measured = 0
         self._code: CodeCoverage | None = None
@@ -330,8 +335,9 @@ class Hunter(CampaignRunner):
             self._stated,
             seeds[:BATCH],
             frontier,
-            first=self._bounds.first,
-            measure=self._batches % MEASURED == 1,
+            first=self._bounds.first and not self._kept,  # after an unwanted failure, more will come
+            measure=self._base is None and self._batches % MEASURED == 1,
+            base=self._base,
         )
         return Batch(name, work, self._space.base)
 
@@ -373,7 +379,7 @@ class Hunter(CampaignRunner):
         if isinstance(result, Entry) and result.number >= 0 and result.group != SHORT:
             self._long_done += 1
             self._long_s += result.elapsed_s
-            self._failed |= result.verdict == "invalid"
+            self._failed |= result.verdict == "invalid" and self.is_wanted(job.spec, result.sign)
             self._space = without_idle(self._space, result)
 
     def _admit(self, trials: Trials) -> None:
@@ -391,12 +397,19 @@ class Hunter(CampaignRunner):
         self._measured += made.measured
         for name, arcs in made.arcs.items():
             self._arcs.setdefault(name, set()).update(arcs)
+        self.differing += made.differing
         for spec, sign in made.failed:
-            self._failed = True
-            self._kept[sign] += 1
-            if self._kept[sign] <= (1 if self._bounds.first else KEPT):
+            is_wanted = self.is_wanted(spec, sign)
+            self._failed |= is_wanted
+            self._kept[sign, is_wanted] += 1
+            if self._kept[sign, is_wanted] <= (1 if self._bounds.first else KEPT):
                 self._repeats.append(spec)
         self._display.counted(self.short)
+
+    def is_wanted(self, spec: RunSpec, sign: str) -> bool:
+        """Return whether a failure is one that the hunt looks for. Overridden by the ``gate`` command."""
+        del spec, sign
+        return True
 
     def _write(self, state: Literal["running", "finished"]) -> Judgement:
         if state == "finished" and self._arcs:

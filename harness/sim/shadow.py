@@ -18,6 +18,7 @@ import msgspec
 
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
+from harness.planning.upgrades import old_settings
 from harness.sim.step_faults import tag_of
 from nodes import kernel
 from nodes.description import System
@@ -62,7 +63,6 @@ class Shadow:
         self.steps = 0
         """how many steps were compared"""
         self._spec, self._other = spec, other
-        self._config = known_settings(other, spec)
         self._streams = Streams(spec.seed, spec.overrides)
         self._choices: dict[str, _Choices] = {}
         self._cores: dict[str, Any] = {}
@@ -91,9 +91,8 @@ class Shadow:
         names, size = self._spec.node_names(), self._spec.nodes
         self._cores.pop(node, None)
         with suppress(Exception):  # it may not know this node or these settings
-            self._cores[node] = self._other.core(
-                node, names[:size], names[size:], self._spec.bug, self._config
-            )
+            bug, config = old_settings(self._spec, self._other)
+            self._cores[node] = self._other.core(node, names[:size], names[size:], bug, config)
 
     def _compare(self, time_ns: int, node: str, event: Any, effects: list[Any], now: kernel.Now) -> None:
         self.steps += 1
@@ -138,26 +137,12 @@ class Shadow:
                     yield f"reply {body.get('type')}", _encode(effect)
                 case kernel.Persist(_, records, sync, compacts):
                     for record in records:
-                        content = sync, _as(self._other.records, record), compacts
-                        yield f"write {tag_of(type(record))}", _encode(content)
+                        written = sync, _as(self._other.records, record), compacts
+                        yield f"write {tag_of(type(record))}", _encode(written)
                 case kernel.SetTimer(name):
                     yield "set a timer", name.encode()
                 case kernel.CancelTimer(name):
                     yield "cancel a timer", name.encode()
-
-
-def known_settings(system: System, spec: RunSpec) -> dict[str, Any]:
-    """Return the ``config`` of a run without the settings that ``system`` rejects as unknown."""
-    config = dict(spec.options.get("config", {}))
-    while True:
-        try:
-            system.check(None, config, spec.member_names())
-        except ValueError as e:
-            unknown = next((name for name in config if f"unknown field `{name}`" in str(e)), None)
-            if unknown is not None:
-                del config[unknown]
-                continue
-        return config
 
 
 def _as(union: Any, value: Any) -> Any:
