@@ -8,15 +8,18 @@ SEED ?= 7
 BUG ?= short-read-quorum
 TESTS ?=
 STEPS ?=
+BASE ?= main
+FLAGS ?=
 BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo fleet-demo test nightly lint bench quick bugs wheel reference screenshot clean
+.PHONY: help setup demo fleet-demo test gate nightly lint bench quick bugs wheel reference screenshot clean
 
 help:
 	@echo "make demo [SEED=n]  simulate Raft, gossip and BFT under faults, and find a planted bug"
 	@echo "make fleet-demo     kill agents that share notes and tasks, and check that nothing is lost (3 min)"
 	@echo "make test           run the tests for every change"
+	@echo "make gate           decide whether the changes to protocols since BASE=main can be merged"
 	@echo "make nightly        run the long checks (root on Debian); STEPS='a b' picks from .ci/nightly --list"
 	@echo "make lint           check formatting, lint rules, types and imports"
 	@echo "make bench          run the benchmarks (minutes); BENCH=growth runs only benchmarks/growth.py"
@@ -51,6 +54,9 @@ fleet-demo: $(STAMP)
 # tests start Python hundreds of times, which takes much longer without cached bytecode
 test: $(STAMP)
 	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n auto -m 'not nightly' $(TESTS)
+
+gate: $(STAMP)
+	$(BIN)/splitbrain gate --base '$(BASE)' $(FLAGS)
 
 nightly:
 	.ci/nightly $(STEPS)

@@ -36,15 +36,15 @@ _MARKUP = re.compile(r"[\\`*\[\]<|~$&]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)
 """the characters with which Markdown or GitHub begin markup or a link"""
 
 
-def _cell(text: str) -> str:
+def escaped(text: str) -> str:
     """Escape text. A word joiner keeps GitHub from linking mentions, issue numbers and mail addresses."""
     escaped = _MARKUP.sub(r"\\\g<0>", printable(" ".join(text.split())))
     return re.sub(r"(?<=[@#])(?=\w)", "&#8288;", escaped.replace("\\<", "&lt;"))
 
 
-def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
+def markdown_table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
     lines = [f"| {' | '.join(head)} |", f"|{'---|' * len(head)}"]
-    return [*lines, *(f"| {' | '.join(_cell(c) for c in row)} |" for row in rows), ""]
+    return [*lines, *(f"| {' | '.join(escaped(c) for c in row)} |" for row in rows), ""]
 
 
 def _fault_table(entries: Sequence[Entry]) -> list[str]:
@@ -57,10 +57,10 @@ def _fault_table(entries: Sequence[Entry]) -> list[str]:
         if cell is None:
             return "not run"
         result = f"[{cell.result}]({quote(cell.report)})" if cell.report else cell.result
-        return "<br>".join([result, *map(_cell, cell.details)])
+        return "<br>".join([result, *map(escaped, cell.details)])
 
-    head = ["<br>".join(map(_cell, (column.system, *column.details))) for column in table.columns]
-    rows = [[_cell(label), *map(linked, cells)] for label, cells in table.rows.items()]
+    head = ["<br>".join(map(escaped, (column.system, *column.details))) for column in table.columns]
+    rows = [[escaped(label), *map(linked, cells)] for label, cells in table.rows.items()]
     return [f"| {' | '.join(row)} |" for row in (["Fault", *head], ["---"] * (len(head) + 1), *rows)] + [""]
 
 
@@ -135,13 +135,13 @@ def summary(
 ) -> str:
     """Return the Markdown summary of a campaign. A hunt's ``overview`` also counts the runs that have no entry."""
     total = figures(entries)
-    lines = [f"# {_cell(name)}: {'passed' if judgement.passed else 'NOT passed'}", ""]
+    lines = [f"# {escaped(name)}: {'passed' if judgement.passed else 'NOT passed'}", ""]
     totals = [
         f"{total.verdicts}; {total.operations:,} operations, of which {100 * total.ok_fraction:.1f} % succeeded.",
         *([f"{said}."] if (said := odds(entries)) else []),
     ]
     if overview:
-        totals = [f"{'  ' if line.startswith(' ') else ''}- {_cell(line)}" for line in overview]
+        totals = [f"{'  ' if line.startswith(' ') else ''}- {escaped(line)}" for line in overview]
     lines += [
         *_fault_table(entries),
         *totals,
@@ -155,12 +155,12 @@ def summary(
         ),
         "",
         *(["## Gate", ""] if overview else []),
-        *(f"- {_cell(line)}" for line in judgement.lines),
-        *(f"- {_cell(line)}" for line in ([] if overview else warnings(entries))),
+        *(f"- {escaped(line)}" for line in judgement.lines),
+        *(f"- {escaped(line)}" for line in ([] if overview else warnings(entries))),
         "",
     ]
     if known:
-        lines += ["## Failures", "", *(f"- {_cell(one.line)}" for one in known), ""]
+        lines += ["## Failures", "", *(f"- {escaped(one.line)}" for one in known), ""]
     if overview:
         lines += [
             "## Long runs",
@@ -168,7 +168,7 @@ def summary(
             "The tables below cover all long runs and the first few short runs that failed.",
             "",
         ]
-    lines += _table(KINDS, kind_rows(entries))
+    lines += markdown_table(KINDS, kind_rows(entries))
     bad = [e for e in entries if e.failed or (e.expect == "valid" and e.verdict != "valid")]
     if bad:
         lines += [f"## Runs to investigate ({len(bad)})", ""]
@@ -176,9 +176,9 @@ def summary(
             [e.verdict, e.group, e.task, str(e.seed), "; ".join(filter(None, (e.why, e.also))), e.replay]
             for e in bad[:FAILURES_MAX]
         ]
-        lines += _table(FAILURES, shown)
+        lines += markdown_table(FAILURES, shown)
     if baseline:
-        lines += ["## Without faults", "", *_table(BASELINE, baseline_rows(baseline))]
+        lines += ["## Without faults", "", *markdown_table(BASELINE, baseline_rows(baseline))]
     if trend:
-        lines += ["## Trend", "", *_table(TREND, trend_rows(trend))]
+        lines += ["## Trend", "", *markdown_table(TREND, trend_rows(trend))]
     return "\n".join(lines)

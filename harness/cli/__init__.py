@@ -2,7 +2,7 @@
 
 | module | what |
 |---|---|
-| `test`, `run`, `replay`, `shrink`, `report`, `bugs`, `known` | commands that execute or inspect test runs |
+| `test`, `run`, `gate`, `replay`, `shrink`, `report`, `bugs`, `known` | commands that execute or inspect test runs |
 | `check`, `export`, `evidence` | commands that process history files and proofs of Byzantine behaviour |
 | `serve`, `compare` | commands that browse stored results and compare campaigns |
 | `init`, `cluster` | commands that create an example project or a cluster for experiments |
@@ -42,7 +42,7 @@ from harness.storage.store import DEFAULT_STORE, utc_now, write_atomic
 from splitbrain_io.console import escape_unencodable, say_error
 
 GROUPS = {
-    "Test a system": ("test", "hunt", "run", "init"),
+    "Test a system": ("test", "hunt", "run", "gate", "init"),
     "Investigate a failure": ("replay", "shrink", "report", "serve", "compare", "known"),
     "Work with histories": ("check", "export", "evidence"),
     "Explore Splitbrain": ("list", "cluster", "bugs"),

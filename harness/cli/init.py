@@ -28,7 +28,7 @@ def init(
     ] = False,
     protocol: Annotated[
         bool,
-        typer.Option("--protocol", help="Create only a small protocol with a bug, and pytest tests for it."),
+        typer.Option("--protocol", help="Create only a small protocol with a bug, its tests and its gate."),
     ] = False,
     example: Annotated[
         bool, typer.Option("--example", help="Create the example service even beside a Compose file.")
@@ -60,11 +60,11 @@ def init(
             say(obstacle.removeprefix("system: "))
         say(f"next: {inside}pytest {init_compose.FILE}")
         return 0
+    once = "test --system splitbrain/client.py --env process --nodes 2 --workload splitbrain/workload.py"
     if protocol:
         say(f"next: {inside}pytest splitbrain/test_protocol.py")
-        return 0
-    once = "test --system splitbrain/client.py --env process --nodes 2 --workload splitbrain/workload.py"
-    say(f"next: {inside}splitbrain {once if workload else 'run splitbrain/campaign.yaml'}")
+    else:
+        say(f"next: {inside}splitbrain {once if workload else 'run splitbrain/campaign.yaml'}")
     if found.path is not None and not workload:
         say(f"before using the GitHub workflow, run: {inside}{wheel_command(found.path)}")
     return 0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
@@ -11,7 +12,11 @@ from typing import Literal
 import msgspec
 
 from checkers.result import Verdict
+from harness.diagnosis.console import run_headline
+from harness.errors import UsageError
 from harness.planning.spec import RunSpec
+
+HEADLINE_MAX = 2
 
 
 @dataclass(frozen=True)
@@ -58,8 +63,17 @@ class Finding(msgspec.Struct, kw_only=True):
     places: list[Place] = []
     run: str = ""
     """the directory of a run that shows it, with a report"""
+    functions: list[str] = []
+    """the changed functions that an experiment has shown to cause it"""
+    source: str = ""
+    """the numbered lines of ``places``"""
     accepted: str = ""
     """the reason in the line that accepts it"""
+
+    @property
+    def stops(self) -> bool:
+        """Whether it keeps the change from being merged."""
+        return self.level == "failure" and not self.accepted
 
 
 class Answer(msgspec.Struct, kw_only=True):
@@ -72,9 +86,18 @@ class Answer(msgspec.Struct, kw_only=True):
     """why all or part of the question is still open; empty if it is not"""
     table: list[list[str]] = []
     """measurements; the first row has the headings"""
+    report: str = ""
+    """the report of the campaign behind the answer"""
 
     @property
     def verdict(self) -> Verdict:
-        if any(found.level == "failure" and not found.accepted for found in self.findings):
+        if any(found.stops for found in self.findings):
             return "invalid"
         return "unknown" if self.undecided else "valid"
+
+
+def headline(run: Path) -> list[str]:
+    """Return the first lines of a stored run's diagnosis, for the details of a finding."""
+    with suppress(UsageError, OSError, msgspec.MsgspecError):
+        return run_headline(run)[:HEADLINE_MAX]
+    return []

@@ -1,0 +1,74 @@
+"""Reads the checked-in lines that accept an intended slowdown or format break.
+
+A line counts only for the change that adds it. Once it is in the base, it excuses nothing.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections import Counter
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from harness.errors import UsageError
+from harness.gating.answers import Finding
+from harness.gating.change import Change
+
+FILE = "splitbrain-accepted.txt"
+LINE = re.compile(
+    r"(?P<protocol>\S+)\s+(?P<key>\S+)(\s+up to (?P<percent>\d+(\.\d+)?) ?%)?\s+because\s+(?P<reason>\S.*)"
+)
+PLACEHOLDER = "REASON"
+HEADROOM = 1.25
+"""a suggested line allows this much more than was measured, because another seed measures a little differently"""
+
+
+class Acceptance(NamedTuple):
+    protocol: str
+    key: str
+    percent: float | None
+    reason: str
+
+    def covers(self, protocol: str, finding: Finding) -> bool:
+        if (self.protocol, self.key) != (protocol, finding.key):
+            return False
+        return finding.percent is None or (self.percent is not None and finding.percent <= self.percent)
+
+
+def added(change: Change) -> list[Acceptance]:
+    """Return the lines that the change adds. Raises UsageError for a malformed one."""
+    file = change.root / FILE
+    if not file.is_file():
+        return []
+    old = Counter(_lines(change.before(file)))
+    found = []
+    for number, line in enumerate(_lines(file.read_bytes()), 1):
+        old[line] -= 1
+        if old[line] >= 0 or not line or line.startswith("#"):
+            continue
+        parts = LINE.fullmatch(line)
+        if parts is None or parts["reason"] == PLACEHOLDER:
+            expected = "`PROTOCOL FINDING [up to N%] because ...` with a reason of your own"
+            raise UsageError(f"gate: {FILE}:{number}: expected {expected}, got {line!r}")
+        percent = float(parts["percent"]) if parts["percent"] else None
+        found.append(Acceptance(parts["protocol"], parts["key"], percent, parts["reason"]))
+    return found
+
+
+def _lines(content: bytes) -> list[str]:
+    encoding = "utf-16" if content[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig"
+    return [" ".join(line.split()) for line in content.decode(encoding, "replace").splitlines()]
+
+
+def accept(lines: Iterable[Acceptance], protocol: str, finding: Finding) -> None:
+    """Mark a finding as accepted if one of the lines covers it."""
+    finding.accepted = next((line.reason for line in lines if line.covers(protocol, finding)), "")
+
+
+def suggestion(protocol: str, finding: Finding) -> str:
+    """Return the line that would accept a finding; "" if none can."""
+    if not finding.key or not math.isfinite(finding.percent or 0):
+        return ""
+    limit = "" if finding.percent is None else f" up to {math.ceil(finding.percent * HEADROOM / 5) * 5}%"
+    return f"{protocol} {finding.key}{limit} because {PLACEHOLDER}"

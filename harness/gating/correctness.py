@@ -1,0 +1,158 @@
+"""Answers the gate's question "Is it still correct?" with a hunt that is directed at the change."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+
+from harness.campaigns.html_report import campaign_report
+from harness.campaigns.hunt_coverage import SHORT
+from harness.campaigns.jobs import Batch, Job
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.known_failures import FIRST, of_systems, remember
+from harness.errors import HarnessError, UsageError
+from harness.gating import cause
+from harness.gating.answers import Answer, Finding, Inquiry, headline
+from harness.gating.edits import Edit
+from harness.gating.origin import Origins
+from harness.hunting.display import HuntProgress
+from harness.hunting.hunter import Bounds, Hunter
+from harness.hunting.preparation import prepare
+from harness.planning.spec import RunSpec
+from harness.report import run_report
+from harness.running.replay import load_spec
+from harness.shrinking.search import shrink
+from harness.storage.store import Store, utc_now
+from nemeses.phrases import count
+from splitbrain_io.console import console
+
+RUNS_MIN = 50
+"""with fewer valid runs than this, a hunt without a failure says too little for a pass"""
+SHRINK_S, EXPLAIN_S = 12.0, 30.0
+"""the most time that a new failure takes after the hunt"""
+
+
+class ChangeHunter(Hunter):
+    """A hunt that ends at the first failure that the base does not have too."""
+
+    def __init__(self, inquiry: Inquiry, store: Store, *, base_is_complete: bool) -> None:
+        """Known failures come from ``store``. Without ``base_is_complete``, every failure counts as new."""
+        prepared = prepare(inquiry.spec, inquiry.until)
+        self.origins = Origins(inquiry.base, base_is_complete=base_is_complete)
+        known = [
+            failure
+            for failure in of_systems(store, [prepared.space.base])
+            if failure.spec.simulated and not (failure.spec.version or failure.spec.upgrade_from)
+        ]
+        self.retried = len(known)
+        self.new: Entry | None = None
+        """the first run with a new failure"""
+        self.old: dict[str, Entry] = {}
+        """a run for each kind of failure that the base has too"""
+        bounds = Bounds(inquiry.left_s(), first=True)
+        progress = _Progress(prepared.space, console(), bounds.seconds)
+        own = Store(inquiry.directory)
+        super().__init__(
+            prepared.space, inquiry.seed, (), bounds, own, progress, known, prepared, inquiry.base
+        )
+
+    def is_wanted(self, spec: RunSpec, sign: str) -> bool:
+        return self.origins.is_new(spec, sign)
+
+    def _finished(self, job: Job | Batch, result: Any) -> None:
+        super()._finished(job, result)
+        if isinstance(result, Entry) and result.verdict == "invalid":
+            if self.is_wanted(job.spec, result.sign):
+                self._failed = True
+                self.new = self.new or result
+            else:
+                self.old.setdefault(result.sign, result)
+
+
+class _Progress(HuntProgress):
+    """Does not announce failures, because it is not yet known whether they are new."""
+
+    def finished(self, entry: Entry, remaining: int) -> None:
+        self._printed.add(entry.sign or entry.why)
+        super().finished(entry, remaining)
+
+
+def hunt(inquiry: Inquiry, store: Store, *, base_is_complete: bool) -> ChangeHunter:
+    """Retry the known failures in ``store``, then hunt until the time is up or a new failure is found."""
+    hunter = ChangeHunter(inquiry, store, base_is_complete=base_is_complete)
+    hunter.open(resume=False)
+    hunter.run(inquiry.jobs)
+    if hunter.interrupted:
+        raise KeyboardInterrupt
+    return hunter
+
+
+def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], store: Store) -> Answer:
+    """Minimize and explain what a hunt has found, and add it to the known failures in ``store``."""
+    findings = [] if hunter.new is None else [_new_failure(inquiry, hunter, hunter.new, changed)]
+    for sign, entry in hunter.old.items():
+        directory = hunter.folder / entry.folder
+        text = f"The base has this failure too, so it does not stop the change: {sign}."
+        findings.append(Finding(text=text, level="warning", details=headline(directory), run=str(directory)))
+    remember(store, hunter.folder, hunter.state.runs, hunter.state.known, utc_now())
+    page = campaign_report(hunter.folder)
+    long = [entry for entry in hunter.state.runs if entry.group != SHORT]
+    valid = hunter.short.valid + sum(entry.verdict == "valid" for entry in long)
+    return Answer(
+        summary=_summary(hunter, valid),
+        findings=findings,
+        undecided=_undecided(hunter, valid),
+        report=str(page),
+    )
+
+
+def _summary(hunter: ChangeHunter, valid: int) -> str:
+    retried = f"Retried {count(hunter.retried, 'known failure')}. " if hunter.retried else ""
+    text = f"{retried}{valid:,} of {count(hunter.runs, 'run')} with faults were valid."
+    if hunter.differing:
+        return f"{text} In at least {count(hunter.differing, 'run')}, the base would have acted differently."
+    if hunter.new is None and hunter.origins.base_is_complete:
+        return f"{text} Apart from timeouts, the short runs showed no difference from the base, which proves nothing."
+    return text
+
+
+def _undecided(hunter: ChangeHunter, valid: int) -> str:
+    if hunter.new is not None:
+        return ""
+    broken = (entry for entry in hunter.entries.values() if entry.failed or entry.refused)
+    if entry := next((one for one in broken if one.number > FIRST), None):
+        return f"{entry.why} ({hunter.folder / entry.folder})"
+    if hunter.origins.has_new:
+        return "a run failed, but not when it was repeated; the protocol is probably not deterministic"
+    if valid < RUNS_MIN:
+        return (
+            f"only {count(valid, 'run')} could be checked, and a pass needs {RUNS_MIN}; allow more --minutes"
+        )
+    if 2 * valid < hunter.runs:
+        return "fewer than half of the runs were valid"
+    return ""
+
+
+def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: Sequence[Edit]) -> Finding:
+    directory = hunter.folder / entry.folder
+    inquiry.note(f"found {entry.sign}; minimizing it and looking for its cause")
+    spec, smallest = load_spec(directory)[0], None
+    with suppress(UsageError, HarnessError):  # the run is evidence even if it cannot be made smaller
+        smallest, _ = shrink(directory, inquiry.jobs, lambda *_: None, until=time.monotonic() + SHRINK_S)
+    run_report(directory)
+    details = headline(directory)
+    if not hunter.origins.base_is_complete:
+        text = f"Failure: {entry.sign}. The change edits code that both versions share here, so it counts as new."
+        return Finding(text=text, details=details, run=str(directory))
+    if smallest is not None and not hunter.origins.fails_on_base(small := load_spec(smallest)[0]):
+        spec = small
+    found = cause.explain(spec, entry.sign, inquiry.base, changed, time.monotonic() + EXPLAIN_S)
+    return Finding(
+        text=f"New failure: {entry.sign}.",
+        details=[*details, *found.lines()],
+        places=found.places,
+        functions=found.names,
+        run=str(directory),
+    )

@@ -1,0 +1,80 @@
+"""The result of a gate, which is stored as ``gate.json`` and from which all its reports are made."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from checkers.result import Verdict
+from harness.gating.answers import Answer
+
+CORRECT = "Is it still correct?"
+DEPLOYABLE = "Can it be deployed?"
+SLOWER = "Did it get slower?"
+TESTED = "Was the change tested?"
+_WORDS = {CORRECT: ("yes", "no"), DEPLOYABLE: ("yes", "no"), SLOWER: ("no", "yes"), TESTED: ("yes", "no")}
+"""question -> the answer that passes, and the one that fails"""
+HEADLINES = {
+    "valid": "The change can be merged",
+    "invalid": "The change cannot be merged",
+    "unknown": "Inconclusive: the change has not passed",
+}
+
+
+class Section(msgspec.Struct):
+    """One question about one protocol. ``protocol`` is empty if it is about all of them."""
+
+    protocol: str
+    question: str
+    answer: Answer
+    seconds: float = 0.0
+
+    @property
+    def title(self) -> str:
+        return f"{self.protocol}: {self.question}" if self.protocol else self.question
+
+    @property
+    def word(self) -> str:
+        """The answer in a word or two."""
+        passes, fails = _WORDS[self.question]
+        if self.answer.verdict != "valid":
+            return fails if self.answer.verdict == "invalid" else "inconclusive"
+        if any(finding.accepted for finding in self.answer.findings):
+            return f"{fails}, but accepted"
+        if self.answer.findings:
+            return "not all of it" if self.question == TESTED else f"{passes}, with a warning"
+        return passes
+
+
+class Decision(msgspec.Struct, kw_only=True):
+    """Whether a change can be merged. Without ``sections``, the change affects no protocol."""
+
+    format: Literal[1] = 1
+    ref: str
+    """the base as the user named it"""
+    base: str
+    """the commit at which the working tree's history left that of ``ref``"""
+    head: str
+    is_dirty: bool
+    """whether the working tree differs from ``head``"""
+    command: str
+    """repeats the gate with the same seed"""
+    sections: list[Section] = []
+
+    @property
+    def verdict(self) -> Verdict:
+        verdicts = {section.answer.verdict for section in self.sections}
+        return "invalid" if "invalid" in verdicts else "unknown" if "unknown" in verdicts else "valid"
+
+    @property
+    def headline(self) -> str:
+        return (
+            HEADLINES[self.verdict] if self.sections else "The change affects no protocol, so nothing was run"
+        )
+
+    @property
+    def versions(self) -> str:
+        dirty = " with uncommitted changes" if self.is_dirty else ""
+        named = "" if self.base.startswith(self.ref) else f" ({self.ref})"
+        return f"Commit {self.head[:10]}{dirty}, compared with {self.base[:10]}{named}."

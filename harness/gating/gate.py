@@ -1,0 +1,197 @@
+"""Finds the protocols that a change can affect, and asks the gate's questions about each within its budget."""
+
+from __future__ import annotations
+
+import linecache
+import os
+import sys
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from types import FrameType
+from typing import Any
+
+import msgspec
+
+from harness.errors import UsageError
+from harness.gating import acceptance, correctness, deployment, performance, untested
+from harness.gating.answers import Answer, Inquiry, Place
+from harness.gating.change import HOST, Change
+from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
+from harness.gating.edits import Edit
+from harness.planning import versions
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import described
+from harness.sim.probes import Statement, probing
+from harness.storage.store import Store, slug
+from splitbrain_loader.names import ROOT
+
+DEPLOYMENT_SHARE, PERFORMANCE_SHARE = 0.2, 0.35
+"""the most that these questions take of a protocol's budget; the hunt gets all the rest"""
+REJECTED_SHARE = 1 / 3
+"""the share of its time that a hunt gets once the change has failed"""
+SOURCE_LINES_MAX = 20
+
+
+@dataclass(frozen=True)
+class Affected:
+    """A protocol and the edits that can affect it."""
+
+    spec: RunSpec
+    edits: list[Edit]
+    """those in the code that a simulation runs"""
+    host_changed: bool
+    """whether code has changed that runs only in real nodes, or that two versions in a simulation share"""
+
+    @property
+    def name(self) -> str:
+        """A word for the protocol, in reports and in the lines that accept a finding."""
+        system = described(self.spec)
+        assert system is not None
+        return slug(system.name)
+
+    @property
+    def shares_edits(self) -> bool:
+        """Whether the base's simulated runs would execute changed code too."""
+        shared = {ROOT.joinpath(*name.split(".")) for name in versions.SHARED}
+        return any(Path(edit.file).with_suffix("") in shared for edit in self.edits)
+
+
+def affected(change: Change, specs: Sequence[RunSpec]) -> Iterator[Affected]:
+    """Yield those of the protocols that the change can affect."""
+    host_edits = change.edits(change.files_of(HOST)) if change.root == ROOT else []
+    for spec in specs:
+        edits = change.edits(change.files_of(versions.source_of(spec)))
+        found = Affected(spec, edits, any(edit not in edits for edit in host_edits))
+        if found.edits or found.host_changed:
+            yield replace(found, host_changed=found.host_changed or found.shares_edits)
+
+
+@dataclass
+class Gate:
+    """Asks the questions. ``seconds`` is the budget for each protocol, and ``directory`` receives the runs."""
+
+    change: Change
+    base: str
+    seconds: float
+    seed: int
+    jobs: int
+    tolerances: Mapping[str, float]
+    require_tested: bool
+    store: Store
+    directory: Path
+    note: Callable[[str], None]
+
+    def __post_init__(self) -> None:
+        self._accepting = acceptance.added(self.change)
+        self._sections: list[Section] = []
+        self._executed: set[Statement] = set()
+
+    def run(self, protocols: Sequence[Affected]) -> list[Section]:
+        """Return the answers. Raises UsageError before anything runs if the base does not load."""
+        for protocol in protocols:
+            described(msgspec.structs.replace(protocol.spec, version=self.base))
+        for protocol in protocols:
+            first = len(self._sections)
+            self._ask_about(protocol)
+            self._sections[first:] = sorted(self._sections[first:], key=lambda one: one.question != CORRECT)
+        if changed := list(dict.fromkeys(edit for protocol in protocols for edit in protocol.edits)):
+            answer = untested.answer(changed, self._executed, required=self.require_tested)
+            self._add(Section("", TESTED, answer))
+        return self._sections
+
+    def _ask_about(self, protocol: Affected) -> None:
+        """Ask first what is decided early, so that the hunt gets all the time that is left."""
+        until = time.monotonic() + self.seconds
+        statements = untested.statements(protocol.edits)
+        with probing(statements) as probes:
+            can_deploy = partial(deployment.answer, host_changed=protocol.host_changed)
+            self._ask(
+                protocol, DEPLOYABLE, self.seconds * (DEPLOYMENT_SHARE if protocol.edits else 1), can_deploy
+            )
+            if not protocol.edits:
+                return
+            is_slower = partial(performance.answer, tolerances=self.tolerances)
+            self._ask(protocol, SLOWER, self.seconds * PERFORMANCE_SHARE, is_slower)
+            began = time.monotonic()
+            left_s = max(until - began, self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE))
+            inquiry = self._inquiry(
+                protocol, CORRECT, left_s * (REJECTED_SHARE if self._is_rejected() else 1)
+            )
+            hunter = correctness.hunt(inquiry, self.store, base_is_complete=not protocol.shares_edits)
+            self._executed |= probes.executed()
+        if not self._executed.issuperset(statements):
+            self._executed |= _executed_by_import(protocol, self.change.root)
+        answer = correctness.answer(inquiry, hunter, protocol.edits, self.store)
+        self._add(Section(protocol.name, CORRECT, answer, time.monotonic() - began))
+
+    def _ask(
+        self, protocol: Affected, question: str, seconds: float, ask: Callable[[Inquiry], Answer]
+    ) -> None:
+        began = time.monotonic()
+        answer = ask(self._inquiry(protocol, question, seconds))
+        self._add(Section(protocol.name, question, answer, time.monotonic() - began))
+
+    def _is_rejected(self) -> bool:
+        """Return whether the change has failed for a known reason. A failed upgrade may be a bug for the hunt."""
+        stops = ((one, finding) for one in self._sections for finding in one.answer.findings if finding.stops)
+        return any(
+            one.question != DEPLOYABLE or found.key not in ("", deployment.MIXED) for one, found in stops
+        )
+
+    def _inquiry(self, protocol: Affected, question: str, seconds: float) -> Inquiry:
+        self.note(f"{protocol.name}: {question} (up to {seconds:.0f} s)")
+        directory = self.directory / protocol.name / question.rstrip("?").rpartition(" ")[2]
+        until = time.monotonic() + seconds
+        return Inquiry(protocol.spec, self.base, self.seed, self.jobs, directory, until, self._indented)
+
+    def _indented(self, text: str) -> None:
+        self.note(f"  {text}")
+
+    def _add(self, section: Section) -> None:
+        """Add an answer, with its findings accepted where a line says so, and their files relative to the root."""
+        for finding in section.answer.findings:
+            acceptance.accept(self._accepting, section.protocol, finding)
+            finding.source = "\n".join(_numbered_lines(finding.places))
+            finding.places = [
+                msgspec.structs.replace(
+                    place, file=Path(os.path.relpath(place.file, self.change.root)).as_posix()
+                )
+                for place in finding.places
+            ]
+        self._sections.append(section)
+
+
+def _numbered_lines(places: Sequence[Place]) -> Iterator[str]:
+    for place in places:
+        for number in range(place.first, min(place.last, place.first + SOURCE_LINES_MAX) + 1):
+            yield f"{number:>5}  {linecache.getline(place.file, number).rstrip()}"
+
+
+def _executed_by_import(protocol: Affected, root: Path) -> set[Statement]:
+    """Return the changed statements that run while the protocol is imported, before any probe is in place."""
+    files = {edit.file for edit in protocol.edits}
+    lines: set[tuple[str, int]] = set()
+
+    def trace(frame: FrameType, _event: str, _argument: Any) -> Any:
+        if frame.f_code.co_filename not in files or frame.f_code.co_name == "<module>":
+            return None
+        lines.add((frame.f_code.co_filename, frame.f_lineno))
+        return trace
+
+    outer = sys.gettrace()
+    sys.settrace(trace)
+    try:
+        described(msgspec.structs.replace(protocol.spec, version=str(root)))
+    except UsageError:
+        return set()
+    finally:
+        sys.settrace(outer)
+    spans = ((edit.file, *span) for edit in protocol.edits for span in edit.statements)
+    return {
+        (file, first)
+        for file, first, last in spans
+        if any((file, n) in lines for n in range(first, last + 1))
+    }

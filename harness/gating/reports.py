@@ -1,0 +1,174 @@
+"""Presents a gate's decision: for a terminal, as Markdown and annotations for a pull request, as JUnit and HTML."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.parse import quote
+from xml.etree.ElementTree import Element, SubElement, indent, tostring
+
+import msgspec
+
+from harness.campaigns.markdown_summary import escaped, markdown_table
+from harness.gating import acceptance
+from harness.gating.answers import Finding
+from harness.gating.decision import Decision, Section
+from harness.report import assets
+from harness.storage.store import write_atomic
+from splitbrain_io.printable import printable
+
+DECISION_FILE, SUMMARY_FILE, JUNIT_FILE, REPORT_FILE = "gate.json", "summary.md", "junit.xml", "report.html"
+MARKS, WARNING_MARK = {"valid": "✅", "invalid": "❌", "unknown": "❓"}, "⚠"
+FINDINGS_MAX = 5
+"""how many findings of one question the summary and the terminal show"""
+
+
+def write(decision: Decision, directory: Path) -> Path:
+    """Write all files of a decision, and return its HTML report."""
+    write_atomic(directory / DECISION_FILE, msgspec.json.encode(decision))
+    write_atomic(directory / SUMMARY_FILE, markdown(decision))
+    write_atomic(directory / JUNIT_FILE, junit(decision))
+    return assets.write(directory / REPORT_FILE, html(decision, directory))
+
+
+def _heading(finding: Finding) -> str:
+    where = f"{finding.places[0].file}:{finding.places[0].first}: " if finding.places else ""
+    accepted = f" Accepted because {finding.accepted}" if finding.accepted else ""
+    return f"{where}{finding.text}{accepted}"
+
+
+def _actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
+    """Yield what the author can do about a finding, each with the command or the line to copy."""
+    if finding.run:
+        yield "Replay it", shlex.join(["splitbrain", "replay", finding.run])
+    if finding.stops and (line := acceptance.suggestion(section.protocol, finding)):
+        yield f"If it is intended, add this line to {acceptance.FILE}", line
+
+
+def _worst_first(section: Section) -> list[Finding]:
+    return sorted(section.answer.findings, key=lambda finding: not finding.stops)
+
+
+def _omitted(section: Section) -> list[str]:
+    more = len(section.answer.findings) - FINDINGS_MAX
+    return [f"The report has {more} more."] if more > 0 else []
+
+
+def _described(section: Section, finding: Finding) -> list[str]:
+    actions = (f"{what}: {text}" for what, text in _actions(section, finding))
+    return [" ".join(line.split()) for line in (_heading(finding), *finding.details, *actions)]
+
+
+def _outcome(section: Section) -> str:
+    answer = section.answer
+    still_open = f" Still open: {answer.undecided}." if answer.undecided else ""
+    return " ".join(f"{answer.summary}{still_open}".split())
+
+
+def console_lines(section: Section) -> Iterator[str]:
+    """Yield the lines of an answer. Each begins with our own text, so a CI server takes none for a command."""
+    yield f"{section.title} {section.word.capitalize()}. {_outcome(section)}"
+    for finding in _worst_first(section)[:FINDINGS_MAX]:
+        heading, *rest = _described(section, finding)
+        yield f"  - {heading}"
+        yield from (f"    | {line}" for line in rest)
+    yield from (f"  {line}" for line in _omitted(section))
+
+
+def markdown(decision: Decision) -> str:
+    """Return the summary for a pull request."""
+    lines = [f"## Splitbrain: {decision.headline}", "", escaped(decision.versions), ""]
+    if not decision.sections:
+        return "\n".join(lines)
+    rows = [(one.protocol or "all", one.question, _marked(one), _outcome(one)) for one in decision.sections]
+    lines += markdown_table(("Protocol", "Question", "Answer", "Checked"), rows)
+    for section in sorted(decision.sections, key=lambda one: one.answer.verdict != "invalid"):
+        if not section.answer.findings:
+            continue
+        lines += [f"### {escaped(section.title)}", ""]
+        for finding in _worst_first(section)[:FINDINGS_MAX]:
+            lines.append(
+                f"- **{escaped(_heading(finding))}**" if finding.stops else f"- {escaped(_heading(finding))}"
+            )
+            lines += [f"  - {escaped(detail)}" for detail in finding.details]
+            lines += [f"  - {what}: {_code(text)}" for what, text in _actions(section, finding)]
+        lines += ["", *(f"{line}\n" for line in _omitted(section))]
+    return "\n".join([*lines, f"Repeat the gate: {_code(decision.command)}", ""])
+
+
+def _marked(section: Section) -> str:
+    """Return the answer after a sign, because "no" is good for one question and bad for the others."""
+    has_warning = section.answer.verdict == "valid" and section.answer.findings
+    return f"{WARNING_MARK if has_warning else MARKS[section.answer.verdict]} {section.word}"
+
+
+def _code(text: str) -> str:
+    """Return text as inline code, between more backticks than it has."""
+    fence = "`" * (text.count("`") + 1)
+    return f"{fence} {printable(' '.join(text.split()))} {fence}"
+
+
+def github_annotations(decision: Decision) -> Iterator[str]:
+    """Yield the commands by which GitHub Actions shows findings at their lines. It shows only the first few."""
+    found = [(section, one) for section in decision.sections for one in section.answer.findings]
+    for section, finding in sorted(found, key=lambda pair: not pair[1].stops):
+        level = "error" if finding.stops else "notice" if finding.accepted else "warning"
+        message = _for_github("\n".join(map(printable, [finding.text, *finding.details])))
+        title = f"title={_property(section.title)}"
+        places = [f"file={_property(p.file)},line={p.first},endLine={p.last},{title}" for p in finding.places]
+        yield from (f"::{level} {place}::{message}" for place in places or [title])
+
+
+def _for_github(text: str) -> str:
+    return text.replace("%", "%25").replace("\r", "%0D").replace("\n", "%0A")
+
+
+def _property(text: str) -> str:
+    return _for_github(text).replace(":", "%3A").replace(",", "%2C")
+
+
+def junit(decision: Decision) -> str:
+    """Return JUnit XML with a test case for each protocol and question. An inconclusive one fails."""
+    failures = sum(section.answer.verdict != "valid" for section in decision.sections)
+    totals = {"tests": str(max(1, len(decision.sections))), "failures": str(failures), "errors": "0"}
+    suites = Element("testsuites", totals)
+    suite = SubElement(suites, "testsuite", totals, name="gate")
+    properties = SubElement(suite, "properties")
+    for name, commit in (("base", decision.base), ("head", decision.head)):
+        SubElement(properties, "property", name=name, value=commit)
+    if not decision.sections:
+        SubElement(suite, "testcase", classname="gate", name="no protocol is affected", time="0")
+    for section in decision.sections:
+        group = f"gate.{section.protocol}" if section.protocol else "gate"
+        case = SubElement(
+            suite, "testcase", classname=group, name=section.question, time=f"{section.seconds:.3f}"
+        )
+        text = "\n".join(printable(line) for line in console_lines(section))
+        if section.answer.verdict == "valid":
+            SubElement(case, "system-out").text = text
+        else:
+            stops = (finding.text for finding in section.answer.findings if finding.stops)
+            message = printable(next(stops, section.answer.undecided))
+            SubElement(case, "failure", type=section.answer.verdict, message=message).text = text
+    indent(suites)
+    return f'<?xml version="1.0" encoding="UTF-8"?>\n{tostring(suites, encoding="unicode")}\n'
+
+
+def html(decision: Decision, directory: Path) -> str:
+    """Return the report, with links that are relative to its ``directory``."""
+
+    def link(page: str | Path) -> str:
+        return quote(Path(os.path.relpath(page, directory)).as_posix()) if Path(page).is_file() else ""
+
+    return assets.render(
+        "gate.html.j2",
+        (),
+        decision=decision,
+        link=link,
+        outcome=_outcome,
+        findings=_worst_first,
+        heading=_heading,
+        actions=_actions,
+    )

@@ -1,0 +1,50 @@
+"""Answers the gate's question "Was the change tested?" from the probes in the changed statements."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from harness.campaigns.hunt_coverage import ranges
+from harness.gating.answers import Answer, Finding, Place
+from harness.gating.edits import TOP_LEVEL, Edit
+from harness.sim.probes import Statement
+from nemeses.phrases import count
+
+
+def statements(changed: Sequence[Edit]) -> list[Statement]:
+    """Return the changed statements inside functions. The others run whenever their file is imported."""
+    inside = (edit for edit in changed if edit.function != TOP_LEVEL)
+    return [(edit.file, first) for edit in inside for first, _ in edit.statements]
+
+
+def answer(changed: Sequence[Edit], executed: Collection[Statement], *, required: bool) -> Answer:
+    """List the changed statements that are not among ``executed``. If they are ``required``, that is a failure."""
+    findings = []
+    for edit in changed:
+        missed = [span for span in edit.statements if (edit.file, span[0]) not in executed]
+        if missed and edit.function != TOP_LEVEL:
+            lines = sorted({line for first, last in missed for line in range(first, last + 1)})
+            which = f"{'line' if len(lines) == 1 else 'lines'} {ranges(lines)}"
+            findings.append(
+                Finding(
+                    text=f"No simulated run executed the changed {which} in {edit.function}.",
+                    level="failure" if required else "warning",
+                    places=[Place(edit.file, first, last) for first, last in _joined(missed)],
+                )
+            )
+    wanted = statements(changed)
+    if not wanted:
+        return Answer(summary="The change has no statement inside a function.")
+    reached = sum(statement in executed for statement in wanted)
+    summary = f"The runs executed {reached} of {count(len(wanted), 'changed statement')}."
+    return Answer(summary=summary, findings=findings)
+
+
+def _joined(spans: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:
+    """Merge the spans of lines that touch."""
+    joined: list[tuple[int, int]] = []
+    for first, last in spans:
+        if joined and first <= joined[-1][1] + 1:
+            first = joined.pop()[0]  # noqa: PLW2901
+        joined.append((first, last))
+    return joined

@@ -1,0 +1,264 @@
+"""``splitbrain gate`` in a user's repository, and its choice of protocols in ours."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+
+from harness.cli.init_templates import PROTOCOL
+from harness.gating import acceptance, correctness, deployment, performance
+from harness.gating.answers import Answer, Finding, Place
+from harness.gating.change import Change
+from harness.gating.gate import affected
+from harness.gating.origin import is_more_frequent
+from harness.planning.spec import RunSpec
+from nodes.systems import SYSTEMS
+from splitbrain_loader.names import ROOT
+from tests.command_line import refused
+from tests.text import mentions
+
+pytestmark = pytest.mark.needs("git")
+
+CORRECT = PROTOCOL.replace("sync=False", "sync=True")
+REFACTORED = CORRECT.replace("self.writes += 1", "self.writes = self.writes + 1")
+
+
+def git(directory, *arguments):
+    identity = ("-c", "user.name=test", "-c", "user.email=test@example.invalid", "-c", "commit.gpgsign=false")
+    command = ["git", "-C", str(directory), *identity, *arguments]
+    return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
+
+
+class Project:
+    def __init__(self, root, call):
+        self.root, self._call = root, call
+        git(root, "init", "--quiet", "--initial-branch=main")
+
+    def commit(self, source, **others):
+        self.edit(source)
+        for name, text in others.items():
+            (self.root / name).write_text(text)
+        git(self.root, "add", "--all")
+        git(self.root, "commit", "--quiet", "--allow-empty", "--message=change")
+
+    def edit(self, source):
+        (self.root / "protocol.py").write_text(source)
+
+    def gate(self, *flags, base="main"):
+        return self._call("gate", "--base", base, "--system=protocol.py", "--jobs=1", "--seed=1", *flags)
+
+    def result(self, name):
+        return (self.root / "store/gate/latest" / name).read_text()
+
+    def findings(self):
+        sections = json.loads(self.result("gate.json"))["sections"]
+        return [finding for section in sections for finding in section["answer"]["findings"]]
+
+
+@pytest.fixture
+def project(tmp_path, tmp_path_factory, call, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
+    monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "")
+    monkeypatch.setattr(sys, "dont_write_bytecode", False)
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    monkeypatch.delenv("GITHUB_ACTIONS", raising=False)
+    found = Project(tmp_path, call)
+    found.commit(CORRECT)
+    return found
+
+
+@pytest.fixture
+def only_the_hunt(monkeypatch):
+    """Skip the other questions, and end the hunt after a number of runs, however long they take."""
+    for question in (deployment, performance):
+        monkeypatch.setattr(question, "answer", lambda *_, **__: Answer(summary="Skipped."))
+    bounds = correctness.Bounds
+    monkeypatch.setattr(correctness, "Bounds", lambda s, first: bounds(s, runs=0, first=first, short_runs=70))
+    monkeypatch.setattr(correctness, "RUNS_MIN", 10)
+    monkeypatch.setattr(correctness, "SHRINK_S", 1.0)
+    monkeypatch.setattr(correctness, "EXPLAIN_S", 300.0)
+
+
+@pytest.mark.usefixtures("only_the_hunt")
+def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
+    monkeypatch.setenv("GITHUB_ACTIONS", "true")
+    project.edit(PROTOCOL.replace("node_ids[0]", "next(iter(node_ids))"))
+    before = git(project.root, "status", "--porcelain")
+    called = project.gate("--minutes=30")
+    assert called.code == 1, called
+    assert git(project.root, "status", "--porcelain") == before
+    [failure] = [finding for finding in project.findings() if finding["level"] == "failure"]
+    assert failure["functions"] == ["Member.serve"]
+    line = next(n for n, text in enumerate(PROTOCOL.splitlines(), 1) if "sync=False" in text)
+    assert f"::error file=protocol.py,line={line}," in called.out
+    assert (Path(failure["run"]) / "report.html").is_file()
+    for name in ("summary.md", "report.html", "junit.xml"):
+        assert mentions(project.result(name), "Member.serve")
+        assert git(project.root, "rev-parse", "--short=10", "HEAD") in project.result(name)
+    assert len(ET.fromstring(project.result("junit.xml")).findall(".//failure")) == 1
+    project.edit(REFACTORED)
+    fixed = project.gate("--minutes=30")
+    assert fixed.code == 0, fixed
+    assert "1 known failure" in fixed.out
+
+
+@pytest.mark.usefixtures("only_the_hunt")
+def test_a_failure_of_the_base_is_only_a_warning(project):
+    project.commit(PROTOCOL)
+    project.edit(PROTOCOL.replace("self.writes += 1", "self.writes = self.writes + 1"))
+    called = project.gate("--minutes=30")
+    assert called.code == 0, called
+    assert {finding["level"] for finding in project.findings()} == {"warning"}
+
+
+@pytest.mark.usefixtures("only_the_hunt")
+def test_too_few_runs_are_inconclusive_and_unexecuted_lines_are_listed(project, monkeypatch):
+    monkeypatch.setattr(correctness, "RUNS_MIN", 1000)
+    helpers = "def at_import():\n    return 0\n\n\ndef unused():\n    return 1\n\n\nZERO = at_import()\n"
+    project.edit(REFACTORED + helpers)
+    assert project.gate("--minutes=30").code == 2
+    assert ET.fromstring(project.result("junit.xml")).find(".//failure").get("type") == "unknown"
+    [warning] = project.findings()
+    assert mentions(warning["text"], "unused")
+
+
+@pytest.fixture
+def slowdown(monkeypatch):
+    """Make the gate find a slowdown of 40 %, with text that looks like markup, and nothing else."""
+    text = "<script>x</script> @someone\n::error::x"
+
+    def slower(*_, **__):
+        places = [Place(str(Path("protocol.py").resolve()), 1, 1)]
+        return Answer(
+            summary="Measured.", findings=[Finding(text=text, key="syncs", percent=40, places=places)]
+        )
+
+    monkeypatch.setattr(performance, "answer", slower)
+    monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Skipped."))
+    monkeypatch.setattr(correctness, "hunt", lambda *_, **__: None)
+    monkeypatch.setattr(correctness, "answer", lambda *_, **__: Answer(summary="Skipped."))
+
+
+@pytest.mark.usefixtures("slowdown")
+def test_a_line_accepts_only_its_own_change(project):
+    file = project.root / acceptance.FILE
+    project.edit(REFACTORED)
+    called = project.gate()
+    assert called.code == 1
+    suggested = next(line for line in called.out.splitlines() if acceptance.FILE in line).rpartition(": ")[2]
+    file.write_text(suggested)
+    refused(project.gate(), f"{acceptance.FILE}:1")
+    for line in (
+        "primary syncs up to 30% because",
+        "primary syncs because",
+        "primary bytes up to 50% because",
+    ):
+        file.write_text(f"{line} each write is now synced")
+        assert project.gate().code == 1
+    file.write_bytes(suggested.replace("REASON", "it is safer\r\n").encode("utf-8-sig"))
+    assert project.gate().code == 0
+    assert "it is safer" in project.result("summary.md")
+    project.commit(REFACTORED)
+    project.edit(CORRECT)
+    assert project.gate().code == 1
+
+
+@pytest.mark.usefixtures("slowdown")
+def test_outside_text_stays_text(project, monkeypatch):
+    monkeypatch.setenv("GITHUB_ACTIONS", "true")
+    project.edit(REFACTORED)
+    commands = [line for line in project.gate().out.splitlines() if line.lstrip().startswith("::error")]
+    assert len(commands) == 1
+    assert "<script>" not in project.result("report.html") + project.result("summary.md")
+    assert "@someone" not in project.result("summary.md")
+    ET.fromstring(project.result("junit.xml"))
+
+
+def test_a_change_that_touches_no_protocol_runs_nothing(project):
+    git(project.root, "checkout", "--quiet", "-b", "ahead")
+    project.commit(REFACTORED)
+    git(project.root, "checkout", "--quiet", "main")
+    project.commit(f"# a comment\n{CORRECT}", **{"README.md": "text", "tool.py": "X = 1"})
+    assert project.gate("--summary=summary.md", base="ahead").code == 0
+    assert json.loads(project.result("gate.json"))["sections"] == []
+    assert (project.root / "summary.md").read_text() == project.result("summary.md")
+
+
+def test_what_keeps_the_gate_from_starting_gets_one_line(project, call, tmp_path_factory, monkeypatch):
+    refused(project.gate(base="nowhere"), "nowhere")
+    refused(call("gate", "--base=main"), "--system")
+    refused(call("gate", "--base=main", "--system=etcd"), "etcd")
+    refused(call("gate", "--base=main", "--system=raft"), "raft")
+    refused(project.gate("--tolerance=speed=1"), "speed")
+    project.commit(f"{CORRECT}\nraise RuntimeError('broken')\n")
+    project.commit(CORRECT)
+    refused(project.gate(base="HEAD~1"), "broken")
+    clone = tmp_path_factory.mktemp("shallow")
+    git(clone, "clone", "--quiet", "--depth=1", project.root.as_uri(), ".")
+    monkeypatch.chdir(clone)
+    refused(project.gate(base="HEAD~1"), "shallow")
+
+
+@pytest.mark.parametrize("name", ["beside.py", "parts/inner.py", "limits.json"])
+def test_a_protocol_depends_on_what_it_imports_or_names(tmp_path, name):
+    (tmp_path / "parts").mkdir()
+    for file in ("parts/__init__.py", "parts/inner.py", "limits.json", "unrelated.py"):
+        (tmp_path / file).write_text("")
+    (tmp_path / "beside.py").write_text("def late():\n    from parts import inner\n")
+    (tmp_path / "protocol.py").write_text("import beside\nFILE = 'limits.json'\n")
+    files = Change(tmp_path, tmp_path).files_of(tmp_path / "protocol.py")
+    assert tmp_path / name in files
+    assert tmp_path / "unrelated.py" not in files
+
+
+@pytest.mark.parametrize(
+    ("file", "simulated", "as_processes"),
+    [
+        ("nodes/raft/core.py", {"raft", "fleet", "fleet-bft", "hybrid"}, set()),
+        ("nodes/bft/rules.py", {"bft", "fleet-bft"}, set()),
+        ("fleet/notes.py", {"notes", "hybrid"}, set()),
+        ("nodes/wal.py", set(SYSTEMS), set(SYSTEMS)),
+        ("nodes/__main__.py", set(), set(SYSTEMS)),
+    ],
+)
+def test_our_protocols_are_chosen_by_what_they_import(tmp_path, file, simulated, as_processes):
+    for package in ("nodes", "fleet", "splitbrain_io", "splitbrain_loader"):
+        shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__"))
+    with (tmp_path / file).open("a") as source:
+        source.write("REMOVED = 1\n")
+    found = list(affected(Change(ROOT, tmp_path), [RunSpec(system=name) for name in SYSTEMS]))
+    assert {one.spec.system for one in found if one.edits} == simulated
+    assert {one.spec.system for one in found if one.host_changed} == as_processes
+
+
+def test_a_failure_that_became_much_more_frequent_is_new():
+    assert is_more_frequent(20, 2, 40)
+    assert not is_more_frequent(4, 2, 40)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    ("source", "code"),
+    [
+        (REFACTORED, 0),
+        (CORRECT.replace('tag="write"', 'tag="update"'), 1),
+        (
+            CORRECT.replace(
+                "[Send(self.primary, Ask(client, msg_id, body))]",
+                "[Send(self.primary, Ask(client, msg_id, body))] * 2",
+            ),
+            1,
+        ),
+    ],
+    ids=["harmless", "incompatible", "slower"],
+)
+def test_the_whole_gate(project, source, code):
+    project.edit(source)
+    called = project.gate("--minutes=1.5")
+    assert called.code == code, called
