@@ -11,6 +11,8 @@ from pathlib import Path
 import msgspec
 
 from harness.diagnosis import prose
+from harness.planning.spec import VERSION_FIELDS
+from harness.planning.versions import label
 from harness.storage.launch import Launch, read_launches
 from harness.storage.logs import log_files
 from harness.storage.redaction import Redactor
@@ -67,9 +69,12 @@ def _command(launch: Launch) -> str:
 
 
 def _versions(run: Run) -> Iterator[str]:
-    """Yield the declared version, or else what the logs and the hash of the system's file show."""
+    """Yield the run's commits or the declared version, or else what the logs and the file's hash show."""
     system = str(run.spec.get("system", "raft"))
-    if isinstance(declared := run.made_by.get("system_version"), str):
+    version, old = (run.spec.get(field) for field in VERSION_FIELDS)
+    if version or old:
+        yield label(str(version) if version else None) + (f", upgraded from {label(str(old))}" if old else "")
+    elif isinstance(declared := run.made_by.get("system_version"), str):
         yield declared
     elif system in SYSTEMS and not run.spec.get("bin") and not system.endswith(".py"):
         yield f"as in Splitbrain {run.made_by.get('splitbrain', '(version not recorded)')}"

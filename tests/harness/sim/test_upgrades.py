@@ -19,7 +19,7 @@ from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import with_upgrade
-from harness.running.run import Recording
+from harness.running.run import Recording, execute
 from nemeses import upgrade
 from nemeses.fault import Fault
 from splitbrain_loader.names import ROOT
@@ -198,6 +198,12 @@ def test_a_node_keeps_its_version_and_the_record_names_both(tmp_path):
         "working tree",
     )
     assert executed(spec)[0].history == recording.history
+
+
+def test_the_report_names_the_old_version(tmp_path):
+    spec = pings(tmp_path)
+    execute(spec, tmp_path / "run")
+    assert f"working tree, upgraded from {spec.upgrade_from}" in (tmp_path / "run/report.html").read_text()
 
 
 def test_a_run_in_which_no_version_changed_is_unknown(tmp_path):
