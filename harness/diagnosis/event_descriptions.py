@@ -100,6 +100,10 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     ),
     "panic": lambda d: f"crashed: {d['why']}",
     "state": lambda d: f"held data with checksum {d['state']} after entry {d['index']}",
+    "incompatible": lambda d: (
+        f"could not read {'the field ' + d['field'] + ' of ' if d['field'] else ''}the {d['writer']} version's "
+        f"{d['what']} {d['tag']}"
+    ),
     "killed": lambda _: "killed",
     "disk_lost": lambda d: f"lost its disk, which held {d.get('lost_bytes', 0):,} bytes",
     "power_lost": lambda d: f"lost power, discarding {d.get('lost_bytes', 0):,} unsynced bytes",
