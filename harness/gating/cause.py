@@ -14,7 +14,7 @@ from harness.errors import UsageError, one_line
 from harness.gating.answers import Place
 from harness.gating.edits import Edit
 from harness.gating.harmful_step import Moment, harmful_step
-from harness.gating.hunks import Change, Hunk
+from harness.gating.hunks import FIELDS, Change, Hunk
 from harness.gating.mixtures import Mixtures, OutOfTimeError, Setup
 from harness.gating.related_hunks import with_new_logic
 from harness.gating.suspects import Suspects, UndecidedError
@@ -81,7 +81,7 @@ def explain(spec: RunSpec, sign: str, base: str, changed: Sequence[Edit], until:
             TemporaryDirectory(prefix="splitbrain-cause-") as scratch,
             closing(Mixtures(spec, change, Path(scratch).resolve(), until)) as mixtures,
         ):
-            return _found(spec, sign, changed, change, mixtures)
+            return _found(spec, sign, base, changed, change, mixtures)
     except UndecidedError as e:
         return Cause(reason=str(e))
     except OutOfTimeError:
@@ -101,9 +101,11 @@ def _change(spec: RunSpec, base: str, changed: Sequence[Edit]) -> Change:
     return Change({f: (content(tree / path.relative_to(root)), content(path)) for f, path in files.items()})
 
 
-def _found(spec: RunSpec, sign: str, changed: Sequence[Edit], change: Change, mixtures: Mixtures) -> Cause:
+def _found(
+    spec: RunSpec, sign: str, base: str, changed: Sequence[Edit], change: Change, mixtures: Mixtures
+) -> Cause:
     suspects = Suspects(spec, sign, change, mixtures)
-    harmful = suspects.harmful()
+    harmful = suspects.harmful(base)
     involved = harmful | suspects.partners
     named = with_new_logic(change, involved)
     if len(named) > 1 and any(hunk in change.added for hunk in named):
@@ -123,7 +125,7 @@ def _found(spec: RunSpec, sign: str, changed: Sequence[Edit], change: Change, mi
 
 
 def _name(hunk: Hunk) -> str:
-    return hunk.name.rstrip(".") or "a top-level statement"
+    return hunk.name.removesuffix(FIELDS).rstrip(".") or "a top-level statement"
 
 
 def _edit(hunk: Hunk, changed: Sequence[Edit]) -> Edit:

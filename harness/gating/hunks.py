@@ -18,6 +18,8 @@ from harness.gating.answers import Place
 from harness.gating.edits import BLOCKS, TOP_LEVEL, Function, is_docstring
 from harness.gating.renames import adopt_names, functions, names_in
 
+FIELDS = "<fields>"
+"""in place of a field's name: all fields of a class that has lost or reordered some"""
 _SWITCH = "__import__('sys').modules['harness.gating.mixtures'].SWITCH.is_on()"
 
 
@@ -106,13 +108,22 @@ class Change:
 
     def _scope(self, old: list[Any], new: list[Any], prefix: str, line: int) -> list[Any]:
         """Return the pieces of a module or class. Its statements are matched by the names that they define."""
+        pieces: list[Any] = []
+        fields = [[node for node in nodes if isinstance(node, ast.AnnAssign)] for nodes in (old, new)]
+        earlier, later = ([ast.unparse(node.target) for node in nodes] for nodes in fields)
+        if (
+            prefix and later[: len(earlier)] != earlier
+        ):  # the positions of fields matter, so they are one hunk
+            pieces.append(self._hunk(prefix + FIELDS, fields[0], fields[1], line))
+            old, new = (
+                [node for node in nodes if not isinstance(node, ast.AnnAssign)] for nodes in (old, new)
+            )
         was, now = _by_name(old), _by_name(new)
         order, position = list(now), 0
         for key in was:
             if key not in now:
                 order.insert(position, key)
             position = order.index(key) + 1
-        pieces: list[Any] = []
         for key in order:
             before, after, name = was.get(key), now.get(key), prefix + key[0]
             line = getattr(after, "lineno", line)

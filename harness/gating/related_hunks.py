@@ -8,7 +8,7 @@ from collections.abc import Container, Iterable, Sequence
 from typing import Any
 
 from harness.gating.edits import Function, is_docstring
-from harness.gating.hunks import Change, Hunk
+from harness.gating.hunks import FIELDS, Change, Hunk
 from harness.gating.renames import bound_in, name_of, names_in, walk
 
 Group = frozenset[Hunk]
@@ -37,12 +37,16 @@ class _Sides:
         attributes = {node.attr for node in walk((*old, *new)) if isinstance(node, ast.Attribute)}
         *outer, name = hunk.name.split(".")
         exclusive = (change.old_names ^ change.new_names) - change.helpers
-        self.exclusive = (attributes | {name} | ({*self.names} if name == "__slots__" else set())) & exclusive
+        self.exclusive = (attributes | {name}) & exclusive
         """the state and the definitions that only one version has"""
         self.interface: set[str] = set()
         """the names whose callers may have had to change with this hunk"""
         is_value = not hunk.function and bool(hunk.old and hunk.new)
-        if not (hunk.is_in_body or is_value):
+        if name == "__slots__":
+            self.interface = _strings(old) ^ _strings(new)
+        elif name == FIELDS:
+            self.interface = {*outer[-1:], *(bound_in(hunk.old) ^ bound_in(hunk.new))}
+        elif not (hunk.is_in_body or is_value):
             self.interface = {name, *outer[-1:]} if name == "__init__" or not hunk.function else {name}
         elif any(isinstance(node, ast.Return) for node in walk((*hunk.old, *hunk.new))):
             self.interface = {name}
@@ -50,6 +54,10 @@ class _Sides:
     def needs(self, other: _Sides) -> bool:
         shared = self.names & other.interface or self.exclusive & other.exclusive
         return self.owner == other.owner or bool(shared or self.inserted & other.removed)
+
+
+def _strings(nodes: Sequence[Any]) -> set[str]:
+    return {node.value for node in walk(nodes) if isinstance(node, ast.Constant) and type(node.value) is str}
 
 
 def _statements(nodes: Sequence[Any]) -> set[str]:
@@ -105,16 +113,13 @@ def with_new_logic(change: Change, group: Group, unused: Container[Hunk] = ()) -
     before = _terms(replaced, ignored)
     inside = {function: _terms(function.new[0].body, ignored) for function in added}
     novel = [function for function in added if inside[function].keys() - before.keys()]
-    # An argument is no logic: the new function decides what becomes of it.
     outside = _terms(calls, ignored)
-    acts = any(term.startswith("<") for term in outside.keys() - before.keys())
-    if novel:
-        return [*novel, *harmful] if acts else novel
     if outside.keys() - before.keys():
-        return harmful
-    is_faithful = before.keys() <= {*outside, *(term for terms in inside.values() for term in terms)}
-    is_complete = before == sum(inside.values(), outside)
-    return harmful if is_faithful and is_complete else added
+        return [*novel, *harmful]
+    if novel:
+        return novel
+    # Code that got lost on the way could have belonged to either side.
+    return harmful if before == sum(inside.values(), outside) else [*added, *harmful]
 
 
 def _without_adapted_calls(hunks: list[Hunk]) -> list[Hunk]:

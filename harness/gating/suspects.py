@@ -65,9 +65,10 @@ class Suspects:
     def is_cured(self, trial: Trial) -> bool:
         return self._works(trial) and self._sign not in trial.signs
 
-    def harmful(self) -> Group:
-        """Return the fewest hunks to which the failure can be traced."""
-        suspects = self._joined(self._with_effect(groups(self._change, self._change.hunks)))
+    def harmful(self, base: str) -> Group:
+        """Return the fewest hunks to which the failure can be traced. ``base`` is the version without any."""
+        suspects = groups(self._change, self._change.hunks)
+        suspects = self._only_difference(suspects, base) or self._joined(self._with_effect(suspects))
         if not suspects:
             raise UndecidedError("the run fails with all changed statements reverted, too")
         self.evidence = "no other edit affects this run"
@@ -91,6 +92,14 @@ class Suspects:
         """Return whether the run without ``hunks`` takes the same course as ``other``, with the same result."""
         trial = self._mixtures.run(self._spec, self.aside | hunks, Setup(follow=other))
         return trial.is_complete and trial.signs == other.signs
+
+    def _only_difference(self, suspects: list[Group], base: str) -> list[Group]:
+        """If some hunks cannot be reverted at all, return any group whose reversal alone gives the base's run."""
+        if self._works(self.without(NONE.union(*suspects))):
+            return []
+        passing = self._mixtures.run(replace(self._spec, version=base), NONE)
+        found = (group for group in suspects if self._repeats(group, passing))
+        return list(islice(found, 1)) if self.is_cured(passing) else []
 
     def _with_effect(self, suspects: list[Group]) -> list[Group]:
         """Return the groups that affect the run, and set the others aside."""

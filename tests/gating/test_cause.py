@@ -267,6 +267,22 @@ def test_finds_the_bug_wherever_it_is(tmp_path, change, names):
     assert cause.moment is not None
 
 
+def test_a_field_that_is_renamed_in_python_but_not_on_disk_is_set_aside(tmp_path):
+    renamed = [
+        ("import Struct", "import Struct, field"),
+        ("    body: dict\n", "    request: dict = field(name='body')\n"),
+        ("record.body)", "record.request)"),
+    ]
+    assert cause_of(tmp_path, [*renamed, ("SKIPPED = 0", "SKIPPED = 8")]).names == ["SKIPPED"]
+
+
+def test_an_edit_that_cannot_be_reverted_does_not_hide_the_cause(tmp_path):
+    # Mixtures keep the working tree's order of definitions, in which the base's value of FIRST is undefined.
+    base = edited([("SKIPPED = 0", "SKIPPED = 0\nFIRST = SKIPPED")])
+    change = [("SKIPPED = 0", "FIRST = 0\nSKIPPED = 0"), FORGETS]
+    assert cause_of(tmp_path, change, base).names == ["Node.recover"]
+
+
 def test_a_deleted_override_is_named(tmp_path):
     forgetful = [FORGETS, ("class Node:", "class Core:")]
     subclass = "class Node(Core):\n    pass\n{}\n\nSYSTEM = "
