@@ -280,7 +280,8 @@ def _judge(answer: Answer, sample: Sample, sure: float) -> None:
         return
     else:
         growth = ((deviations + POWER) / z_score) ** 2
-    more = max(answer.runs) * (growth - 1)
+    # However large a difference is, each pair can at most halve its p-value.
+    more = max(max(answer.runs) * (growth - 1), -math.log2(sure) - min(answer.runs))
     answer.more = math.ceil(max(more, 1)) if more < RUNS_MAX else None
 
 

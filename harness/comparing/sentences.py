@@ -101,6 +101,8 @@ def outcome(answer: Answer) -> str:
         return (
             "the difference is so close to the tolerance that more runs are unlikely to give a clear result"
         )
+    if answer.more == 1:
+        return "about 1 more run per campaign is needed to decide"
     return f"about {_rounded(answer.more)} more runs per campaign are needed to decide"
 
 

@@ -216,8 +216,10 @@ class _Row:
 
     def __str__(self) -> str:
         result = self.result
-        values = f"{sentences.figure(result, 1)}, and was {sentences.figure(result, 0)}"
-        return ": ".join(filter(None, [f"{result.words} {self.where} is {values}", sentences.change(result)]))
+        values = f"from {sentences.figure(result, 0)} to {sentences.figure(result, 1)}"
+        return ": ".join(
+            filter(None, [f"{result.words} {self.where} went {values}", sentences.change(result)])
+        )
 
 
 def _by_metric(trials: list[_Trial]) -> dict[str, list[_Row]]:
@@ -244,7 +246,7 @@ def _slowdowns(trials: list[_Trial]) -> Iterator[Finding]:
             )
             yield Finding(text=text, key=name, details=details)
         else:
-            text = f"The metric {worst}. The tolerance is {100 * result.tolerance:.3g} %."
+            text = f"The {worst}. The tolerance is {100 * result.tolerance:.4g} %."
             yield Finding(
                 text=text, key=name, percent=round(100 * (result.change or 0.0), 1), details=details
             )
@@ -279,9 +281,7 @@ def _undecided(trials: list[_Trial]) -> str:
     row = max(rows, key=lambda row: row.badness)
     more = f", and so are {count(len(rows) - 1, 'other metric')}" if rows[1:] else ""
     pairs = count(row.result.runs[0], "pair")
-    return (
-        f"{row}. That is undecided after {pairs} of runs{more}; allow more minutes, or change the tolerance"
-    )
+    return f"the {row}. That is undecided after {pairs} of runs{more}; allow more minutes, or change the tolerance"
 
 
 def _rows(trials: list[_Trial]) -> Iterator[list[str]]:
@@ -290,7 +290,7 @@ def _rows(trials: list[_Trial]) -> Iterator[list[str]]:
         result = row.result
         if result.unit != "runs" or result.second:
             values = (sentences.figure(result, side) for side in (0, 1))
-            tolerance = f"{100 * result.tolerance:.3g} %"
+            tolerance = f"{100 * result.tolerance:.4g} %"
             outcome = {"same": "not worse", "unsure": "undecided"}.get(result.outcome, result.outcome)
             yield [
                 name,
