@@ -19,6 +19,8 @@ RICH = ("tasks", "txn-list-append", "or-set")
 """workloads that reach more of a protocol's code"""
 EVENTUAL = ("g-set", "or-set", "g-counter", "lww-register")
 """workloads whose reads show what each replica has"""
+ELECTION_S = 0.5
+"""the scale of waits for the leader of a protocol whose recovery time is that of its eventual replicas"""
 WORKLOAD_OPTIONS = {
     "register": {"keys": 1000},
     "txn-rw-register": {"key_count": 200},
@@ -71,8 +73,11 @@ def setups(spec: RunSpec, base: str) -> list[Setup]:
         return []
     rich = next(served([*usual, *RICH]), simple)
     eventual = next(served(EVENTUAL), None) if old.settle_s else None
-    # A protocol that has both a leader and eventual replicas does not need its leader for the simple workload.
-    ordered = next(served(RICH), simple) if old.has_leader and eventual else simple
+    ordered = simple
+    if old.has_leader and eventual:  # the simple workload then needs no leader
+        ordered = replace(
+            next(served(RICH), simple), recovery_s=min(spec.recovery_s or ELECTION_S, ELECTION_S)
+        )
     # Without a leader, the groups that may fail are often stateless.
     catches_up = old.has_leader or eventual or not spec.groups
     found = [Setup("steady load", rich)] if rich.workload != simple.workload else []
