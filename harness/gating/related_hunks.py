@@ -118,8 +118,10 @@ def with_new_logic(change: Change, group: Group, unused: Container[Hunk] = ()) -
         return [*novel, *harmful]
     if novel:
         return novel
-    # Code that got lost on the way could have belonged to either side.
-    return harmful if before == sum(inside.values(), outside) else [*added, *harmful]
+    if before == sum(inside.values(), outside):
+        return harmful
+    # Of several statements, one that got lost on the way could have belonged to either side.
+    return added if len(replaced) == 1 and not outside else [*added, *harmful]
 
 
 def _without_adapted_calls(hunks: list[Hunk]) -> list[Hunk]:
