@@ -43,12 +43,12 @@ Origin = Literal["base", "new", "mixed"]
 
 ENOUGH, ENOUGH_WITH_BREAK = 600, 60
 """how many runs are made at most; once a break is known, the rest only looks for a second one"""
-BATCH = 10
+BATCH = 5
 LONGER_EVERY, LONGER_TIMES = 3, 6
 """One in this many runs lasts this many times as long. Its state grows, and its slower timers expire."""
-CONTROLS, CONTROLS_PER_RUN, CONTROLS_S = 30, 5, 3.0
+CONTROLS, CONTROLS_PER_RUN, CONTROLS_S = 30, 5, 4.0
 """The base alone gets this many other seeds on a failing schedule, and this many runs for each that it took to find
-the failure. They may go on for this long after the answer is due.
+the failure. They end after this much CPU time, or this long after the answer is due.
 """
 RECURRENCES = 3
 """an anomaly beside one that the base has may be its consequence, so it is examined only if it occurs this often"""
@@ -155,7 +155,7 @@ def _origin(
     so the base may pass this run and still have the defect.
     """
     spec, until = on_base(failed.spec), max(inquiry.until, time.monotonic()) + CONTROLS_S
-    same = _trial(spec)
+    same, until_cpu = _trial(spec), time.process_time() + CONTROLS_S
     if failed.signs[0] in same.signs or not of_base.issuperset(same.signs):
         return "base", same
     reseeded = (replace(spec, seed=spec.seed + number) for number in range(1, CONTROLS + 1))
@@ -163,7 +163,7 @@ def _origin(
     for control in map(_trial, chain(reseeded, drawn)):
         if failed.signs[0] in control.signs:
             return "base", control
-        if time.monotonic() > until:
+        if time.monotonic() > until or time.process_time() > until_cpu:
             break
     alone = _trial(on_new(failed.spec))
     alone.signs = [sign for sign in alone.signs if sign not in of_base]
