@@ -51,9 +51,11 @@ class LeasedCommand:
         self._socket, other = socket.socketpair()
         self._socket.setblocking(False)
         with other:
-            streams = [(os.POSIX_SPAWN_DUP2, other.fileno(), number) for number in (0, 1)]
             words = [sys.executable, "-I", "-S", watchdog.__file__, self._marker]
-            self._watchdog = os.posix_spawn(words[0], words, os.environ, file_actions=streams, setsid=True)
+            # not os.posix_spawn, whose ``setsid`` some builds of Python lack
+            self._watchdog = subprocess.Popen(
+                words, stdin=other.fileno(), stdout=other.fileno(), start_new_session=True
+            )
         return self
 
     def start(self, command: Sequence[str], environment: Mapping[str, str], **options: Any) -> None:
@@ -105,9 +107,9 @@ class LeasedCommand:
             else:
                 left = self._await_detaching(process.pid)
                 watchdog.end(self._marker, process.pid, kill_at, left, self._session)
-            os.kill(self._watchdog, signal.SIGKILL)
+            self._watchdog.kill()
         self._socket.close()  # after an interrupted start, this makes the watchdog end the command
-        os.waitpid(self._watchdog, 0)
+        self._watchdog.wait()
 
     def _await_detaching(self, command: int) -> set[int]:
         """Let what a command left behind exit or become a daemon, and return the rest.

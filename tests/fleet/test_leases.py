@@ -40,6 +40,10 @@ from fleet.worker import Worker
 
 Worker(lambda s: Fleet(patience_s=s), ["sh", "-c", sys.argv[1]], {}, print, name="w", lease_s=1).run(until_done=False)
 """
+FOR_THE_COMMAND = """
+subprocess.Popen = lambda *a, popen=subprocess.Popen, **k: (start if "preexec_fn" in k else popen)(*a, **k)
+"""
+"""makes ``start`` start a worker's command, but not its watchdog"""
 
 
 @pytest.fixture(scope="module")
@@ -102,8 +106,7 @@ def test_a_command_ends_with_its_lease_if_its_worker_freezes_while_starting_it(b
         "def start(*words, popen=subprocess.Popen, **options):\n"
         "    pathlib.Path('new').write_text(str(popen(*words, **options).pid))\n"
         "    os.rename('new', 'pid')\n"
-        "    os.kill(os.getpid(), signal.SIGSTOP)\n"
-        "subprocess.Popen = start"
+        "    os.kill(os.getpid(), signal.SIGSTOP)\n" + FOR_THE_COMMAND
     )
     board.add("t")
     command = [sys.executable, "-c", freeze + WORKER, "trap '' TERM; exec env -i sleep 1000"]
@@ -122,8 +125,7 @@ def test_a_command_ends_if_its_worker_is_killed_before_the_exec(board):
         "        os.kill(os.getppid(), signal.SIGKILL)\n"
         "        os.closerange(3, 1000)\n"
         "        signal.pause()\n"
-        "    return popen(*words, preexec_fn=stall, **options)\n"
-        "subprocess.Popen = start"
+        "    return popen(*words, preexec_fn=stall, **options)\n" + FOR_THE_COMMAND
     )
     board.add("t")
     command = [sys.executable, "-c", die + WORKER.replace("lease_s=1", "lease_s=600"), "exec sleep 1000"]
@@ -315,6 +317,14 @@ def test_only_a_daemon_outlives_a_command_that_exits(call, daemon, monkeypatch):
     script = f"(i=0; while [ $i -lt 150000 ]; do i=$((i+1)); done; exec {daemon} sleep 1000) & echo $! > pid"
     assert call("fleet", "lock", "main", "--lease", "600", "--", "sh", "-c", script).code == 0
     assert is_running() == bool(daemon)
+
+
+@pytest.mark.usefixtures("board")
+def test_a_command_runs_on_a_python_whose_posix_spawn_lacks_setsid(call, monkeypatch):
+    """That of conda-forge does."""
+    monkeypatch.setattr(os, "posix_spawn", Mock(side_effect=NotImplementedError))
+    assert call("fleet", "lock", "main", "--lease", "600", "--", "touch", "ran").code == 0
+    assert Path("ran").exists()
 
 
 @pytest.mark.parametrize(("tool", "state"), [("task_complete", "done"), ("task_fail", "ready")])
