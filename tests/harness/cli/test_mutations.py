@@ -138,6 +138,7 @@ NEEDS = {
     "fleet-tasks": [pytest.mark.needs("docker")],
     "nats": [pytest.mark.nightly, pytest.mark.needs("nats", "tun", "fuse")],
     "power-loss": [pytest.mark.needs("etcd", "redis", "tun", "fuse")],
+    "protocols": [pytest.mark.needs("docker")],
     "pysyncobj": [pytest.mark.needs("tun", "faketime")],
     "redis": [pytest.mark.needs("redis", "tun", "faketime")],
     "zookeeper": [pytest.mark.nightly, pytest.mark.needs("zookeeper", "tun")],
