@@ -7,13 +7,15 @@ import secrets
 import shlex
 import sys
 from collections.abc import Sequence
+from importlib import import_module
 from pathlib import Path
+from traceback import extract_tb
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from harness.cli.common import DEFAULT_STORE, STYLES, JobsOption, StoreOption, open_store, say
-from harness.errors import VERDICT_CODES, UsageError
+from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.storage.store import Store, write_atomic
 from splitbrain_loader.names import ROOT
 
@@ -67,6 +69,7 @@ def gate(
     ] = None,
 ) -> int:
     """Compare the working tree with its base, write the reports, and return the exit code."""
+    _import_protocols()
     from harness.cli.test import options  # noqa: PLC0415
     from harness.comparing.metrics import parse_tolerances  # noqa: PLC0415
     from harness.gating import reports  # noqa: PLC0415
@@ -116,6 +119,16 @@ def gate(
         sys.stdout.writelines(f"{line}\n" for line in reports.github_annotations(decision))
     say(f"{decision.headline}; report: {page}", STYLES[decision.verdict])
     return VERDICT_CODES[decision.verdict]
+
+
+def _import_protocols() -> None:
+    """Import the built-in protocols, which the change may have broken. Raises UsageError."""
+    try:
+        import_module("nodes.systems")
+    except Exception as e:
+        frame = extract_tb(e.__traceback__)[-1]
+        where = "" if isinstance(e, SyntaxError) else f" ({frame.filename}:{frame.lineno})"
+        raise UsageError(one_line(f"gate: a protocol does not load: {type(e).__name__}: {e}{where}")) from e
 
 
 def _protocols(names: Sequence[str], options: dict[str, Any]) -> tuple[Path, list[RunSpec]]:

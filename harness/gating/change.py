@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import ast
+import re
+import sys
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cache
@@ -11,6 +13,7 @@ from pathlib import Path
 from harness.errors import UsageError, one_line
 from harness.gating.edits import TOP_LEVEL, Edit, edits
 from harness.planning import versions
+from harness.storage.provenance import PACKAGES
 from splitbrain_loader import package_of
 from splitbrain_loader.names import ROOT
 
@@ -19,6 +22,8 @@ HOST = ROOT / "nodes" / "__main__.py"
 REGISTRY = ROOT / "nodes" / "systems.py"
 """imports every protocol, but is part of none"""
 PROSE = (".md", ".rst")
+PATH = re.compile(r"(\.\.?/)*\w[\w./-]{0,200}")
+"""a string that may name a module or a file"""
 
 
 def common_commit(repository: Path, ref: str) -> str:
@@ -51,7 +56,7 @@ class Change:
         """Return the edits to these files. A file that is no Python source has one, without lines."""
         found = []
         for file in sorted(files):
-            before, after = self.before(file), file.read_bytes()
+            before, after = self.before(file), file.read_bytes() if file.is_file() else b""
             if before.splitlines() == after.splitlines():
                 continue
             if file.suffix != ".py":
@@ -66,47 +71,90 @@ class Change:
         return found
 
     def files_of(self, source: Path) -> set[Path]:
-        """Return the repository's files on which the protocol in ``source`` depends.
+        """Return the working tree's files on which the protocol in ``source`` depends, and those that were deleted.
 
-        These are the modules that it imports, directly or not, and the data files that they name. A user's package
-        counts as a whole, because it may import its modules by computed names.
+        These are the modules that it imports, directly or not. For a user's protocol they are also its whole package,
+        the repository's modules that this process has loaded, and the modules and data files that any of these name.
         """
         top, package = package_of(source)
-        is_ours = top == ROOT and bool(package)
-        found = [source]
-        if package and not is_ours:
-            found += [file for file in _files_below(top / package[0]) if file != source]
-        places = (top,) if is_ours else (source.parent, top, self.root, self.root / "src")
-        for file in found:  # grows while it is read
-            needed = _needs(file, places) if file.suffix == ".py" and file != REGISTRY else ()
-            found += [one for one in needed if one not in found and one.is_relative_to(self.root)]
-        return set(found)
+        if top == ROOT and package:
+            return self._closure([source], (top,), by_name=False)
+        loaded = (getattr(module, "__file__", None) for module in list(sys.modules.values()))
+        found = [source, *(Path(file).resolve() for file in loaded if isinstance(file, str))]
+        if package:
+            home = top / package[0] if (top / package[0]).is_relative_to(self.root) else self.root
+            found += _files_below(home, self.root)
+            old = self.tree / home.relative_to(self.root)
+            deleted = (home / file.relative_to(old) for file in old.rglob("*.py"))
+            found += [file for file in deleted if not file.exists()]
+        searched = (Path(entry).resolve() for entry in sys.path)
+        places = (source.parent, top, self.root, self.root / "src", Path.cwd(), *filter(self._has, searched))
+        return self._closure(found, tuple(dict.fromkeys(places)), by_name=True)
+
+    def _closure(self, files: Iterable[Path], places: tuple[Path, ...], *, by_name: bool) -> set[Path]:
+        """Return the files with all that they need. ``by_name`` includes what strings name, but none of our own."""
+        found: set[Path] = set()
+        pending = list(files)
+        while pending:
+            file = pending.pop()
+            if file in found or not self._has(file) or (by_name and _is_ours(file)):
+                continue
+            found.add(file)
+            if file.suffix == ".py" and file != REGISTRY:
+                pending += _needs(file, places, by_name=by_name)
+        return found
+
+    def _has(self, path: Path) -> bool:
+        return path.is_relative_to(self.root) and not versions.is_installed(path)
 
 
-def _files_below(directory: Path) -> list[Path]:
-    files = (file for file in sorted(directory.rglob("*")) if file.is_file() and file.suffix not in PROSE)
-    return [file for file in files if "__pycache__" not in file.parts and not file.name.startswith(".")]
+def _is_ours(file: Path) -> bool:
+    top, package = package_of(file)
+    return top == ROOT and bool(package) and package[0] in PACKAGES
+
+
+def _files_below(directory: Path, root: Path) -> list[Path]:
+    """Return a directory's files, except prose and those that git ignores."""
+    listed = versions.git(
+        root, "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", str(directory)
+    )
+    files = (root / name for name in listed.split("\0") if name)
+    return [file for file in files if file.is_file() and file.suffix not in (*PROSE, ".pyc")]
 
 
 @cache
-def _needs(file: Path, places: tuple[Path, ...]) -> tuple[Path, ...]:
-    """Return the files that a module imports from ``places``, and the data files beside it that it names."""
+def _syntax(file: Path, _version: int) -> list[ast.AST]:
+    """Return a module's imports and strings."""
     try:
-        nodes = list(ast.walk(ast.parse(file.read_bytes())))
+        nodes = ast.walk(ast.parse(file.read_bytes()))
     except (SyntaxError, ValueError):
-        return ()
-    found: list[Path] = []
-    for node in nodes:
-        if isinstance(node, ast.Import):
-            found += [one for alias in node.names for place in places for one in _modules(place, alias.name)]
-        elif isinstance(node, ast.ImportFrom):
-            origins = file.parents[node.level - 1 : node.level] if node.level else places
-            names = [f"{node.module or ''}.{alias.name}" for alias in node.names]
-            found += [one for name in names for place in origins for one in _modules(place, name)]
-    texts = {node.value for node in nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)}
-    names = [text.rpartition("/")[2] for text in texts]
-    beside = (one for one in file.parent.iterdir() if one.name in names and one.suffix not in (*PROSE, ".py"))
-    return tuple(dict.fromkeys((*found, *filter(Path.is_file, beside))))
+        return []
+    return [node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom | ast.Constant)]
+
+
+def _needs(file: Path, places: tuple[Path, ...], *, by_name: bool) -> Iterator[Path]:
+    """Yield the files that a module imports from ``places``, and ``by_name`` those that its strings may mean."""
+    for node in _syntax(file, file.stat().st_mtime_ns) if file.is_file() else ():
+        match node:
+            case ast.Import(names=names):
+                yield from (one for name in names for place in places for one in _modules(place, name.name))
+            case ast.ImportFrom(module=module, names=names, level=level):
+                for place in file.parents[level - 1 : level] if level else places:
+                    yield from (
+                        one for name in names for one in _modules(place, f"{module or ''}.{name.name}")
+                    )
+            case ast.Constant(value=str(text)) if by_name and PATH.fullmatch(text):
+                for place in (file.parent, *places):
+                    yield from _modules(place, text.removesuffix(".py").replace("/", "."))
+                    yield from _data(place / text)
+
+
+def _data(path: Path) -> Iterator[Path]:
+    """Yield the data file at a path, or those directly in the directory there."""
+    files = path.iterdir() if path.is_dir() and not (path / ".git").exists() else [path]
+    yield from (
+        file.resolve() for file in files if file.is_file() and file.suffix not in (*PROSE, ".py", ".pyc")
+    )
 
 
 def _modules(place: Path, name: str) -> Iterator[Path]:

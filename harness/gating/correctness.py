@@ -7,17 +7,22 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
+import msgspec
+
+from harness.campaigns.campaign import Planned
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.hunt_coverage import SHORT
 from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import FIRST, of_systems, remember
+from harness.campaigns.limits import Limits
 from harness.errors import HarnessError, UsageError
 from harness.gating import cause
 from harness.gating.answers import Answer, Finding, Inquiry, headline
 from harness.gating.edits import Edit
 from harness.gating.origin import Origins
 from harness.hunting.display import HuntProgress
+from harness.hunting.execute_short_runs import ABORTED
 from harness.hunting.hunter import Bounds, Hunter
 from harness.hunting.preparation import prepare
 from harness.planning.spec import RunSpec
@@ -30,6 +35,7 @@ from splitbrain_io.console import console
 
 RUNS_MIN = 50
 """with fewer valid runs than this, a hunt without a failure says too little for a pass"""
+LONG_LIMITS = Limits(real_s=180)
 SHRINK_S, EXPLAIN_S = 12.0, 30.0
 """the most time that a new failure takes after the hunt"""
 
@@ -37,16 +43,21 @@ SHRINK_S, EXPLAIN_S = 12.0, 30.0
 class ChangeHunter(Hunter):
     """A hunt that ends at the first failure that the base does not have too."""
 
-    def __init__(self, inquiry: Inquiry, store: Store, *, base_is_complete: bool) -> None:
-        """Known failures come from ``store``. Without ``base_is_complete``, every failure counts as new."""
+    def __init__(self, inquiry: Inquiry, store: Store, *, base_is_complete: bool, is_new: bool) -> None:
+        """Known failures come from ``store``.
+
+        Without ``base_is_complete``, every failure counts as new. With ``is_new``, the base lacks the protocol.
+        """
         prepared = prepare(inquiry.spec, inquiry.until)
-        self.origins = Origins(inquiry.base, base_is_complete=base_is_complete)
+        self.origins = Origins(inquiry.base, base_is_complete=base_is_complete and not is_new)
+        self.is_new = is_new
+        self.aborted = ""
+        """why a run was aborted, if one was"""
         known = [
             failure
             for failure in of_systems(store, [prepared.space.base])
             if failure.spec.simulated and not (failure.spec.version or failure.spec.upgrade_from)
         ]
-        self.retried = len(known)
         self.new: Entry | None = None
         """the first run with a new failure"""
         self.old: dict[str, Entry] = {}
@@ -54,15 +65,22 @@ class ChangeHunter(Hunter):
         bounds = Bounds(inquiry.left_s(), first=True)
         progress = _Progress(prepared.space, console(), bounds.seconds)
         own = Store(inquiry.directory)
-        super().__init__(
-            prepared.space, inquiry.seed, (), bounds, own, progress, known, prepared, inquiry.base
-        )
+        base = None if is_new else inquiry.base
+        super().__init__(prepared.space, inquiry.seed, (), bounds, own, progress, known, prepared, base)
+        self.campaign = msgspec.structs.replace(self.campaign, limits=LONG_LIMITS)
+
+    def more(self) -> Planned | Batch | None:
+        return None if self.aborted else super().more()
 
     def is_wanted(self, spec: RunSpec, sign: str) -> bool:
         return self.origins.is_new(spec, sign)
 
     def _finished(self, job: Job | Batch, result: Any) -> None:
         super()._finished(job, result)
+        if reason := self.short.unknowns.get(ABORTED):
+            self.aborted = f"seed {reason.seed}: {reason.why}"
+        if isinstance(result, Entry) and result.verdict == "unknown" and not result.undecided:
+            self.aborted = f"{self.folder / result.folder}: {result.why}"
         if isinstance(result, Entry) and result.verdict == "invalid":
             if self.is_wanted(job.spec, result.sign):
                 self._failed = True
@@ -79,9 +97,9 @@ class _Progress(HuntProgress):
         super().finished(entry, remaining)
 
 
-def hunt(inquiry: Inquiry, store: Store, *, base_is_complete: bool) -> ChangeHunter:
+def hunt(inquiry: Inquiry, store: Store, *, base_is_complete: bool, is_new: bool = False) -> ChangeHunter:
     """Retry the known failures in ``store``, then hunt until the time is up or a new failure is found."""
-    hunter = ChangeHunter(inquiry, store, base_is_complete=base_is_complete)
+    hunter = ChangeHunter(inquiry, store, base_is_complete=base_is_complete, is_new=is_new)
     hunter.open(resume=False)
     hunter.run(inquiry.jobs)
     if hunter.interrupted:
@@ -96,6 +114,9 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
         directory = hunter.folder / entry.folder
         text = f"The base has this failure too, so it does not stop the change: {sign}."
         findings.append(Finding(text=text, level="warning", details=headline(directory), run=str(directory)))
+    if hunter.is_new:
+        text = "The base has no protocol in this file, so upgrades and costs were not compared."
+        findings.append(Finding(text=text, level="warning"))
     remember(store, hunter.folder, hunter.state.runs, hunter.state.known, utc_now())
     page = campaign_report(hunter.folder)
     long = [entry for entry in hunter.state.runs if entry.group != SHORT]
@@ -109,7 +130,8 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
 
 
 def _summary(hunter: ChangeHunter, valid: int) -> str:
-    retried = f"Retried {count(hunter.retried, 'known failure')}. " if hunter.retried else ""
+    known = sum(one.state in ("again", "gone") for one in hunter.state.known)
+    retried = f"Retried {count(known, 'known failure')}. " if known else ""
     text = f"{retried}{valid:,} of {count(hunter.runs, 'run')} with faults were valid."
     if hunter.differing:
         return f"{text} In at least {count(hunter.differing, 'run')}, the base would have acted differently."
@@ -121,6 +143,8 @@ def _summary(hunter: ChangeHunter, valid: int) -> str:
 def _undecided(hunter: ChangeHunter, valid: int) -> str:
     if hunter.new is not None:
         return ""
+    if hunter.aborted:
+        return f"a node may hang ({hunter.aborted})"
     broken = (entry for entry in hunter.entries.values() if entry.failed or entry.refused)
     if entry := next((one for one in broken if one.number > FIRST), None):
         return f"{entry.why} ({hunter.folder / entry.folder})"
@@ -144,7 +168,7 @@ def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: 
     run_report(directory)
     details = headline(directory)
     if not hunter.origins.base_is_complete:
-        text = f"Failure: {entry.sign}. The change edits code that both versions share here, so it counts as new."
+        text = f"Failure: {entry.sign}. The base cannot be run without this change, so it counts as new."
         return Finding(text=text, details=details, run=str(directory))
     if smallest is not None and not hunter.origins.fails_on_base(small := load_spec(smallest)[0]):
         spec = small

@@ -68,17 +68,17 @@ def _lines(statements: list[Statement]) -> tuple[tuple[int, int], ...]:
 def _by_function(source: bytes, file: str) -> dict[str, list[Statement]]:
     found: dict[str, list[Statement]] = {TOP_LEVEL: []}
 
-    def visit(scope: ast.Module | ast.ClassDef, prefix: str) -> None:
-        for node in scope.body:
-            if isinstance(node, Function):
-                found.setdefault(prefix + node.name, []).extend(_flattened(node, ""))
-            elif isinstance(node, ast.ClassDef):
-                found[TOP_LEVEL].append(_header(node, prefix))
-                visit(node, f"{prefix}{node.name}.")
-            else:
-                found[TOP_LEVEL].extend(_flattened(node, prefix))
+    def visit(scope: ast.AST, prefix: str, position: str) -> None:
+        for block in BLOCKS:
+            for node in getattr(scope, block, ()):
+                if isinstance(node, Function):
+                    found.setdefault(prefix + node.name, []).extend(_flattened(node, ""))
+                elif not is_docstring(node):
+                    found[TOP_LEVEL].append(_header(node, f"{prefix}{position}{block}."))
+                    is_class = isinstance(node, ast.ClassDef)
+                    visit(node, f"{prefix}{node.name}." if is_class else prefix, f"{position}{block}.")
 
-    visit(ast.parse(source, file), "")
+    visit(ast.parse(source, file), "", "")
     return found
 
 

@@ -17,7 +17,7 @@ import msgspec
 
 from harness.errors import UsageError
 from harness.gating import acceptance, correctness, deployment, performance, untested
-from harness.gating.answers import Answer, Inquiry, Place
+from harness.gating.answers import Answer, Finding, Inquiry, Place
 from harness.gating.change import HOST, Change
 from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
 from harness.gating.edits import Edit
@@ -26,6 +26,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from harness.sim.probes import Statement, probing
 from harness.storage.store import Store, slug
+from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
 
 DEPLOYMENT_SHARE, PERFORMANCE_SHARE = 0.2, 0.35
@@ -44,6 +45,8 @@ class Affected:
     """those in the code that a simulation runs"""
     host_changed: bool
     """whether code has changed that runs only in real nodes, or that two versions in a simulation share"""
+    is_new: bool = False
+    """whether the base lacks the protocol's file"""
 
     @property
     def name(self) -> str:
@@ -51,6 +54,11 @@ class Affected:
         system = described(self.spec)
         assert system is not None
         return slug(system.name)
+
+    @property
+    def data_files(self) -> list[str]:
+        """The changed files that are no code. A base that opens one by its path reads the working tree's."""
+        return [edit.file for edit in self.edits if not edit.file.endswith(".py")]
 
     @property
     def shares_edits(self) -> bool:
@@ -63,8 +71,10 @@ def affected(change: Change, specs: Sequence[RunSpec]) -> Iterator[Affected]:
     """Yield those of the protocols that the change can affect."""
     host_edits = change.edits(change.files_of(HOST)) if change.root == ROOT else []
     for spec in specs:
-        edits = change.edits(change.files_of(versions.source_of(spec)))
-        found = Affected(spec, edits, any(edit not in edits for edit in host_edits))
+        source = versions.source_of(spec)
+        edits = change.edits(change.files_of(source))
+        host_changed = spec.system in SYSTEMS and any(edit not in edits for edit in host_edits)
+        found = Affected(spec, edits, host_changed, is_new=not change.before(source))
         if found.edits or found.host_changed:
             yield replace(found, host_changed=found.host_changed or found.shares_edits)
 
@@ -92,7 +102,8 @@ class Gate:
     def run(self, protocols: Sequence[Affected]) -> list[Section]:
         """Return the answers. Raises UsageError before anything runs if the base does not load."""
         for protocol in protocols:
-            described(msgspec.structs.replace(protocol.spec, version=self.base))
+            if not protocol.is_new:
+                described(msgspec.structs.replace(protocol.spec, version=self.base))
         for protocol in protocols:
             first = len(self._sections)
             self._ask_about(protocol)
@@ -107,25 +118,37 @@ class Gate:
         until = time.monotonic() + self.seconds
         statements = untested.statements(protocol.edits)
         with probing(statements) as probes:
-            can_deploy = partial(deployment.answer, host_changed=protocol.host_changed)
-            self._ask(
-                protocol, DEPLOYABLE, self.seconds * (DEPLOYMENT_SHARE if protocol.edits else 1), can_deploy
-            )
+            if not protocol.is_new:
+                self._compare(protocol)
             if not protocol.edits:
                 return
-            is_slower = partial(performance.answer, tolerances=self.tolerances)
-            self._ask(protocol, SLOWER, self.seconds * PERFORMANCE_SHARE, is_slower)
             began = time.monotonic()
             left_s = max(until - began, self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE))
             inquiry = self._inquiry(
                 protocol, CORRECT, left_s * (REJECTED_SHARE if self._is_rejected() else 1)
             )
-            hunter = correctness.hunt(inquiry, self.store, base_is_complete=not protocol.shares_edits)
+            is_complete = not (protocol.shares_edits or protocol.data_files)
+            hunter = correctness.hunt(
+                inquiry, self.store, base_is_complete=is_complete, is_new=protocol.is_new
+            )
             self._executed |= probes.executed()
         if not self._executed.issuperset(statements):
             self._executed |= _executed_by_import(protocol, self.change.root)
         answer = correctness.answer(inquiry, hunter, protocol.edits, self.store)
+        for file in protocol.data_files:
+            text = "Unless the protocol finds this file from `__file__`, both versions read its new content."
+            answer.findings.append(Finding(text=text, level="warning", places=[Place(file, 1, 1)]))
         self._add(Section(protocol.name, CORRECT, answer, time.monotonic() - began))
+
+    def _compare(self, protocol: Affected) -> None:
+        """Ask the questions about deployment and costs. Only real nodes can show a change to their host."""
+        can_deploy = partial(deployment.answer, host_changed=protocol.host_changed)
+        self._ask(
+            protocol, DEPLOYABLE, self.seconds * (DEPLOYMENT_SHARE if protocol.edits else 1), can_deploy
+        )
+        if protocol.edits:
+            is_slower = partial(performance.answer, tolerances=self.tolerances)
+            self._ask(protocol, SLOWER, self.seconds * PERFORMANCE_SHARE, is_slower)
 
     def _ask(
         self, protocol: Affected, question: str, seconds: float, ask: Callable[[Inquiry], Answer]

@@ -6,7 +6,7 @@ therefore also runs the same schedule with other seeds.
 
 from __future__ import annotations
 
-import time
+from collections import Counter
 from contextlib import suppress
 from math import comb
 
@@ -17,15 +17,14 @@ from harness.campaigns.limits import SpentError, within
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
 from harness.hunting.execute_short_runs import LIMITS
-from harness.hunting.focus import Watch
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from harness.planning.upgrades import old_settings
 from harness.running.run import Recording
 
-SEEDS, SEEDS_S = 40, 4.0
-"""how many other seeds the base gets, and for how long at most"""
+SHORT_SEEDS, LONG_SEEDS = 40, 10
+"""how many other seeds both versions get on the schedule of a short and of a long run"""
 SIGNIFICANCE = 0.01
 
 
@@ -39,8 +38,10 @@ class Origins:
         self.base_is_complete = base_is_complete
         self._base = base
         self._verdicts: dict[bytes, bool] = {}
-        self._old: set[str] = set()
-        """the kinds of failure that the base has shown"""
+        self._runs: Counter[str] = Counter()
+        self._before: Counter[str] = Counter()
+        self._after: Counter[str] = Counter()
+        """for each kind of failure: the runs with other seeds so far, and those in which each version had it"""
 
     @property
     def has_new(self) -> bool:
@@ -51,7 +52,6 @@ class Origins:
         key = msgspec.msgpack.encode(spec)
         if key not in self._verdicts:
             self._verdicts[key] = not (self.base_is_complete and self._is_old(spec, sign))
-            self._old |= set() if self._verdicts[key] else {sign}
         return self._verdicts[key]
 
     def fails_on_base(self, spec: RunSpec) -> bool:
@@ -59,17 +59,21 @@ class Origins:
 
     def _is_old(self, spec: RunSpec, sign: str) -> bool:
         old = self._on_base(spec)
-        if sign in _signs(old):
-            return True
-        if sign in self._old and not self._acts_differently(spec):
-            return True
-        until = time.monotonic() + SEEDS_S
-        seeds = (seed for seed in range(spec.seed + 1, spec.seed + 1 + SEEDS) if time.monotonic() < until)
-        before = {seed: sign in _signs(replace(old, seed=seed)) for seed in seeds}
-        if not any(before.values()):
+        shown = _signs(old)
+        # An old anomaly must not hide a new one in the same run.
+        others = [one for one in _signs(spec) if one not in shown] if sign in shown else [sign]
+        return not others or self._is_as_frequent(spec, old, others[0])
+
+    def _is_as_frequent(self, spec: RunSpec, old: RunSpec, sign: str) -> bool:
+        """Return whether the base has the failure with other seeds, and not significantly less often."""
+        seeds = range(spec.seed + 1, spec.seed + 1 + (SHORT_SEEDS if spec.short_ns else LONG_SEEDS))
+        before = sum(sign in _signs(replace(old, seed=seed)) for seed in seeds)
+        if not before:
             return False
-        after = [sign in _signs(replace(spec, seed=seed)) for seed in before]
-        return not is_more_frequent(sum(after), sum(before.values()), len(before))
+        self._runs[sign] += len(seeds)
+        self._before[sign] += before
+        self._after[sign] += sum(sign in _signs(replace(spec, seed=seed)) for seed in seeds)
+        return not is_more_frequent(self._after[sign], self._before[sign], self._runs[sign])
 
     def _on_base(self, spec: RunSpec) -> RunSpec:
         old = replace(spec, version=self._base)
@@ -78,12 +82,6 @@ class Origins:
         with suppress(UsageError):  # the base then cannot execute the run, and so does not fail it
             old.options = {**old.options, "config": old_settings(old, system)[1]}
         return old
-
-    def _acts_differently(self, spec: RunSpec) -> bool:
-        planned, watch = make_plan(spec), Watch(spec, self._base)
-        planned.on_step = watch.step
-        Recording(planned, None).make(None)
-        return watch.differs
 
 
 def is_more_frequent(after: int, before: int, runs: int) -> bool:

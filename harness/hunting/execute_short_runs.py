@@ -37,6 +37,8 @@ DENSE_PPM, DENSE_WITH_INVARIANTS_PPM = 800_000, 100_000
 """The share of dense runs. Invariants report a faulty step before it does harm, so smaller runs suffice."""
 DERIVED_PPM = 700_000
 """how often any other run is derived from an earlier one"""
+ABORTED = "limits"
+"""in place of a checker that could not decide: the run exceeded ``LIMITS``"""
 BROKEN = ""
 """in place of an anomaly: the harness raised an error"""
 
@@ -97,6 +99,8 @@ def batch(
                 made.failed.append((spec, sign))
                 if first:
                     break
+            if base is not None and ABORTED in made.totals.unknowns:  # the change may hang in every run
+                break
         made.totals.cpu_s = time.process_time() - began
         if files and not made.failed:
             with suppress(Exception, SpentError), within(LIMITS):  # only its coverage counts
@@ -188,7 +192,7 @@ def _counted(planned: Plan, recording: Recording, situations: Situations, totals
             recording.make(None, situations.observe)
             results = recording.results()
     except SpentError as e:
-        totals.count_unknown("limits", Reason(1, spec.seed, str(e)))
+        totals.count_unknown(ABORTED, Reason(1, spec.seed, str(e)))
         return None
     history, reads = recording.history, planned.workload.reads
     struck = {

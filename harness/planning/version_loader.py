@@ -10,10 +10,11 @@ import builtins
 import importlib
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import cache, lru_cache, reduce
 from hashlib import sha256
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
-from importlib.util import resolve_name
+from importlib.util import find_spec, resolve_name
 from pathlib import Path
 from traceback import extract_tb
 from types import CodeType, ModuleType
@@ -155,6 +156,15 @@ class Version:
                 self._places.append(own)
         return others
 
+    def _follow_editable(self, top: str) -> None:
+        """Search this version's counterpart of a module that ``pip install -e`` finds in the working tree."""
+        with suppress(ImportError, ValueError):
+            found = find_spec(top)
+            if found is not None and found.has_location and found.origin:
+                place = package_of(Path(found.origin).resolve())[0]
+                if place.is_relative_to(self.root) and not is_installed(place):
+                    self._places += {str(self.mirrored(place))} - set(self._places)
+
     def _owns(self, top: str) -> bool:
         """Return whether a top-level name means a module of this version. As in the working tree, it hides no
         installed module except Splitbrain's.
@@ -164,6 +174,7 @@ class Version:
         if self._is_splitbrain and top in PACKAGES:
             return top in _PROTOCOLS
         others = self._follow_path()
+        self._follow_editable(top)
         found = PathFinder.find_spec(top, self._places)
         if found is None:
             return False

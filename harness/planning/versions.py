@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import sysconfig
 import tempfile
+from collections.abc import Iterator
 from functools import cache
 from importlib.metadata import entry_points
 from importlib.util import find_spec
@@ -140,12 +141,22 @@ def _export(repository: Path, commit: str, tree: Path) -> None:
         files.mkdir()
         git(repository, *plain, "read-tree", commit, index=index)
         git(repository, *plain, "checkout-index", "--all", f"--prefix={files}/", index=index)
+        for path, inner in _submodules(repository, commit):
+            _export(repository / path, commit_of(repository / path, inner), files / path)
         files.rename(tree)
     except OSError:
         if not tree.is_dir():  # else another process was faster
             raise
     finally:
         shutil.rmtree(scratch, ignore_errors=True)
+
+
+def _submodules(repository: Path, commit: str) -> Iterator[tuple[str, str]]:
+    """Yield the path and the commit of each of a commit's submodules that the working tree has checked out."""
+    for entry in git(repository, "ls-tree", "-r", "-z", commit).split("\0"):
+        about, _, path = entry.partition("\t")
+        if about.startswith("160000 ") and (repository / path / ".git").exists():
+            yield path, about.split()[2]
 
 
 @cache

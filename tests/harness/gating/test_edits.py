@@ -62,6 +62,11 @@ def test_constants_and_renamed_functions_are_changes():
     assert changed["Core.step"].is_deleted
 
 
+def test_a_function_below_a_top_level_condition_is_measured():
+    source = b"if True:\n    def step():\n        return 1\n"
+    assert untested.statements(edits("core.py", source, source.replace(b"1", b"2"))) == [("core.py", 3)]
+
+
 KINDS = dedent("""\
     from functools import cache
 

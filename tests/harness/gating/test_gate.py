@@ -6,18 +6,24 @@ import json
 import shutil
 import subprocess
 import sys
+from importlib.machinery import PathFinder
 from pathlib import Path
+from types import SimpleNamespace
 from xml.etree import ElementTree as ET
 
 import pytest
 
+from harness.campaigns.limits import Limits
 from harness.cli.init_templates import PROTOCOL
 from harness.gating import acceptance, correctness, deployment, performance
 from harness.gating.answers import Answer, Finding, Place
 from harness.gating.change import Change
 from harness.gating.gate import affected
 from harness.gating.origin import is_more_frequent
+from harness.hunting import execute_short_runs
+from harness.planning import versions
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import described
 from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
 from tests.command_line import refused
@@ -128,6 +134,43 @@ def test_too_few_runs_are_inconclusive_and_unexecuted_lines_are_listed(project, 
     assert mentions(warning["text"], "unused")
 
 
+@pytest.mark.usefixtures("only_the_hunt")
+def test_a_node_that_hangs_does_not_pass(project, monkeypatch):
+    monkeypatch.setattr(execute_short_runs, "LIMITS", Limits(real_s=1))
+    project.edit(CORRECT.replace("for record in recovered:", "while recovered and (record := recovered[0]):"))
+    assert project.gate("--minutes=30").code == 2
+
+
+@pytest.mark.usefixtures("only_the_hunt")
+def test_a_new_protocol_is_hunted_alone(project):
+    git(project.root, "rm", "--quiet", "protocol.py")
+    git(project.root, "commit", "--quiet", "--message=none")
+    project.edit(CORRECT)
+    called = project.gate("--minutes=30")
+    assert called.code == 0, called
+    assert "Can it be deployed" not in called.out
+
+
+@pytest.mark.parametrize("how", ["editable", "submodule"])
+def test_the_base_has_its_own_copy_of_the_repositorys_other_modules(project, monkeypatch, how):
+    library = project.root / "library" / f"naming_{how}"
+    library.mkdir(parents=True)
+    (library / "__init__.py").write_text("NAME = 'old'\n")
+    if how == "submodule":
+        git(library.parent, "init", "--quiet")
+        git(library.parent, "add", "--all")
+        git(library.parent, "commit", "--quiet", "--message=first")
+    finder = SimpleNamespace(find_spec=lambda name, *_: PathFinder.find_spec(name, [str(library.parent)]))
+    monkeypatch.setattr(sys, "meta_path", [*sys.meta_path, finder])
+    project.commit(f"from {library.name} import NAME\n" + CORRECT.replace('name="primary"', "name=NAME"))
+    (library / "__init__.py").write_text("NAME = 'newer'\n")
+    assert described(RunSpec(system="protocol.py")).name == "newer"
+    assert described(RunSpec(system="protocol.py", version="main")).name == "old"
+    change = Change(project.root, versions.tree_of(project.root, "main"))
+    [found] = affected(change, [RunSpec(system="protocol.py")])
+    assert [edit.file for edit in found.edits] == [str(library / "__init__.py")]
+
+
 @pytest.fixture
 def slowdown(monkeypatch):
     """Make the gate find a slowdown of 40 %, with text that looks like markup, and nothing else."""
@@ -205,13 +248,13 @@ def test_what_keeps_the_gate_from_starting_gets_one_line(project, call, tmp_path
     refused(project.gate(base="HEAD~1"), "shallow")
 
 
-@pytest.mark.parametrize("name", ["beside.py", "parts/inner.py", "limits.json"])
+@pytest.mark.parametrize("name", ["beside.py", "parts/inner.py", "conf/limits.json", "named.py"])
 def test_a_protocol_depends_on_what_it_imports_or_names(tmp_path, name):
-    (tmp_path / "parts").mkdir()
-    for file in ("parts/__init__.py", "parts/inner.py", "limits.json", "unrelated.py"):
+    for file in ("parts/__init__.py", "parts/inner.py", "conf/limits.json", "named.py", "unrelated.py"):
+        (tmp_path / file).parent.mkdir(exist_ok=True)
         (tmp_path / file).write_text("")
     (tmp_path / "beside.py").write_text("def late():\n    from parts import inner\n")
-    (tmp_path / "protocol.py").write_text("import beside\nFILE = 'limits.json'\n")
+    (tmp_path / "protocol.py").write_text("import beside\nNAMES = 'conf/limits.json', 'named'\n")
     files = Change(tmp_path, tmp_path).files_of(tmp_path / "protocol.py")
     assert tmp_path / name in files
     assert tmp_path / "unrelated.py" not in files
