@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from msgspec import StructMeta
 from msgspec.structs import force_setattr
 
 
@@ -20,6 +21,19 @@ class Renamed:
 
     def __get__(self, instance: object, owner: type) -> Any:
         return getattr(owner, self._new, self) if instance is None else getattr(instance, self._new)
+
+
+class RenamedKeywords(StructMeta):
+    """Lets a struct's constructor take released keywords, without a second field in files and messages.
+
+    The struct maps them to its fields in ``_released_keywords``.
+    """
+
+    def __call__(self, *values: Any, **fields: Any) -> Any:
+        released: dict[str, str] = self._released_keywords  # type: ignore[attr-defined]
+        return super().__call__(
+            *values, **{released.get(name, name): value for name, value in fields.items()}
+        )
 
 
 def alias_fields(struct: Any, **released: str) -> None:

@@ -7,6 +7,9 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from harness.campaigns.journal_entry import Bite
+from harness.comparing.comparison import Question
+from nodes.raft.messages import Heartbeat
 from splitbrain_loader.renamed import alias_fields
 
 
@@ -28,3 +31,9 @@ def test_the_name_that_was_set_last_wins(first, second, value):
     assert made.old == made.new == replace(made, name="y").old == {"a": 1}
     changed = replace(made, **{second: value})
     assert changed.old == changed.new == value
+
+
+def test_constructors_take_their_released_keywords():
+    assert Heartbeat(1, 2, 3, edition=1) == Heartbeat(1, 2, 3, version=1)
+    assert Bite(bit=2, did_not_bite=1) == Bite(2, 1)
+    assert Question(name="n", words="w", unit="s", value=lambda run: run + 1).value(1) == 2

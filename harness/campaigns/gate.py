@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Annotated, Any
+from typing import Annotated, ClassVar
 
 import msgspec
 
@@ -13,6 +13,7 @@ from harness.campaigns.hunt_coverage import SHORT, ShortRuns
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.campaigns.recurrence import Recurrence
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES
+from splitbrain_loader.renamed import RenamedKeywords
 
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
 
@@ -21,16 +22,7 @@ LIMITS = ("max_convergence_s", "max_recovery_s", "min_ok_fraction")
 """Gate thresholds that are also passed to the checkers of every run that is expected to be valid."""
 
 
-class _AcceptsMinBite(msgspec.StructMeta):
-    """Lets the constructor take ``min_effective`` by its released name, without a second field in files."""
-
-    def __call__(self, **fields: Any) -> Any:
-        if "min_bite" in fields:
-            return super().__call__(min_effective=fields.pop("min_bite"), **fields)
-        return super().__call__(**fields)
-
-
-class Gate(msgspec.Struct, metaclass=_AcceptsMinBite, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class Gate(msgspec.Struct, metaclass=RenamedKeywords, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The pass criteria of a campaign.
 
     - ``min_ok_fraction``: fraction of client operations that must succeed.
@@ -53,6 +45,7 @@ class Gate(msgspec.Struct, metaclass=_AcceptsMinBite, frozen=True, forbid_unknow
     identify_byzantine: bool = False
 
     min_bite = property(lambda self: self.min_effective)  # released name
+    _released_keywords: ClassVar = {"min_bite": "min_effective"}
 
 
 class Judgement(msgspec.Struct):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from textwrap import shorten
-from typing import Any, Literal
+from typing import Any, ClassVar, Literal
 
 import msgspec
 
@@ -14,11 +14,12 @@ from harness.diagnosis.run_summary import MORE, convergence
 from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
 from harness.running.resource_use import Use
 from nemeses.phrases import count
+from splitbrain_loader.renamed import RenamedKeywords
 
 BRIEF_MAX = 200
 
 
-class Bite(msgspec.Struct):
+class Bite(msgspec.Struct, metaclass=RenamedKeywords):
     """Numbers of faults by outcome: with an observable effect, without one, or never triggered."""
 
     effective: int = msgspec.field(default=0, name="bit")
@@ -27,6 +28,7 @@ class Bite(msgspec.Struct):
 
     bit = property(lambda self: self.effective)  # released names
     did_not_bite = property(lambda self: self.ineffective)
+    _released_keywords: ClassVar = {"bit": "effective", "did_not_bite": "ineffective"}
 
 
 class Entry(msgspec.Struct, kw_only=True):

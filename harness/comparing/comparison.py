@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from statistics import NormalDist, median
-from typing import Literal, NamedTuple
+from typing import ClassVar, Literal, NamedTuple
 
 import msgspec
 import numpy as np
@@ -20,6 +20,7 @@ from harness.comparing.metrics import TOLERANCE as TOLERANCE  # noqa: PLC0414  a
 from harness.comparing.sides import DELIVERED, Measured, Side, kinds
 from harness.comparing.significance import Sample, adjusted
 from harness.errors import INVALID, OK, UNKNOWN, UsageError
+from splitbrain_loader.renamed import RenamedKeywords
 
 SURE = 0.01
 """The significance level: the probability of a false alarm on any metric when two builds are equal."""
@@ -36,16 +37,19 @@ LARGE = 1.0
 Outcome = Literal["worse", "better", "same", "unsure"]
 
 
-class Question(msgspec.Struct, frozen=True):
-    """The released form of ``Metric``. ``source`` is the verdict that is counted, or the name of a run's figure."""
+class Question(msgspec.Struct, metaclass=RenamedKeywords, frozen=True):
+    """The released form of ``Metric``. ``source`` is the verdict to count, a figure's name, or a function."""
 
     name: str
     words: str
     unit: str
-    source: str
+    source: str | Callable[[Measured], float | None]
     least: float = 0.0
+    _released_keywords: ClassVar = {"value": "source"}
 
     def value(self, run: Measured) -> float | None:
+        if callable(self.source):
+            return self.source(run)
         return run.entry.verdict == self.source if self.unit == "runs" else run.figures.get(self.source)
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any, TypeAlias
+from typing import Any, ClassVar, TypeAlias
 
 import msgspec
 
 from nodes.kernel import Message, Record
 from nodes.raft.configurations import Configuration
-from splitbrain_loader.renamed import Renamed
+from splitbrain_loader.renamed import Renamed, RenamedKeywords
 
 VERSION = 1
 """the version of the protocol: 1 brought pre-votes, snapshots, changes of members and the time in the log. Members
@@ -129,7 +129,9 @@ class SnapshotArrived(Message, frozen=True, tag="install_snapshot_ok", gc=False)
     """whether the follower can join pieces that are ``cut``; earlier releases cannot"""
 
 
-class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=True):
+class Heartbeat(
+    Message, metaclass=RenamedKeywords, frozen=True, tag="heartbeat", gc=False, omit_defaults=True
+):
     """Suppresses elections and carries the commit index. Reads wait until a majority acknowledges their ``round``."""
 
     term: int
@@ -143,9 +145,12 @@ class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=T
     """the cluster's time, at least 1; 0 from earlier releases"""
 
     edition = Renamed("version")
+    _released_keywords: ClassVar = {"edition": "version"}
 
 
-class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_defaults=True):
+class HeartbeatReply(
+    Message, metaclass=RenamedKeywords, frozen=True, tag="heartbeat_ok", gc=False, omit_defaults=True
+):
     term: int
     round: int
     version: int = msgspec.field(default=0, name="edition")
@@ -156,6 +161,7 @@ class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_de
     """the version in use, if it is later than the heartbeat's: the leader has missed an upgrade"""
 
     edition = Renamed("version")
+    _released_keywords: ClassVar = {"edition": "version"}
 
 
 class Forward(Message, frozen=True, tag="forward", gc=False, omit_defaults=True):
@@ -201,7 +207,7 @@ class PendingRead(msgspec.Struct, frozen=True, gc=False):
     """the member that forwarded the request; None if the client sent it to this one"""
 
 
-class HardState(Record, frozen=True, tag="hard", gc=False):
+class HardState(Record, metaclass=RenamedKeywords, frozen=True, tag="hard", gc=False):
     """Raft's persistent ``currentTerm`` and ``votedFor``, plus the protocol version."""
 
     term: int
@@ -212,6 +218,7 @@ class HardState(Record, frozen=True, tag="hard", gc=False):
     """whether ``version`` is still 0 although this node has supported version 1 ever since its disk was empty"""
 
     edition = Renamed("version")
+    _released_keywords: ClassVar = {"edition": "version"}
 
 
 class Entries(Record, frozen=True, tag="entries", gc=False):
