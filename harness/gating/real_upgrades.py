@@ -45,8 +45,9 @@ REJECTIONS = frozenset({"handshake_refused", "peer_refused", "link_refused", "fr
 TRANSIENT = re.compile(r"timed out|closed the connection|\[Errno|did not respond")
 """the reasons that a killed peer or a slow machine explains"""
 ATTEMPTS = 3
-STEP_MS, SLOWNESS_MAX = 1000, 4
-"""how long nodes run between two steps. On a machine that is n times slower, they get n times as long to start"""
+STAGE_MS, START_MS = 1200, 400
+"""how long the nodes serve between two steps, and what each one's start adds to that on an idle machine"""
+SLOWNESS_MAX = 3
 WORKLOADS = ("tasks", "g-set")
 """the preferred workloads, whose final reads show any write that was lost"""
 RATE, INIT_TIMEOUT_S = 30.0, 30.0
@@ -114,13 +115,13 @@ def _spec(space: SearchSpace, seed: int, slowness: float) -> RunSpec:
     sizes = range(max(NODES_MIN, system.nodes_min), NODES_MAX)
     spec = replace(base, nodes=next(filter(system.may_fail, sizes), sizes[0]))
     half = spec.node_names()[: spec.nodes // 2]
-    gap_ms = round(STEP_MS * (1 + slowness))
+    gap_ms = STAGE_MS + round(START_MS * spec.nodes * slowness)
     steps: tuple[tuple[str, Target], ...] = (
         (upgrade.ALL, "all"),
         (upgrade.ROLLBACK, "all"),
         (upgrade.CANARY, half),
     )
-    starts = (gap_ms * 3 // 4 + number * gap_ms for number in range(len(steps)))
+    starts = (gap_ms * 2 // 3 + number * gap_ms for number in range(len(steps)))
     schedule = [
         Fault(start_ms=start, stop_ms=start + 1, family=upgrade.NAME, shape=shape, target=target)
         for start, (shape, target) in zip(starts, steps, strict=True)
