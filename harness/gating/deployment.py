@@ -168,7 +168,8 @@ class _Breaks:
 
 
 def _finding(difference: Difference) -> Finding:
-    others = difference.carriers[1:]
+    # A type with a new tag is listed under both.
+    others = [] if difference.key in difference.carriers else difference.carriers[1:]
     return Finding(
         text=difference.text,
         level=difference.level,
