@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import time
 from pathlib import Path
 
@@ -86,7 +87,7 @@ def test_a_tolerance_replaces_the_room_for_a_new_field(ask) -> None:
 
 @pytest.mark.nightly
 def test_a_crash_is_found(ask) -> None:
-    found = ask("self.restore(record.state)", "self.restore(record.stat)", "restart")
+    found = ask("self.set.join(record)", "self.set.merge(record)", "restart")
     assert [finding.key for finding in found.findings] == ["stalls"]
     assert mentions(found.findings[0].text, "crashed", "AttributeError")
 
@@ -121,9 +122,11 @@ def test_a_small_change_of_timing_passes(ask, seed) -> None:
     ],
     ids=lambda system: Path(system).stem,
 )
-def test_every_protocol_gets_through_its_scenarios(system) -> None:
-    measured = set()
-    for setup in setups(RunSpec(system=system), str(ROOT)):
+def test_every_protocol_gets_through_its_scenarios(system, tmp_path) -> None:
+    measured, base = set(), ROOT
+    if system.endswith(".py"):
+        system, base = shutil.copy(system, tmp_path), tmp_path
+    for setup in setups(RunSpec(system=system), str(base)):
         found = measure(replace(setup.spec, seed=7), setup.scenario)
         assert not found.stall, setup
         measured |= {name for name, _ in found.values}
