@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import shutil
 from concurrent.futures import wait
-from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -18,14 +17,13 @@ from checkers.replicas.compatibility import MESSAGE, RECORD
 from harness.campaigns.campaign import Planned
 from harness.campaigns.jobs import DiedError, Failure, Job, attempt
 from harness.campaigns.worker_pool import LocalPool
-from harness.diagnosis.console import run_headline
-from harness.errors import UsageError, one_line
+from harness.errors import one_line
 from harness.gating import real_upgrades
-from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.answers import Answer, Finding, Inquiry, headline
 from harness.gating.definitions import place_of
 from harness.gating.formats import Difference, by_tag, differences
 from harness.gating.real_upgrades import BEHAVIOR, Attempt
-from harness.gating.simulated_upgrades import Origin, Simulation, Trial, simulate, upgrade_space
+from harness.gating.simulated_upgrades import CHECKED_MIN, Origin, Simulation, Trial, simulate, upgrade_space
 from harness.hunting.space import SearchSpace
 from harness.live.processes.versions import is_built_in
 from harness.planning.spec import RunSpec
@@ -38,7 +36,6 @@ MIXED = "mixed-versions"
 """the key of a failure that needs both versions, although each can decode what the other writes"""
 REAL_S = 15.0
 """with less time than this, real nodes run only if they must"""
-HEADLINE_MAX = 3
 TEXTS: dict[Origin, str] = {
     "base": "The base fails when its nodes are restarted, even without an upgrade, so this does not stop the change",
     "new": "The new version fails when its nodes are restarted, even without the base in the cluster",
@@ -68,15 +65,17 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
         findings += _real_findings(*real, host_changed=host_changed)
     is_upgraded = real is not None and (real[0] is not None or not real[1].doubt)
     if host_changed and breaks.any:
-        text = "The change to the log or the transport was not checked, because real nodes would fail at the break."
-        findings.append(Finding(text=text, level="warning"))
+        undecided = (
+            "real nodes would fail at the break, so merge the change to the log or transport separately"
+        )
     elif host_changed and not is_upgraded:
         why = real[1].doubt if real else "they run only for built-in protocols, and on Linux"
         undecided = f"only real nodes can check this change, and their upgrade gave no result: {why}"
     elif real is not None and real[0] is None and real[1].symptoms:
         findings.append(Finding(text=f"With real nodes, {real[1].doubt}.", level="warning"))
-    if not simulation.checked and not breaks.any:
-        undecided = f"none of {count(simulation.runs, 'simulated run')} had an upgrade that could be checked"
+    if simulation.checked < CHECKED_MIN and not breaks.any:
+        runs = count(simulation.runs, "simulated run")
+        undecided = f"only {simulation.checked} of {runs} had an upgrade that could be checked"
     summary = _summary(new, simulation, is_upgraded if can_be_real else None)
     return Answer(summary=summary, findings=findings, undecided=undecided)
 
@@ -148,7 +147,7 @@ class _Breaks:
 
     def _add_failure(self, origin: Origin, trial: Trial) -> None:
         directory = self._with_files(trial.spec)
-        details = [trial.error] if trial.error else _headline(directory)
+        details = [trial.error] if trial.error else headline(directory)
         # A break that no run has reported directly, such as a changed default, shows only in its consequences.
         unseen = (one for one in self._findings.values() if one.level == "failure" and not one.run)
         if origin == "mixed" and (cause := next(unseen, None)):
@@ -193,17 +192,11 @@ def _failure(origin: Origin, what: str, key: str, details: list[str], directory:
 def _real_findings(origin: Origin | None, run: Attempt, *, host_changed: bool) -> list[Finding]:
     if origin is None:
         return []
-    details = ["The nodes ran as real processes.", *_headline(run.directory)]
+    details = ["The nodes ran as real processes.", *headline(run.directory)]
     # With an unchanged host, the break is the protocol's, and another seed's simulation may be the one to find it.
     keys = {kind: f"host:{kind}" if host_changed and kind != BEHAVIOR else MIXED for kind in run.symptoms}
     symptoms = {key: run.symptoms[kind] for kind, key in keys.items()}
     return [_failure(origin, symptom, key, details, run.directory) for key, symptom in symptoms.items()]
-
-
-def _headline(directory: Path) -> list[str]:
-    with suppress(UsageError, OSError, msgspec.MsgspecError):
-        return run_headline(directory)[:HEADLINE_MAX]
-    return []
 
 
 def _summary(new: System, simulation: Simulation, is_upgraded: bool | None) -> str:

@@ -43,6 +43,8 @@ Origin = Literal["base", "new", "mixed"]
 
 ENOUGH, ENOUGH_WITH_BREAK = 600, 60
 """how many runs are made at most; once a break is known, the rest only looks for a second one"""
+CHECKED_MIN = 10
+"""with fewer checked runs than this, the answer is open"""
 BATCH = 5
 LONGER_EVERY, LONGER_TIMES = 3, 6
 """One in this many runs lasts this many times as long. Its state grows, and its slower timers expire."""
@@ -132,7 +134,9 @@ def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simula
                     break
                 of_base.update(shown.signs)
             # However slow the machine is, the first runs are made: without them there is no answer.
-            is_due = inquiry.left_s() < 0 and found.runs >= (BATCH if found.checked else ENOUGH_WITH_BREAK)
+            is_due = inquiry.left_s() < 0 and (
+                found.checked >= CHECKED_MIN or found.runs >= ENOUGH_WITH_BREAK
+            )
             if is_due or ((has_break or found.mismatches) and found.runs >= ENOUGH_WITH_BREAK):
                 break
     return found
@@ -191,8 +195,14 @@ def _trials(specs: Iterator[RunSpec], jobs: int) -> Generator[Trial, None, None]
 
 
 def _executed(specs: Iterable[RunSpec]) -> list[Trial]:
+    """Execute runs up to the first that cannot be completed, because the others may hang too."""
+    trials = []
     with seldom_collecting():
-        return [_trial(spec) for spec in specs]
+        for spec in specs:
+            trials.append(_trial(spec))
+            if trials[-1].error:
+                break
+    return trials
 
 
 def _trial(spec: RunSpec) -> Trial:
@@ -203,9 +213,7 @@ def _trial(spec: RunSpec) -> Trial:
             recording = Recording(planned, None)
             recording.make(None)
             checked = recording.results()
-    except SpentError:
-        return Trial(spec)
-    except Exception as e:  # noqa: BLE001  like a failure, an error may belong to one version or to the mix
+    except (Exception, SpentError) as e:  # noqa: BLE001  like a failure, an error may belong to one version or to the mix
         return Trial(spec, [ERROR], error=one_line(str(e)))
     nothing = Result("unknown", Compatibility.name)
     compatibility = next((one for one in checked if one.checker == Compatibility.name), nothing)

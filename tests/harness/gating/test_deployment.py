@@ -70,7 +70,7 @@ def ask(directory: Path, system: str, *, host_changed: bool = False, seconds: fl
 
 @pytest.fixture
 def deploy(tmp_path, monkeypatch):
-    for name, runs in (("ENOUGH", 10), ("ENOUGH_WITH_BREAK", 5), ("CONTROLS", 3)):
+    for name, runs in (("ENOUGH", 20), ("ENOUGH_WITH_BREAK", 20), ("CONTROLS", 3)):
         monkeypatch.setattr(simulated_upgrades, name, runs)
 
     def answer(*edits: str, old: tuple[str, ...] = (), **arguments) -> Answer:
