@@ -311,5 +311,5 @@ def _summary(trials: list[_Trial]) -> str:
     return (
         f"Compared {count(len(measured), 'metric')} in {count(len(pairs), 'pair')} of simulated runs on {sizes} nodes"
         + ("; both versions measured the same" if pairs and all(old == new for old, new in pairs) else "")
-        + (f"; not measured for this protocol: {', '.join(absent)}." if pairs and absent else ".")
+        + (f"; not measured: {', '.join(absent)}." if pairs and absent else ".")
     )
