@@ -34,7 +34,7 @@ def answer(changed: Sequence[Edit], executed: Collection[Statement], *, required
             )
     wanted = statements(changed)
     if not wanted:
-        return Answer(summary="The change has no statement inside a `def`, so nothing was measured.")
+        return Answer(summary="The change has only statements outside functions, which run on import.")
     reached = sum(statement in executed for statement in wanted)
     summary = f"The runs executed {reached} of {count(len(wanted), 'changed statement')}."
     return Answer(summary=summary, findings=findings)
