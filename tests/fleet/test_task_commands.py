@@ -131,7 +131,8 @@ def test_a_worker_reports_nothing_for_a_task_that_was_postponed_or_cancelled(boa
 def test_a_command_that_times_out_keeps_its_output(board, tmp_path, monkeypatch):
     def once_printed(*arguments, **options):
         process = popen(*arguments, **options)
-        until((tmp_path / "printed").exists)
+        if "preexec_fn" in options:  # the command, and not its watchdog
+            until((tmp_path / "printed").exists)
         return process
 
     popen = subprocess.Popen

@@ -224,7 +224,7 @@ def test_noise_is_no_handshake(noise: bytes) -> None:
     "hello",
     [
         dialler(cluster="XX").hello().replace(b"XX", b"\xff\xfe"),
-        b"\x97" + dialler().hello()[1:] + b"\x91" * 100_000 + b"\0",
+        b"\x97" + dialler().hello()[1:] + b"\x91" * 2_000_000 + b"\0",  # Python 3.14 follows 100,000 levels
     ],
     ids=["not UTF-8", "deeply nested"],
 )
