@@ -49,6 +49,8 @@ class Expected:
     status: int = 0
     shows: str = ""
     """a pattern that its output must contain"""
+    first: str = "true"
+    """a command that prepares its shell"""
     then: str = ""
     """a further command that must succeed"""
     minutes: int = 10
@@ -57,7 +59,7 @@ class Expected:
 KNOWN: dict[str, Expected | str] = {
     r"git clone .*": "the machine starts with a clone of this commit",
     r"cd splitbrain": "commands run in the clone",
-    r"(\.|source) \.venv/bin/activate": "the environment that uv made is active instead",
+    r"(\.|source) \.venv/bin/activate": "only benchmarks need it; all else runs in the environment that uv made",
     r"pip install( \.| PATH_TO_THE_CLONE)?": "uv does this first, in an environment without pip",
     r"make (demo|fleet-demo|gate)": Expected(),
     r"make test": Expected(shows=r"\d+ passed", minutes=60),
@@ -71,7 +73,7 @@ KNOWN: dict[str, Expected | str] = {
     r"splitbrain test --system client\.py .*": Expected("example", 1, "invalid"),
     r"splitbrain init --protocol": Expected("protocol"),
     r"splitbrain run (nats|redis)": "needs root, and the system under test",
-    r"python benchmarks/short_runs\.py .*": Expected(),
+    r"python benchmarks/short_runs\.py .*": Expected(first="make setup && . .venv/bin/activate"),
 }
 """the pattern of a command -> what it must do, or why it is not run"""
 
@@ -156,7 +158,7 @@ def passes(command: str, wanted: Expected, readme: str, logs: Path) -> bool:
     if directory != CLONE and "examples/" in command:
         shutil.copytree(CLONE / "examples", directory / "examples", dirs_exist_ok=True)
     log, began = logs / f"{re.sub(r'[^a-z0-9]+', '-', command)[:80]}.log", time.monotonic()
-    failure = attempt(SCRIPTS.get(command, command), wanted, directory, log)
+    failure = attempt(f"{wanted.first} || exit 99\n{SCRIPTS.get(command, command)}", wanted, directory, log)
     print(f"{'FAILED' if failure else 'passed':8} {command} ({time.monotonic() - began:.0f} s)", flush=True)
     if failure:
         print(*log.read_text(errors="replace").splitlines()[-40:], failure, sep="\n", flush=True)
