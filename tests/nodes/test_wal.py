@@ -234,7 +234,7 @@ def test_records_of_another_system_are_refused() -> None:
 
 def test_a_record_that_is_nested_too_deeply_is_reported_as_corrupt() -> None:
     content, _ = image(SYNCED, [])
-    deep = b"\x94\xa4Term\x01\xc0" + b"\x91" * 100_000 + b"\xc0"
+    deep = b"\x94\xa4Term\x01\xc0" + b"\x91" * 2_000_000 + b"\xc0"  # Python 3.14 follows 100,000 levels
     with pytest.raises(WalCorruptError, match="cannot be decoded"):
         recover(content + frame([msgspec.Raw(deep)]))
 
