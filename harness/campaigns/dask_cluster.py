@@ -107,7 +107,7 @@ def _made(request: RunRequest) -> RunResponse:
         if request.own and (folder / RUN_FILE).is_file():
             spec = msgspec.yaml.decode((folder / RUN_FILE).read_bytes())
             spec["made_by"]["folder"] = request.folder
-            (folder / RUN_FILE).write_bytes(msgspec.yaml.encode(spec.stored()))
+            (folder / RUN_FILE).write_bytes(msgspec.yaml.encode(spec))
         # A run without results was aborted. Its history and trace may be huge, so do not send them back.
         judged = (folder / RESULTS_FILE).is_file()
         left_out = () if judged else DROPPED

@@ -135,7 +135,7 @@ def _protocols(names: Sequence[str], options: dict[str, Any]) -> tuple[Path, lis
     """Return the repository, and the protocols that are named or else built in. Raises UsageError."""
     from harness.cli.test import spec_of  # noqa: PLC0415
     from harness.planning import versions  # noqa: PLC0415
-    from harness.planning.system_registry import described  # noqa: PLC0415
+    from harness.planning.system_registry import under_test  # noqa: PLC0415
     from nodes.systems import SYSTEMS  # noqa: PLC0415
 
     root = versions.repository_of(Path.cwd())
@@ -152,7 +152,7 @@ def _protocols(names: Sequence[str], options: dict[str, Any]) -> tuple[Path, lis
     specs = []
     for name in dict.fromkeys(names or SYSTEMS):
         spec = spec_of({"system": name, "options": options, "name": Path(name).stem}, "gate")
-        if described(spec) is None:
+        if not under_test(spec).can_simulate:
             raise UsageError(
                 f"gate: --system: {name} is no protocol that can be simulated (docs/your-protocol.md)"
             )

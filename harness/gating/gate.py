@@ -23,7 +23,7 @@ from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
 from harness.gating.edits import Edit
 from harness.planning import versions
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 from harness.sim.probes import Statement, probing
 from harness.storage.store import Store, slug
 from nodes.systems import SYSTEMS
@@ -51,8 +51,7 @@ class Affected:
     @property
     def name(self) -> str:
         """A word for the protocol, in reports and in the lines that accept a finding."""
-        system = described(self.spec)
-        assert system is not None
+        system = under_test(self.spec)
         return slug(system.name)
 
     @property
@@ -103,7 +102,7 @@ class Gate:
         """Return the answers. Raises UsageError before anything runs if the base does not load."""
         for protocol in protocols:
             if not protocol.is_new:
-                described(msgspec.structs.replace(protocol.spec, version=self.base))
+                under_test(msgspec.structs.replace(protocol.spec, version=self.base))
         for protocol in protocols:
             first = len(self._sections)
             self._ask_about(protocol)
@@ -207,7 +206,7 @@ def _executed_by_import(protocol: Affected, root: Path) -> set[Statement]:
     outer = sys.gettrace()
     sys.settrace(trace)
     try:
-        described(msgspec.structs.replace(protocol.spec, version=str(root)))
+        under_test(msgspec.structs.replace(protocol.spec, version=str(root)))
     except UsageError:
         return set()
     finally:

@@ -99,7 +99,6 @@ class LoadedCluster:
     """The cluster of a plan. ``recovery_ns`` is the scale of all waits, and is the same for both versions."""
 
     def __init__(self, planned: Plan) -> None:
-        assert planned.system is not None
         spec = planned.spec
         self.planned = planned
         self.recovery_ns = int((spec.recovery_s or 1.0) * SECOND)
@@ -109,7 +108,7 @@ class LoadedCluster:
         self._defect = ""
         self.cluster = SimCluster(
             replace(spec, options={**spec.options, "short": True}),  # nodes then do not measure their state
-            replace(planned.system, invariants=(), step_invariants=()),
+            replace(planned.sut, invariants=(), step_invariants=()),
             planned.streams,
             observers=[self._observe],
         )

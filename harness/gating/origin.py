@@ -19,7 +19,7 @@ from harness.errors import UsageError
 from harness.hunting.execute_short_runs import LIMITS
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 from harness.planning.upgrades import old_settings
 from harness.running.run import Recording
 
@@ -77,8 +77,7 @@ class Origins:
 
     def _on_base(self, spec: RunSpec) -> RunSpec:
         old = replace(spec, version=self._base)
-        system = described(old)
-        assert system is not None
+        system = under_test(old)
         with suppress(UsageError):  # the base then cannot execute the run, and so does not fail it
             old.options = {**old.options, "config": old_settings(old, system)[1]}
         return old

@@ -22,7 +22,7 @@ from harness.hunting.situations import Moment
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream
 from harness.planning.spec import MS, RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import under_test
 from harness.sim import probes
 from harness.sim.shadow import Shadow
 from harness.sim.step_faults import tag_of
@@ -50,8 +50,7 @@ class Watch:
     """Collects the leads of one run. Pass ``step`` as the plan's ``on_step``."""
 
     def __init__(self, spec: RunSpec, base: str) -> None:
-        other = described(replace(spec, version=base, invariants=[]))
-        assert other is not None
+        other = under_test(replace(spec, version=base, invariants=[]))
         self._spec = spec
         self._shadow = Shadow(spec, other)
         self._differences: dict[object, list[Moment]] = {}
