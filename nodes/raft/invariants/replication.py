@@ -48,7 +48,8 @@ def repairs(core: Raft, peer: str, m: Appended, effects: Sequence[Any]) -> None:
     sent = [e.message for e in effects if type(e) is Send and e.to == peer and type(e.message) is Append]
     resumes = min([progress.next - 1, *(append.prev_index for append in sent)])
     earliest = core.log.start if core.lacks_state else 0  # it has no snapshot to send for earlier entries
-    if m.rejected > progress.match and resumes > max(m.index, progress.match, earliest):
+    # The follower's hint only saves time. Any point before the rejected entry leads to a match.
+    if m.rejected > progress.match and resumes > max(m.index, m.rejected - 1, progress.match, earliest):
         why = f"{core.id} resumed replication after entry {resumes}, although {peer} had rejected entry {m.rejected}"
         raise ViolationError("RepairAdvances", why)
 

@@ -264,6 +264,25 @@ def test_a_core_that_breaks_an_invariant_is_caught_by_it(monkeypatch, invariant,
     pytest.fail(f"only {sorted(failed)} failed")
 
 
+class StepsBackOneEntry(Raft):
+    def _retry_after(self, m):
+        return max(super()._retry_after(m), m.rejected - 1)
+
+
+def test_a_leader_need_not_follow_the_hint_in_a_rejection(monkeypatch):
+    build = builder("patient", StepsBackOneEntry, RaftConfig, {})
+    monkeypatch.setitem(SYSTEMS, "patient", replace(SYSTEMS["raft"], name="patient", build=build))
+    space, failed = search_space(RunSpec(system="patient")), []
+
+    def observe(_index, _time, _node, kind, data):
+        if kind == "invariant":
+            failed.append(data["why"])
+
+    for seed in range(20):
+        Recording(make_plan(short_run(space, seed)), None).make(None, observe)
+    assert failed == []
+
+
 class Checked(Timed):
     """A cluster whose steps the invariants check."""
 
