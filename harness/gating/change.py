@@ -89,7 +89,10 @@ class Change:
             found += [file for file in deleted if not file.exists()]
         searched = (Path(entry).resolve() for entry in sys.path)
         places = (source.parent, top, self.root, self.root / "src", Path.cwd(), *filter(self._has, searched))
-        return self._closure(found, tuple(dict.fromkeys(places)), by_name=True)
+        needed = self._closure(found, tuple(dict.fromkeys(places)), by_name=True)
+        # The base has no counterpart of a file that git ignores, such as machine code.
+        known = set(_files_below(self.root, self.root))
+        return {file for file in needed if file.suffix == ".py" or file in known or self.before(file)}
 
     def _closure(self, files: Iterable[Path], places: tuple[Path, ...], *, by_name: bool) -> set[Path]:
         """Return the files with all that they need. ``by_name`` includes what strings name, but none of our own."""
