@@ -3,7 +3,7 @@
     python benchmarks/gate.py [NAME...] [--minutes 3] [--seed 1] [--seeds 1] [--jobs N] [--at-once 1]
     python benchmarks/gate.py --race [NAME...]
 
-Each file in benchmarks/pull_requests/ is a patch, after a header with its ``system``, its ``kind`` and, for a bug,
+Each file below benchmarks/pull_requests/ is a patch, after a header with its ``system``, its ``kind`` and, for a bug,
 the ``functions`` that cause it. Language models that had not seen the gate wrote them. A patch is applied to a clone
 of the last commit, and the gate runs there for that system.
 
@@ -24,6 +24,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
+from fnmatch import fnmatch
 from pathlib import Path
 from statistics import median
 from typing import Any
@@ -186,7 +187,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("names", nargs="*", default=[""], metavar="NAME", help="parts of the patches' names")
+    parser.add_argument(
+        "names", nargs="*", default=[""], metavar="NAME", help="parts of paths, such as second/*-bug-"
+    )
     parser.add_argument("--minutes", type=float, default=3.0)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--seeds", type=int, default=1, help="how many gates each pull request gets")
@@ -196,8 +199,10 @@ def main() -> int:
     parser.add_argument("--patches", type=Path, default=ROOT / "benchmarks/pull_requests", metavar="DIR")
     parser.add_argument("--race", action="store_true")
     given = parser.parse_args()
-    paths = sorted(given.patches.resolve().glob("*.patch"))
-    requests = [read(path) for path in paths if any(name in path.stem for name in given.names)]
+    paths = sorted(given.patches.resolve().rglob("*.patch"))
+    requests = [
+        read(path) for path in paths if any(fnmatch(path.as_posix(), f"*{name}*") for name in given.names)
+    ]
     if not requests:
         parser.error("no pull request has such a name")
     return (race if given.race else score)(requests, given)
