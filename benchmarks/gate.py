@@ -101,7 +101,7 @@ def gated(request: PullRequest, seed: int, given: argparse.Namespace) -> tuple[s
     named = [function for _, finding in failures for function in finding["functions"]]
     naming = "none" if not named else "right" if set(named) <= set(request.functions) else "wrong"
     questions = " ".join(dict.fromkeys(question for question, _ in failures))
-    cause = f" {naming}: {', '.join(named)}" if named else ""
+    cause = f" {naming}: {', '.join(named)}" if named and request.kind == "bug" else ""
     print(
         f"{request.path.stem:<40} {request.kind:<16} seed {seed:<8} {OUTCOMES[done.returncode]:<13}"
         f"{time.monotonic() - began:>4.0f} s  {questions}{cause}",
