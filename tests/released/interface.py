@@ -12,6 +12,7 @@ import inspect
 import json
 import re
 from collections.abc import Iterable, Iterator
+from enum import EnumType
 from importlib import import_module
 from importlib.util import find_spec
 from inspect import Parameter
@@ -58,6 +59,8 @@ def attributes(kind: type) -> list[str]:
 
 
 def signature(function: Any) -> inspect.Signature | None:
+    if isinstance(function, EnumType):  # its signature is Python's own, and differs between versions
+        return None
     try:
         return inspect.signature(function)
     except (TypeError, ValueError):  # some compiled functions have none
