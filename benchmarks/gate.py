@@ -131,8 +131,8 @@ def first_failure_s(system: str, seed: int, limit_s: float, *, directed: bool) -
     began = time.process_time()
     if directed:
         inquiry = Inquiry(spec, base, seed, 1, store.root, time.monotonic() + limit_s, print)
-        with probing(statements):
-            found = correctness.hunt(inquiry, store, base_is_complete=True).new is not None
+        with probing(statements):  # without the runs that then check whether the base has the failure
+            found = correctness.hunt(inquiry, store, base_is_complete=False).new is not None
     else:
         space = prepare(spec).space
         hunter = Hunter(
