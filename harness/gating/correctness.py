@@ -134,7 +134,8 @@ def _summary(hunter: ChangeHunter, valid: int) -> str:
     retried = f"Retried {count(known, 'known failure')}. " if known else ""
     text = f"{retried}{valid:,} of {count(hunter.runs, 'run')} with faults were valid."
     if hunter.differing:
-        return f"{text} In at least {count(hunter.differing, 'run')}, the base would have acted differently."
+        runs = count(hunter.differing, "run")
+        return f"{text} In at least {runs}, the base responded differently to copies of the inputs."
     if hunter.new is None and hunter.origins.base_is_complete:
         return f"{text} Apart from timeouts, the short runs showed no difference from the base, which proves nothing."
     return text
