@@ -64,6 +64,7 @@ nightly:
 lint: $(STAMP)
 	$(BIN)/ruff check
 	$(BIN)/ruff format --check
+	$(BIN)/python .ci/complexity.py
 	$(BIN)/mypy
 	$(BIN)/lint-imports
 
