@@ -420,6 +420,21 @@ class LiveCluster(LiveRuntime):
                 state.killing = True
                 await state.member.kill()
 
+    async def stop(self, node: str) -> None:
+        """Stop the node gracefully. A paused node is resumed first, so that it can handle the signal."""
+        state = self._states[node]
+        await self.refresh()
+        async with state.changing:
+            if not state.member.up:
+                return
+            if state.holds > state.machine.short:
+                self._note(node, "resumed", {})
+            if state.holds:
+                state.holds = 0
+                await state.member.resume()
+            state.killing = True
+            await state.member.stop()
+
     async def keep_down(self, node: str) -> None:
         self._roster.kept_down.add(node)
         if self._states[node].incarnation:

@@ -162,13 +162,6 @@ class ComposeCluster(ForeignCluster):
             observed.stalled = state.stalled
         return observed
 
-    async def stop(self, node: str) -> None:
-        state = self._states[node]
-        async with state.changing:
-            if state.member.up:
-                state.killing = True
-                await self._services[node].stop()
-
     def _ended_by_itself(self, state: MemberState) -> None:
         member = self._services[state.member.name]
         crashes, limit = self._crashes[member.name], member.policy.get("MaximumRetryCount")

@@ -43,11 +43,6 @@ class ServiceMember(AdapterContainer):
         if await self._begun(begin):
             self.talk.open()
 
-    async def stop(self) -> None:
-        """Stop the container with its own signal and grace period."""
-        if self.up:
-            await self._end_by(self.container.stop, self.container.attrs["Config"].get("StopTimeout") or 0)
-
     async def state(self) -> dict[str, Any]:
         """Return the container's state, as the engine has it."""
         found: dict[str, Any] = await asyncio.to_thread(

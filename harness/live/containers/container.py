@@ -92,6 +92,11 @@ class ContainerMember(LocalData):
         if self.up:
             await self._end_by(self.container.kill)
 
+    async def stop(self) -> None:
+        """Stop the container with its own signal and grace period."""
+        if self.up:
+            await self._end_by(self.container.stop, self.container.attrs["Config"].get("StopTimeout") or 0)
+
     async def _end_by(self, ask: Callable[[], object], grace_s: float = 0.0) -> None:
         """Ask the engine to end the container, and wait for its exit. Raises RemoteError if none is reported."""
         with suppress(*TROUBLE):  # it has exited already, or its grace period outlasts our request

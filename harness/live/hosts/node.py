@@ -135,6 +135,11 @@ class HostMember(Member):
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._ended.wait(), LISTEN_S)
 
+    async def stop(self) -> None:
+        if self.up:
+            await self._signal("TERM", "true")
+            await self._kill_after_grace()
+
     async def pause(self) -> None:
         if self.up:
             self._was_paused = True

@@ -17,6 +17,8 @@ OnLine = Callable[[str, bytes], None]
 """gets a node's name and one line of its output"""
 OnExit = Callable[[str], None]
 """called with a node's name when its incarnation ended, by itself or by a kill"""
+GRACE_S = 10.0
+"""how long a process may take to exit after SIGTERM; the same as Docker's default"""
 
 
 class Member(ABC):
@@ -56,6 +58,17 @@ class Member(ABC):
     @abstractmethod
     async def kill(self) -> None:
         """Send SIGKILL and wait for the process to exit."""
+
+    @abstractmethod
+    async def stop(self) -> None:
+        """Send the stop signal and wait for the process to exit. It is killed after its grace period."""
+
+    async def _kill_after_grace(self) -> None:
+        """Wait for a process that has got its stop signal, and kill it if it still runs after ``GRACE_S``."""
+        try:
+            await asyncio.wait_for(self._ended.wait(), GRACE_S)
+        except TimeoutError:
+            await self.kill()
 
     @abstractmethod
     async def pause(self) -> None:

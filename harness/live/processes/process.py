@@ -172,6 +172,11 @@ class ProcessMember(LocalData):
             self._signal(signal.SIGKILL)
             await self._ended.wait()
 
+    async def stop(self) -> None:
+        if self.up:
+            self._signal(signal.SIGTERM)
+            await self._kill_after_grace()
+
     async def pause(self) -> None:
         if self.up:
             self._signal(signal.SIGSTOP)
