@@ -42,26 +42,42 @@ def state(pid: int) -> str:
     return _stat(pid, 0)
 
 
+def parent_of(pid: int) -> int:
+    """Return the process's parent; 0 if there is no such process."""
+    return int(_stat(pid, 1) or 0)
+
+
+def group_of(pid: int) -> int:
+    """Return the process's group; 0 if there is no such process."""
+    return int(_stat(pid, 2) or 0)
+
+
+def all_processes() -> list[int]:
+    return [int(path.name) for path in Path("/proc").glob("[0-9]*")]
+
+
 def kill_group(leader: int) -> None:
     """Kill a process group, if it still exists. Windows has no groups, so there only the leader is killed."""
     with suppress(OSError):
         os.killpg(leader, signal.SIGKILL) if hasattr(os, "killpg") else os.kill(leader, signal.SIGTERM)
 
 
-def end_strays(mark: str, network: str = "") -> None:
-    """Kill processes left behind by a dead node.
+def end_strays(mark: str, network: str = "") -> set[int]:
+    """Kill processes left behind by a dead node, and return their pids.
 
     These are processes with ``mark`` in their environment, and those in the network namespace ``network`` (as
     named in /proc) that do not descend from this process.
     """
+    killed: set[int] = set()
     for _ in range(ROUNDS):
-        found = [int(path.name) for path in Path("/proc").glob("[0-9]*")]
-        found = [pid for pid in found if _is_stray(pid, mark, network)]
+        found = [pid for pid in all_processes() if _is_stray(pid, mark, network)]
+        killed.update(found)
         for pid in found:
             with suppress(OSError):
                 os.kill(pid, signal.SIGKILL)
         if not found:
-            return
+            break
+    return killed
 
 
 def _is_stray(pid: int, mark: str, network: str) -> bool:
@@ -83,7 +99,7 @@ def _is_descendant(pid: int) -> bool:
     while pid > 1:
         if pid == os.getpid():
             return True
-        pid = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+        pid = parent_of(pid)
     return False
 
 

@@ -23,6 +23,7 @@ from harness.live.faults.faketime import FakeClock
 from harness.live.faults.resources import limit_own_memory
 from harness.live.members.data_damage import LocalData
 from harness.live.members.member import OnExit, OnLine, last_line
+from harness.live.processes.orphans import Orphans, adopting
 from harness.live.reaper import Reaper, state
 from harness.planning.spec import RunSpec
 from harness.storage.launch import record_launch
@@ -123,6 +124,7 @@ class ProcessMember(LocalData):
         self._process: subprocess.Popen[bytes] | None = None
         self._channel: Channel | None = None
         self._pidfd = -1
+        self._orphans = Orphans()
 
     def command(self, incarnation: int) -> list[str]:
         raise NotImplementedError
@@ -142,6 +144,7 @@ class ProcessMember(LocalData):
 
     async def spawn(self, incarnation: int) -> None:
         await self.discard()
+        await self._orphans.wait_until_gone()
         (self.folder / "data").mkdir(parents=True, exist_ok=True)
         command = self.command(incarnation)
         record_launch(self.folder, command)
@@ -169,8 +172,11 @@ class ProcessMember(LocalData):
 
     async def kill(self) -> None:
         if self.up:
-            self._signal(signal.SIGKILL)
-            await self._ended.wait()
+            with adopting():
+                self._orphans.add_family(self.pid)
+                self._signal(signal.SIGKILL)
+                await self._ended.wait()
+                await self._orphans.reap()
 
     async def stop(self) -> None:
         if self.up:
@@ -230,7 +236,9 @@ class ProcessMember(LocalData):
         if self._channel is not None:
             self._channel.drain()
         # Kill the process group before ``wait`` reaps the leader and frees its pid for reuse.
+        self._orphans.add_family(pid)
         self._signal(signal.SIGKILL)
+        self._orphans.kill()
         status = self._process.wait()
         self._reaper.forget(pid)
         self.clear()
