@@ -7,9 +7,8 @@ import msgspec
 from harness.errors import as_usage_error
 from harness.live.links.stdio_network import Latency
 from harness.planning.spec import RunSpec
+from harness.planning.timeouts import INIT_TIMEOUT_S
 from harness.user_input import decode
-
-INIT_TIMEOUT_S = 10.0
 
 
 def latency(spec: RunSpec) -> Latency:

@@ -12,6 +12,7 @@ from msgspec.structs import asdict, replace
 
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.port import Adapter, groups_of
+from harness.systems.user_file import ClientFileAdapter
 from nodes.description import Roles, System, constant, minority
 from nodes.promises import Group, Promises, check_groups
 from workloads import drivers, registry
@@ -66,6 +67,8 @@ class SystemUnderTest(System, frozen=True, kw_only=True):
     """whether it runs in the simulator"""
     is_application: bool = False
     """whether its groups are services with different jobs, which are disturbed one at a time"""
+    clients_start_servers: bool = False
+    """whether each client starts a server of its own, and gets no service until that has started"""
     run_defaults: Mapping[str, Any] = {}
     """fields of a run that suit it better than the usual defaults"""
 
@@ -124,6 +127,7 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
         helpers=adapter.helpers,
         max_clusters=adapter.max_clusters,
         is_probed=True,
+        clients_start_servers=isinstance(adapter, ClientFileAdapter) and adapter.clients_start_servers,
     )
 
 

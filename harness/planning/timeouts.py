@@ -15,6 +15,8 @@ SETUP_TIMEOUT_S = 1.0
 """the shortest timeout of a setup request"""
 SET_UP_S = 10.0
 """how long a node may take until it answers the first requests"""
+INIT_TIMEOUT_S = 10.0
+"""how long a real node may take to start, unless the run states ``init_timeout_s``"""
 START_S = 1.0
 """Time allowed for a node to start serving when healing the last fault restarts it. In simulation, one
 recovery time if that is shorter.
@@ -67,7 +69,14 @@ def allowance_s(subject: Subject) -> float:
     quiet_s = 0.0 if spec.simulated and recovery_s else spec.quiet + AFTER_QUIET_S
     given = spec.options.get("checker", {})
     stated_s: float = max(given.get("max_recovery_s") or 0.0, given.get("patience_s", 0.0))
-    return float(given.get("allowance_s", max(usual_s, quiet_s, stated_s)))
+    return float(given.get("allowance_s", max(usual_s, quiet_s, stated_s, client_start_s(subject))))
+
+
+def client_start_s(subject: Subject) -> float:
+    """Return the seconds that a new client may need to start its own server; 0 if clients start none."""
+    if not subject.sut.clients_start_servers:
+        return 0.0
+    return float(subject.spec.options.get("init_timeout_s", INIT_TIMEOUT_S))
 
 
 def settle_s(subject: Subject) -> float:
@@ -105,7 +114,8 @@ def agree_s(subject: Subject) -> float:
 
 def set_up_s(subject: Subject) -> float:
     """Return for how many seconds a setup request is retried."""
-    return max(SET_UP_S, quorums.CONTESTED * PATIENCE * (subject.spec.recovery_s or 0.0))
+    usual_s = max(SET_UP_S, quorums.CONTESTED * PATIENCE * (subject.spec.recovery_s or 0.0))
+    return usual_s + client_start_s(subject)
 
 
 def setup_timeout_s(subject: Subject) -> float:
@@ -118,4 +128,5 @@ def final_reads_ns(subject: Subject) -> int:
     """Return for how long final reads are tried without success. ``quiet_s`` may have covered the recovery."""
     spec = subject.spec
     recovery_s = 0.0 if "settle_s" in subject.sut.stated else spec.recovery_s or 0.0
-    return FINAL_RECOVERIES * spec.short_ns or int(max(FINAL_S, FINAL_RECOVERIES * recovery_s) * SECOND)
+    final_s = max(FINAL_S, FINAL_RECOVERIES * recovery_s) + client_start_s(subject)
+    return FINAL_RECOVERIES * spec.short_ns or int(final_s * SECOND)

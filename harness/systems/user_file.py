@@ -72,6 +72,7 @@ class ClientFileAdapter(Adapter):
         if any(inspect.iscoroutinefunction(getattr(made, part)) for part in CLIENT_METHODS):
             raise ValueError("class Client is asynchronous; use blocking methods, or define a full ADAPTER")
         self._make: Callable[[], Any] = made
+        self.clients_start_servers = isinstance(made, type) and issubclass(made, mcp.Agent)
         self._hooks: Mapping[str, Callable[..., Any]] = hooks
         self._hook_keywords = {hook: hook_keywords(hook, function) for hook, function in hooks.items()}
         self.groups, self.needs = namespace.get("groups", ()), namespace.get("needs")

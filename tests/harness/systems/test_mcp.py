@@ -15,6 +15,9 @@ from typing import Any
 import pytest
 
 from harness.errors import UsageError
+from harness.planning import timeouts
+from harness.planning.plan import looked_up
+from harness.planning.spec import SECOND, RunSpec
 from harness.systems import mcp, mcp_host
 from harness.systems.port import RefusedError
 from tests.docs import pages
@@ -50,6 +53,35 @@ def test_a_sound_server_keeps_its_notes_when_all_of_them_are_killed(tmp_path: Pa
     )
     assert outcome.verdict == "valid", [r.why for r in outcome.results if r.why]
     assert result(outcome, "set-full").coverage["stable"] > 20
+
+
+def test_every_wait_for_service_covers_the_start_of_a_server(tmp_path: Path) -> None:
+    (tmp_path / "notes.py").write_text(NOTES)
+    options = {"init_timeout_s": 60}
+    subject = looked_up(
+        RunSpec(system=str(tmp_path / "notes.py"), env="process", workload="g-set", options=options)
+    )
+    assert timeouts.allowance_s(subject) >= 60
+    assert timeouts.set_up_s(subject) > 60
+    assert timeouts.final_reads_ns(subject) > 60 * SECOND
+    other = looked_up(RunSpec(system="etcd", env="process", options=options))
+    assert timeouts.allowance_s(other) < 60
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("namespaces")
+def test_a_slow_start_is_no_outage(tmp_path: Path) -> None:
+    (tmp_path / "notes.py").write_text(NOTES.replace("exec ", "sleep 9; exec "))
+    outcome = run(
+        tmp_path / "run",
+        system=str(tmp_path / "notes.py"),
+        workload="g-set",
+        nodes=1,
+        concurrency=1,
+        time_limit=14.0,
+        options={"init_timeout_s": 60},
+    )
+    assert outcome.verdict == "valid", [r.why for r in outcome.results if r.why]
 
 
 @pytest.mark.needs("namespaces")
