@@ -10,6 +10,7 @@
 | formats | formats of histories: JSON, EDN, logs, columns |
 | record, result | the input of a checker; verdicts and anomalies |
 | registry | lookup of built-in and third-party checkers |
+| scope | the guarantees that a verdict covers, and what was tolerated |
 | exemptions | what a checker excused, and why |
 | user_file | loading user-defined checkers from Python files |
 | declarations, options | what a checker declares about itself; shared options, and the validation of options |
@@ -106,7 +107,7 @@ def check(
             read = remembering(partial(translated, columnar(list(history))))
 
         def run(ops: History, passed: dict[str, Any]) -> list[Result]:
-            return [with_declarations(judge.check(Record(ops, options=passed)), judge)]
+            return [with_declarations(judge.check(Record(ops, options=passed)), judge, passed)]
 
         def once(given: Options) -> Checked:
             if given.get("model") != model and judge.name != "linearizability":

@@ -151,6 +151,18 @@ def description(checker: Any) -> Description:
     )
 
 
+def guarantee_in_force(checker: Any, options: Mapping[str, Any]) -> str:
+    """Return what a checker tests under these options. A subclass's ``guarantee`` beats an inherited method."""
+    for owner in (checker, *type(checker).__mro__):
+        declared = getattr(owner, "__dict__", {})
+        if "guarantee_for" in declared:
+            return str(checker.guarantee_for(options))
+        if "guarantee" in declared:
+            break
+    guarantee = getattr(checker, "guarantee", "")
+    return guarantee if isinstance(guarantee, str) else ""
+
+
 def are_options(value: Any) -> bool:
     """Return whether ``value`` is a list or tuple of well-formed options."""
     return LIST.fits(value) and all(isinstance(o, Option) and isinstance(o.type, OptionType) for o in value)

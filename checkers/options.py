@@ -12,6 +12,7 @@ from typing import Any
 
 from checkers.declarations import ANYTHING, BOOLEAN, LIST, NUMBER, TEXT, TEXTS, Option, OptionType
 from checkers.registry import BUILT_IN, UnknownCheckerError, describe
+from checkers.result import Tolerated
 
 COUNTS = OptionType(
     "a number of nodes, or a list with one number for each cluster size",
@@ -95,6 +96,18 @@ EFFORT = Option("effort", NUMBER, "a deterministic limit on search states, which
 SEARCH_LIMITS = (BUDGET_S, BUDGET_MB, EFFORT)
 """every checker accepts these; those that do not search ignore them"""
 BUDGETS = tuple(option.name for option in SEARCH_LIMITS)
+
+
+def stale_reads(count: int, what: str) -> Tolerated:
+    """Describe the reads that are tolerated because ``LINEARIZABLE`` is off."""
+    return Tolerated("stale", count, what, {LINEARIZABLE.name: True}, "consistency=linearizable")
+
+
+def diverged(count: int) -> Tolerated:
+    """Describe the writes that are tolerated because ``UNACKNOWLEDGED_CONVERGE`` is off."""
+    name = UNACKNOWLEDGED_CONVERGE.name
+    what = "the reads disagree on a write that was never acknowledged"
+    return Tolerated("unacknowledged-divergence", count, what, {name: True}, f"{name}=true")
 
 
 def declared(checkers: Iterable[str] = BUILT_IN) -> dict[str, Option]:

@@ -54,6 +54,7 @@ class Checker(Protocol):
     | attribute | declares |
     |---|---|
     | ``summary``, ``guarantee`` | the question that it answers; the property that it tests |
+    | ``guarantee_for(options)`` | the property that it tests under these options, if that varies |
     | ``accepts`` | its options (checkers/declarations.py) |
     | ``severity`` | that of its anomalies, unless they declare their own |
     | ``functions``, ``bearing`` | the operations that it understands (checkers/functions.py) |

@@ -11,7 +11,7 @@ from difflib import get_close_matches
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from checkers.declarations import Description, Severity, description, final_violations
+from checkers.declarations import Description, Severity, description, final_violations, guarantee_in_force
 from checkers.record import Checker
 from checkers.result import Result
 
@@ -121,11 +121,14 @@ def describe(name: str) -> Description:
     return description(create(name))
 
 
-def with_declarations(result: Result, checker: object) -> Result:
-    """Add to a third-party checker's result what it declares about its guarantee and the anomalies that it found."""
-    if f"{type(checker).__module__}:{type(checker).__name__}" not in BUILT_IN.values():
+def with_declarations(result: Result, checker: object, options: Mapping[str, Any] | None = None) -> Result:
+    """Add to a result the guarantee in force under ``options``, and a third-party checker's types of anomalies."""
+    in_force = guarantee_in_force(checker, options or {})
+    if f"{type(checker).__module__}:{type(checker).__name__}" in BUILT_IN.values():
+        result.guarantee = result.guarantee or in_force  # the history itself may have limited it
+    else:
+        result.guarantee = in_force or result.guarantee  # the result may be that of a checker that it wraps
         declared, found = description(checker), {anomaly.type for anomaly in result.anomalies}
-        result.guarantee = declared.guarantee
         result.anomaly_types = [
             t for t in declared.anomalies if t.name in found and (t.meaning or t.severity != Severity.SAFETY)
         ]

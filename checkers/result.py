@@ -71,6 +71,23 @@ class Anomaly(msgspec.Struct, omit_defaults=True):
         )
 
 
+class Tolerated(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Something suspicious that a checker saw ``count`` times, and that the guarantee in force allows.
+
+    ``type`` is a fixed code, usually the anomaly that it would otherwise be. ``what`` is a clause that says what
+    happened, in the same words for every run. ``options`` are the checker options that make it a failure, and
+    ``promise`` is the promise (``NAME=VALUE``) that sets them in a run, if there is one.
+    """
+
+    type: str
+    count: int
+    what: str
+    options: dict[str, Any] = {}
+    promise: str = ""
+    example: str = ""
+    """a clause that quotes one occurrence, or says where to find them"""
+
+
 class Cost(msgspec.Struct, omit_defaults=True):
     elapsed_s: float = 0.0
     peak_mb: float = 0.0
@@ -82,7 +99,9 @@ class Result(msgspec.Struct, omit_defaults=True):
     ``coverage`` counts what was checked (operations, keys, ...); a run in which nothing was checked is never valid.
     ``why`` is one sentence, required for unknown. ``proved_prefix``: the number of leading ops known to be valid when
     the budget ran out. ``reason`` is a fixed code for ``why``, where programs must tell the reasons apart.
-    ``guarantee`` and ``anomaly_types`` hold a third-party checker's declarations, so reports need not load it.
+    ``guarantee`` is the property that was checked under the options in force, and ``tolerated`` lists what that
+    property allows although it is suspicious (checkers/scope.py). ``anomaly_types`` holds a third-party checker's
+    declarations, so reports need not load it.
     """
 
     verdict: Verdict
@@ -95,6 +114,7 @@ class Result(msgspec.Struct, omit_defaults=True):
     reason: str = ""
     guarantee: str = ""
     anomaly_types: list[AnomalyType] = []
+    tolerated: list[Tolerated] = []
 
 
 def not_checked(checker: str, why: str, coverage: dict[str, Any] | None = None) -> Result:

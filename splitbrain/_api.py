@@ -31,7 +31,8 @@ from splitbrain_loader.names import own_packages
 from splitbrain_loader.references import is_file, is_local, is_test, reference_of, split
 
 with own_packages():
-    from checkers.result import Anomaly, Result, Verdict, merge
+    from checkers import scope
+    from checkers.result import NOT_CHECKED, Anomaly, Result, Verdict, merge
     from harness.campaigns.html_report import campaign_report
     from harness.cli import check as check_command
     from harness.cli import hunt as hunt_command
@@ -96,6 +97,8 @@ class Outcome:
         headline: Callable[[], list[str]],
         report: Callable[[], Path],
         runs: int = 1,
+        *,
+        is_run: bool = True,
     ) -> None:
         self.verdict = verdict
         self.runs = runs
@@ -104,6 +107,13 @@ class Outcome:
         """one for each checker"""
         self.directory = directory
         """the directory of the run; None if there is no single run"""
+        self.guarantees = scope.held(results)
+        """checker -> the guarantee that the responses satisfied, under the options in force"""
+        self.tolerated = {result.checker: result.tolerated for result in results if result.tolerated}
+        """checker -> what it saw and tolerated, with the options that would make that a failure"""
+        self.not_checked = [result.checker for result in results if result.reason == NOT_CHECKED]
+        """the checkers that found nothing to check"""
+        self._is_run = is_run
         self._headline, self._report = headline, report
 
     def __repr__(self) -> str:
@@ -133,7 +143,8 @@ class Outcome:
     def diagnosis(self) -> str:
         """The verdict and its explanation, as the command line prints them."""
         with own_packages():
-            return "\n".join(line for line, _ in result_lines(self.verdict, self.results, self._headline()))
+            lines = result_lines(self.verdict, self.results, self._headline(), is_run=self._is_run)
+            return "\n".join(line for line, _ in lines)
 
     def assert_valid(self, *, allow_unknown: bool = False) -> None:
         """Raise AssertionError with the diagnosis unless the verdict is valid."""
@@ -329,7 +340,7 @@ def check(
         return [] if found.history is None else history_headline(found.history, found.results, found.trace)
 
     directory = path.resolve() if (path / "run.yaml").is_file() else None
-    return Outcome(merge(found.results), found.results, directory, headline, report)
+    return Outcome(merge(found.results), found.results, directory, headline, report, is_run=False)
 
 
 def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: str = "test") -> RunSpec:

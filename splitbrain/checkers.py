@@ -21,7 +21,9 @@ with own_packages():
     )
     from checkers.formatting import moment, seconds
     from checkers.registry import describe, online
+    from checkers.result import Tolerated
     from checkers.running import Running, conclude
+    from checkers.scope import tolerating
     from checkers.stepwise import SECOND, Stepwise, number
 
 # These import modules when they are called.
@@ -52,6 +54,7 @@ __all__ = [
     "Running",
     "Severity",
     "Stepwise",
+    "Tolerated",
     "TraceEvent",
     "check",
     "conclude",
@@ -60,4 +63,5 @@ __all__ = [
     "number",
     "online",
     "seconds",
+    "tolerating",
 ]

@@ -18,7 +18,7 @@ read may return 0 or 5 but not 3, though 3 is between the bounds.
 from __future__ import annotations
 
 import math
-from collections.abc import Hashable
+from collections.abc import Hashable, Mapping
 from typing import Any
 
 import msgspec
@@ -31,6 +31,7 @@ from checkers.history import MalformedHistoryError, Op
 from checkers.lost_disks import EXCUSES
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
+from checkers.scope import tolerating
 
 SIGNS = {"add": 1, "increment": 1, "inc": 1, "decrement": -1, "dec": -1}
 SPAN_MAX = 1 << 22
@@ -165,6 +166,13 @@ class PnCounter(Running):
         self._reads = 0
         self._judged = 0
         self._bounds_only_checks = 0
+        self._stale = 0
+
+    def guarantee_for(self, options: Mapping[str, Any]) -> str:
+        """Return the guarantee for every read, or else that for the final reads."""
+        if options.get("linearizable"):
+            return "Every read returns the sum of the increments before it, each counted once."
+        return f"{self.guarantee} Earlier reads may be stale."
 
     def _checks_all_reads(self) -> bool:
         return bool(self.option("linearizable"))
@@ -240,6 +248,8 @@ class PnCounter(Running):
                     read,
                     f"given the additions invoked so far, the value should have been {bounds}",
                 )
+            if not self._final and done.value != read.certain:
+                self._stale += not self._sums(read, []).has(done.value - read.certain)
             shown = done.value - (key.tried[1] - key.excused)
             if not self._final and key.replicated < shown <= key.excused:
                 key.replicated, key.witness = shown, done
@@ -341,7 +351,9 @@ class PnCounter(Running):
                 "the last reads do not reflect every addition, but they are not marked as final (set the `quiet` "
                 "option to treat them as final)"
             )
-        return conclude(self.name, self.anomalies, found, coverage, "" if judged else none)
+        result = conclude(self.name, self.anomalies, found, coverage, "" if judged else none)
+        what = "a read did not return the sum of the additions that were acknowledged before it"
+        return tolerating(result, shared.stale_reads(self._stale, what))
 
 
 class Counter(PnCounter):

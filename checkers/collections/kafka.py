@@ -18,7 +18,7 @@ keys; ``commit``, which takes a map from key to offset; and ``committed``, which
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from checkers.collections.kafka_commits import Commits
@@ -34,11 +34,12 @@ from checkers.collections.kafka_log import (
     messages,
     uncommitted_polls,
 )
-from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option
+from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option, option_value
 from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
-from checkers.result import Result
+from checkers.result import Result, Tolerated
 from checkers.running import Findings, Running, conclude
+from checkers.scope import tolerating
 from checkers.txn.isolation import of_transactions
 
 VERBS = {SEND: "sent", POLL: "polled"}
@@ -427,10 +428,23 @@ class Kafka(Running):
         if not self._counts["messages_polled"]:
             unknown = "no message was polled"
         result = conclude(self.name, self.anomalies, found, coverage, unknown)
-        if result.verdict == "valid" and tolerated:
-            counts = ", ".join(f"{count} {kind}" for kind, count in sorted(tolerated.items()))
-            result.why = f"the option `allow` excused {counts}"
-        return result
+        allowed = (
+            Tolerated(
+                kind.name, tolerated[kind.name], kind.meaning, {"allow": sorted(self._allowed - {kind.name})}
+            )
+            for kind in self.anomalies.types
+            if kind.name in tolerated
+        )
+        return tolerating(result, *allowed)
+
+    def guarantee_for(self, options: Mapping[str, Any]) -> str:
+        """Return the guarantee, with the anomalies that ``allow`` exempts besides the default ones."""
+        allowed = [kind for kind in option_value(self, options, "allow") if kind != "int-send-skip"]
+        return (
+            f"{self.guarantee} Not required: the absence of {', '.join(allowed)}."
+            if allowed
+            else self.guarantee
+        )
 
 
 def _offset(log: Log, message: Message) -> int | None:

@@ -15,7 +15,7 @@ lost, as in Jepsen's total-queue. This suits queues that deliver a value again u
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Mapping
 from typing import Any
 
 import msgspec
@@ -23,9 +23,10 @@ import msgspec
 from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option, OptionType, Severity
 from checkers.formatting import canonical, how_often, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
-from checkers.result import Result
+from checkers.result import Result, Tolerated
 from checkers.running import Findings, Running, conclude
 from checkers.runs.stats import error_code
+from checkers.scope import tolerating
 
 EMPTY = ("empty", "exhausted")
 NO_SUCH_KEY = 20
@@ -208,7 +209,17 @@ class Queue(Running):
 
     def result(self) -> Result:
         unknown = "" if self._counts["dequeued"] else "nothing was dequeued"
-        return conclude(self.name, self.anomalies, self.found, self.coverage(), unknown)
+        return self._with_repeats(conclude(self.name, self.anomalies, self.found, self.coverage(), unknown))
+
+    def _with_repeats(self, result: Result) -> Result:
+        """Add the repeated deliveries that ``at_least_once`` allows."""
+        count = 0 if self._once else self._counts["repeated"]
+        what = "a value was delivered more often than it was enqueued"
+        return tolerating(result, Tolerated("duplicated", count, what, {"at_least_once": False}))
+
+    def guarantee_for(self, options: Mapping[str, Any]) -> str:
+        """Return the guarantee, which says whether a value may be delivered again."""
+        return f"A queue delivers only what was enqueued. {_repeats(options)} Losses are not checked."
 
 
 class TotalQueue(Queue):
@@ -279,7 +290,11 @@ class TotalQueue(Queue):
             unknown = "nothing was enqueued or dequeued"
         elif waiting and not self._at_end:
             unknown = self._explain_unknown(waiting)
-        return conclude(self.name, self.anomalies, found, coverage, unknown)
+        return self._with_repeats(conclude(self.name, self.anomalies, found, coverage, unknown))
+
+    def guarantee_for(self, options: Mapping[str, Any]) -> str:
+        """Return the guarantee, which says whether a value may be delivered again."""
+        return f"A queue delivers everything that was enqueued and nothing else. {_repeats(options)}"
 
     def _explain_unknown(self, waiting: int) -> str:
         if any(queue.waiting and queue.empty is None for queue in self.queues.values()):
@@ -330,6 +345,13 @@ def _unwrap_delivery(raw: Any) -> tuple[Any, bool]:
 def _more_often_than_put_in(value: _Value) -> bool:
     """Return whether a value was dequeued more often than enqueued, ignoring flagged redeliveries."""
     return not value.tries or value.taken - value.redelivered > value.tries
+
+
+def _repeats(options: Mapping[str, Any]) -> str:
+    """Say how often a value may be delivered."""
+    if options.get("at_least_once"):
+        return "A value may be delivered more than once."
+    return "No value is delivered twice, unless it is marked as redelivered."
 
 
 def _says_empty(op: Op) -> bool:

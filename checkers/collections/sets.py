@@ -31,11 +31,12 @@ from checkers.collections.set_columns import NEVER, REMOVES, Sets
 from checkers.collections.set_explanations import ADDS, UNACKNOWLEDGED
 from checkers.columns import Int64, columnar
 from checkers.declarations import Anomalies, AnomalyType, Severity, option_value
-from checkers.formatting import plural, quantiles_ms
+from checkers.formatting import quantiles_ms
 from checkers.operations import Operation
 from checkers.record import Record
 from checkers.result import Result
 from checkers.running import KEPT_MAX, Findings, conclude
+from checkers.scope import tolerating
 
 
 class SetFull:
@@ -72,6 +73,13 @@ class SetFull:
         appear and a removed one may still disappear.
         """
         return SetFull.anomalies if options.get("linearizable") else ("unexpected", "duplicated")
+
+    @staticmethod
+    def guarantee_for(options: Mapping[str, Any]) -> str:
+        """Return the guarantee for a linearizable set, or else that for an eventually consistent one."""
+        if options.get("linearizable"):
+            return SetFull.guarantee
+        return "Every acknowledged element is in the final reads. Earlier reads may be stale."
 
     def check(self, record: Record) -> Result:
         linearizable = record.options.get("linearizable", False)
@@ -116,8 +124,11 @@ class _SetAnalysis:
             unknown = "no read succeeded in the final phase"
         totals = {**self.counts, "visible_after_ms": quantiles_ms(self._latencies)}
         result = conclude(SetFull.name, SetFull.anomalies, self._found, totals, unknown)
-        if result.verdict == "valid" and (count := self.counts.get(UNACKNOWLEDGED)):
-            result.why = f"the reads disagree on {plural(count, 'unacknowledged element')}, which is allowed"
+        if not self._linearizable:
+            what = "an element was missing from a read that began after it was known"
+            result = tolerating(result, shared.stale_reads(self.counts["stale"], what))
+        if not self._converge_all:
+            result = tolerating(result, shared.diverged(self.counts.get(UNACKNOWLEDGED, 0)))
         return result
 
     def _classify_elements(self) -> None:

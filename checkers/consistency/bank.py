@@ -26,8 +26,9 @@ from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.options import UNACKNOWLEDGED_CONVERGE
-from checkers.result import Result
+from checkers.result import Result, Tolerated
 from checkers.running import Running, conclude
+from checkers.scope import tolerating
 
 READS = frozenset({"read", "txn"})
 ROUNDING = 1e-12
@@ -68,6 +69,7 @@ class Bank(Running):
         self._accounts = None if accounts is None else frozenset(str(a) for a in accounts)
         self._total: Any = self.options.get("total", self.options.get("total_amount"))
         self._given = self._total is not None
+        self._overdrawn = 0
         self._negative = self.option("negative_balances")
         opening = self.options.get("balance")
         converge_all = self.option("unacknowledged_converge")
@@ -128,7 +130,9 @@ class Bank(Running):
             lacking = f"; {gone} accounts are missing" if gone else ""
             text = f"a total balance of {total} instead of {self._total}{source} ({shown}{lacking})"
             return "wrong-total", text, {"total": total}
-        if not self._negative:
+        if self._negative:
+            self._overdrawn += any(balance < 0 and not _same(balance, 0) for balance in balances.values())
+        else:
             for account, balance in balances.items():
                 if balance < 0 and not _same(balance, 0):
                     return (
@@ -146,7 +150,12 @@ class Bank(Running):
         found = self.found.copy()  # a copy, because the anomalies added below are provisional
         if self._expected is not None:
             coverage |= self._expected.judge(found)
-        return conclude(self.name, self.anomalies, found, coverage, unknown)
+        result = conclude(self.name, self.anomalies, found, coverage, unknown)
+        if coverage.get("final_balances", "unchecked") == "unchecked":
+            result.guarantee = "The total of all accounts never changes. Lost transfers were not checked."
+        what = "a read showed an overdrawn account"
+        overdrawn = Tolerated("negative-balance", self._overdrawn, what, {"negative_balances": False})
+        return tolerating(result, overdrawn)
 
 
 def _same(total: Any, other: Any) -> bool:

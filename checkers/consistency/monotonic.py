@@ -125,6 +125,12 @@ class Monotonic(Running):
         unknown = "" if compared else "no process observed the same key twice"
         return conclude(self.name, self.anomalies, found, coverage, unknown)
 
+    def guarantee_for(self, options: Mapping[str, Any]) -> str:
+        """Return the guarantee for all clients together, or else that for each client."""
+        if options.get("realtime"):
+            return self.guarantee
+        return "No client sees a monotonic value decrease. One client may see less than another saw before."
+
     def _before(self, at: int, then: int, key: Hashable) -> str:
         one, two = self._several[at], self._several[then]
         return (

@@ -30,7 +30,7 @@ from __future__ import annotations
 
 from array import array
 from collections import defaultdict
-from collections.abc import Container, Hashable, Sequence
+from collections.abc import Container, Hashable, Mapping, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -470,6 +470,13 @@ class Sessions(Running):
             f"process {self._sessions.process(demand.session)} {verb} {one}{_by(time)} "
             f"and then {later} {two}{_by(later_time)}"
         )
+
+    def guarantee_for(self, options: Mapping[str, Any]) -> str:
+        """Return the guarantee, or the names of the session guarantees if only some are checked."""
+        chosen = [name for name in GUARANTEES if name in options.get("guarantees", GUARANTEES)]
+        if len(chosen) == len(GUARANTEES):
+            return self.guarantee
+        return f"Of the session guarantees, only these hold for each client: {', '.join(chosen) or 'none'}."
 
     def result(self) -> Result:
         left_out = [key for key in self._keys.values() if key.left_out]

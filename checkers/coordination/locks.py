@@ -19,8 +19,9 @@ from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.models.locks import token_in
-from checkers.result import Result
+from checkers.result import Result, Tolerated
 from checkers.running import Running, conclude
+from checkers.scope import tolerating
 
 
 class Hold(msgspec.Struct):
@@ -83,6 +84,7 @@ class Lock(Running):
         self._acquired = 0
         self._released = 0
         self._protected = 0
+        self._overlaps = 0
 
     def _lock(self, op: Op) -> _Lock:
         return self._locks.setdefault(identity(op.key), _Lock())
@@ -121,7 +123,9 @@ class Lock(Running):
             self._check_fenced_operation(lock, Hold(invoke, op, _token(invoke)), before)
 
     def _report_overlap(self, hold: Hold, other: Hold) -> None:
-        if not self._leases:
+        if self._leases:
+            self._overlaps += 1
+        else:
             text = f"acquired the lock while {who(other.done)} still held it (since {moment(other.done)})"
             self._report("two-holders", hold.invoke, hold.done, other, text)
 
@@ -185,7 +189,18 @@ class Lock(Running):
             "protected": self._protected,
         }
         unknown = "" if self._acquired or self._protected else "no acquire succeeded"
-        return conclude(self.name, self.anomalies, self.found, coverage, unknown)
+        result = conclude(self.name, self.anomalies, self.found, coverage, unknown)
+        result.guarantee = self._guarantee(has_tokens=bool(coverage["tokens"] or self._protected))
+        what = "a client acquired a lock that another had not released"
+        return tolerating(result, Tolerated("two-holders", self._overlaps, what, {"leases": False}))
+
+    def _guarantee(self, *, has_tokens: bool) -> str:
+        """Return what was checked, which depends on ``leases`` and on whether the history has fencing tokens."""
+        if self._leases and has_tokens:
+            return "Each new holder of a lock gets a higher fencing token. Holders may overlap."
+        if self._leases:
+            return "Only a client that acquired a lock releases it. Holders may overlap."
+        return self.guarantee if has_tokens else "A lock is held by one client at a time."
 
 
 def _token(op: Op) -> int | None:

@@ -52,6 +52,7 @@ from checkers.replicas.in_flight import TAKES_EFFECT_S, InFlight, differ_by, sep
 from checkers.result import Anomaly, Result, not_checked
 from checkers.running import Running
 from checkers.runs.stats import NO_SUCH_KEY, error_code, refused
+from checkers.scope import tolerating
 from checkers.stepwise import SECOND, number
 
 NODES_MIN = 2
@@ -304,10 +305,10 @@ class Convergence(Running):
             coverage["lag_ms"] = {node: quantiles_ms(self._lags[node]) for node in sorted(self._lags)}
         diverged = [a for key in sorted(compared) if (a := self._diverged(key, compared[key]))]
         note = ""
+        keys = 0
         if not self._converge_all and (keys := sum(a.data.get("kind") == UNACKNOWLEDGED for a in diverged)):
             diverged = [a for a in diverged if a.data.get("kind") != UNACKNOWLEDGED]
             coverage["keys_with_unacknowledged_divergence"] = keys
-            note = f"the nodes disagree on unacknowledged writes to {plural(keys, 'key')}, which is allowed"
         late = self.found.anomalies(self.anomalies) + self._late(set(compared))
         if diverged:
             why = (
@@ -330,9 +331,14 @@ class Convergence(Running):
         if rejecting := sorted(
             {node for node, refuses in self._refuses.items() if refuses}.difference(nodes)
         ):
-            unread = f"not checked: the data of {listing(rejecting)}, which rejected the final reads"
-            note = f"{unread}; {note}" if note else unread
-        return Result("valid", self.name, why=note, coverage=coverage)
+            note = f"not checked: the data of {listing(rejecting)}, which rejected the final reads"
+        return tolerating(Result("valid", self.name, why=note, coverage=coverage), shared.diverged(keys))
+
+    def guarantee_for(self, options: Mapping[str, Any]) -> str:
+        """Return the guarantee, which may cover only acknowledged writes."""
+        if shared.UNACKNOWLEDGED_CONVERGE.value_in(options):
+            return self.guarantee
+        return "Once every fault is healed, all nodes agree on every acknowledged write."
 
     def _alone(self, node: str) -> str:
         """Return why the run is valid although only ``node`` answered the final reads: there are no other nodes, or

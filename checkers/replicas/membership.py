@@ -34,7 +34,8 @@ from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import EXECUTION, HONESTY, LIFE, MESSAGES, STABILITY, TIMELY_MESSAGES, Fault, away
 from checkers.formatting import how_often, listing, seconds
 from checkers.record import TraceEvent
-from checkers.result import Anomaly, Result
+from checkers.result import Anomaly, Result, Tolerated
+from checkers.scope import tolerating
 from checkers.stepwise import MS, SECOND, FaultAware, Stepwise, integer, names, number
 
 SETTLE_S = 10.0
@@ -376,7 +377,7 @@ class Membership(FaultAware):
         by_fault = 0 if self._allowed is None else declared - len(wrong[DEAD])
         death = partial(Exemption, total=self._events, unit="view change")
         return with_exemptions(
-            self._verdict(coverage, why, found),
+            tolerating(self._verdict(coverage, why, found), self._false_deaths(len(wrong[DEAD]))),
             Exemption(
                 len(unsettled), len(processes), "node", "under a permanent fault, or just started or stopped"
             ),
@@ -384,6 +385,12 @@ class Membership(FaultAware):
             death(relayed, why="false deaths while a relay was cut off"),
             death(by_fault, why="false deaths that a fault on the two nodes may have caused"),
         )
+
+    def _false_deaths(self, count: int) -> Tolerated:
+        """Describe the false deaths that no fault explains, if they are within ``false_positives_max``."""
+        is_allowed = self._allowed is None or count <= self._allowed
+        what = "a healthy member was declared dead"
+        return Tolerated("false-positive", count if is_allowed else 0, what, {"false_positives_max": 0})
 
     def _calm_from(self, fault: Fault, end: int) -> int:
         """Return from when on a fault no longer keeps views from settling.

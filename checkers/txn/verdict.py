@@ -9,11 +9,11 @@ from typing import Any, TypeVar
 import numpy as np
 import numpy.typing as npt
 
-from checkers.result import Anomaly, Result
+from checkers.result import Anomaly, Result, Verdict
 from checkers.txn.cycles import KEPT_MAX, Found
 from checkers.txn.descriptions import AnomalyBuilder
 from checkers.txn.graph import Graph
-from checkers.txn.isolation import ANOMALIES, ruled_out
+from checkers.txn.isolation import ANOMALIES, guarantee_of, ruled_out
 from checkers.txn.micro import Micro
 
 T = TypeVar("T")
@@ -89,10 +89,12 @@ def conclude(
         coverage["not"], coverage["also_not"] = ruled_out(collector.present.union(names))
         anomalies = [*collector.kept, *(collector.builder.cycle(c) for c in cycles.cycles)]
         anomalies.sort(key=lambda a: names.index(a.type))
-        return Result("invalid", checker, anomalies, f"not {model}: {', '.join(names)}", coverage)
+        why = f"not {model}: {', '.join(names)}"
+        return Result("invalid", checker, anomalies, why, coverage, guarantee=guarantee_of(model))
     if not unknown and not cycles.complete:
         unknown = (
             "the dependency graph has cycles, but the search for a cycle that violates the model did not "
             "finish"
         )
-    return Result("unknown" if unknown else "valid", checker, why=unknown, coverage=coverage)
+    verdict: Verdict = "unknown" if unknown else "valid"
+    return Result(verdict, checker, why=unknown, coverage=coverage, guarantee=guarantee_of(model))

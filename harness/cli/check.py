@@ -9,6 +9,7 @@ from pathlib import Path
 
 import msgspec
 
+from checkers import scope
 from checkers.kernels import COMPILED
 from checkers.memory import peak_mb
 from checkers.result import Result, merge
@@ -82,7 +83,7 @@ def say_found(found: Found, report: Path | None, *, verbose: bool = False) -> No
         from harness.diagnosis.console import history_headline  # noqa: PLC0415 (only failures need it)
 
         first = history_headline(found.history, found.results, found.trace)
-    say_results(verdict, found.results, first, verbose=verbose)
+    say_results(verdict, found.results, first, verbose=verbose, is_run=False)
     if report is not None:
         say(f"report: {report}")
 
@@ -104,6 +105,7 @@ def as_json(found: Found) -> str:
         for r in results
         for a in r.anomalies
     ]
+    tolerated = [{"checker": r.checker, **msgspec.to_builtins(one)} for r in results for one in r.tolerated]
     data = {
         "valid": valid,
         "checker": "+".join(found.checkers),
@@ -111,6 +113,8 @@ def as_json(found: Found) -> str:
         "anomalies": anomalies,
         **ruled_out(results),
         "why": "; ".join(r.why for r in results if r.why and (valid is True or r.verdict != "valid")),
+        **({"guarantees": held} if (held := scope.held(results)) else {}),
+        **({"tolerated": tolerated} if tolerated else {}),
         **({"notes": found.notes} if found.notes else {}),
         "elapsed_s": round(found.load_s + found.check_s, 6),
         "load_s": round(found.load_s, 6),

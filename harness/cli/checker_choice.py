@@ -152,7 +152,7 @@ class _Check:
             )
             results = [
                 registry.with_declarations(
-                    checked(judge, _record_for(judge, input_of(judge.name), names)), judge
+                    checked(judge, _record_for(judge, input_of(judge.name), names)), judge, passed
                 )
                 for judge in judges
             ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from textwrap import indent
 
-from checkers import exemptions
+from checkers import exemptions, scope
 from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Verdict
 from splitbrain_io.console import say
 
@@ -17,20 +17,32 @@ STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unk
 
 
 def say_results(
-    verdict: Verdict, results: Sequence[Result], first: Sequence[str] = (), *, verbose: bool = False
+    verdict: Verdict,
+    results: Sequence[Result],
+    first: Sequence[str] = (),
+    *,
+    verbose: bool = False,
+    is_run: bool = True,
 ) -> None:
     """Print the verdict, the lines ``first``, and the results that explain or limit it (all, if ``verbose``)."""
-    for line, style in result_lines(verdict, results, first, verbose=verbose):
+    for line, style in result_lines(verdict, results, first, verbose=verbose, is_run=is_run):
         say(line, style)
 
 
 def result_lines(
-    verdict: Verdict, results: Sequence[Result], first: Sequence[str], *, verbose: bool = False
+    verdict: Verdict,
+    results: Sequence[Result],
+    first: Sequence[str],
+    *,
+    verbose: bool = False,
+    is_run: bool = True,
 ) -> Iterator[tuple[str, str]]:
-    """Yield the lines of ``say_results``, each with its style."""
+    """Yield the lines of ``say_results``, each with its style. ``is_run`` is false for ``splitbrain check``."""
     yield f"verdict: {verdict}", STYLES[verdict]
     for line in first:
         yield line.replace("\n", "\\n"), "bold"
+    if verdict == "valid":
+        yield from ((f"Guarantee: {held}", "") for held in scope.held(results).values())
     if verbose:
         yield from checker_lines(results)
     elif verdict == "valid":
@@ -39,6 +51,7 @@ def result_lines(
         yield from checker_lines([result for result in results if result.verdict == verdict], first)
     if verbose or verdict == "valid":
         yield from ((line, "yellow") for line in exemptions.summary(results))
+    yield from ((line, "yellow") for line in scope.tolerated_lines(results, is_run=is_run))
 
 
 def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:
@@ -59,7 +72,10 @@ def checker_lines(results: Sequence[Result], printed: Sequence[str] = ()) -> Ite
         shown = result.anomalies[:EXPLANATIONS_MAX]
         is_repeated = any(result.why in (anomaly.explanation, anomaly.summary) for anomaly in shown)
         why = f": {result.why}" if result.why and not is_repeated else ""
-        yield (f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold "))
+        if result.reason == NOT_CHECKED:
+            yield f"  {'-':<8}{result.checker}{why}", "dim"
+        else:
+            yield f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold ")
         for anomaly in shown:
             text, background = anomaly.explanation, anomaly.explanation.removeprefix(anomaly.summary)
             text = anomaly.summary if anomaly.summary and background in explained else text

@@ -48,6 +48,7 @@ def guarantee(result: Result, anomaly: str = "") -> str:
     """Return the guarantee that a result's checker tests, or the narrower one that this anomaly violates."""
     model, checker = result.coverage.get("model"), _built_in(result.checker)
     if not result.guarantee and isinstance(model, str) and model in FORBIDDEN:
-        return guarantee_of(model)
+        return guarantee_of(model)  # a result of an earlier release
+    usual = checker.guarantee if checker else ""
     narrower = anomaly_type(result, anomaly).guarantee if anomaly else ""
-    return narrower or result.guarantee or (checker.guarantee if checker else "")
+    return narrower if narrower and narrower != usual else result.guarantee or usual

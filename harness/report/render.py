@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
-from checkers import exemptions
-from checkers.result import MOSTLY_EXCUSED, Result
+from checkers import exemptions, scope
+from checkers.result import MOSTLY_EXCUSED, NOT_CHECKED, Result
 from harness.diagnosis import declared, prose, verdict_summary
 from harness.diagnosis import roles as roles_
 from harness.diagnosis.case import Case
@@ -103,6 +103,13 @@ def draw(case: Case, about: About) -> str:
             *notes,
             *map(prose.sentence, exemptions.summary(case.results) if case.verdict == "valid" else ()),
         ],
+        held=scope.held(case.results) if case.verdict == "valid" else {},
+        tolerated=[
+            (result.checker, one, scope.declaration(one, is_run=case.is_run))
+            for result in case.results
+            for one in result.tolerated
+        ],
+        unchecked=[result.checker for result in case.results if result.reason == NOT_CHECKED],
         incidents=incidents,
         kinds=kinds,
         total=sum(1 + others for _, others in kinds),
@@ -160,10 +167,11 @@ def _result_row(result: Result) -> dict[str, Any]:
     cost, excused = result.cost, exemptions.exemptions(result)
     coverage = {name: v for name, v in result.coverage.items() if not excused or name != exemptions.EXCUSED}
     return {
-        "verdict": result.verdict,
+        "verdict": "not checked" if result.reason == NOT_CHECKED else result.verdict,
         "checker": result.checker,
         "promise": declared.guarantee(result),
-        "why": result.why,
+        "why": result.why.removeprefix("not checked: ") if result.reason == NOT_CHECKED else result.why,
+        "tolerated": result.tolerated,
         "excused": [] if result.reason == MOSTLY_EXCUSED else list(map(str, excused)),
         "anomalies": len(result.anomalies),
         "coverage": [prose.measure(str(name), v) for name, v in coverage.items()],

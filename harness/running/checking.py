@@ -72,13 +72,13 @@ def judge(names: Sequence[str], record: Record, monitors: Sequence[Stepwise]) ->
 
 
 def _checked(checker: Checker, record: Record) -> Result:
-    return checkers.with_declarations(checked(checker, record), checker)
+    return checkers.with_declarations(checked(checker, record), checker, record.options)
 
 
 def _concluded(monitor: Stepwise, history: Sequence[Op]) -> Result:
     """Feed the history to a trace monitor and return its final result."""
     monitor.observe_all(history)
-    return checkers.with_declarations(resolved(monitor.result(), history), monitor)
+    return checkers.with_declarations(resolved(monitor.result(), history), monitor, monitor.options)
 
 
 def own_histories(spec: RunSpec, folder: Path) -> list[Result]:

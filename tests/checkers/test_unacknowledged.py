@@ -72,7 +72,8 @@ def test_only_acknowledged_writes_must_be_everywhere(checker, options, updates, 
 
 def test_an_allowed_divergence_is_mentioned() -> None:
     for checker in (SetFull(), Convergence()):
-        assert "unacknowledged" in run(ADDS, [1, 2], [1]).judge(checker, unacknowledged_converge=False).why
+        result = run(ADDS, [1, 2], [1]).judge(checker, unacknowledged_converge=False)
+        assert [(one.type, one.count) for one in result.tolerated] == [("unacknowledged-divergence", 1)]
 
 
 def test_only_acknowledged_elements_count_as_lost() -> None:

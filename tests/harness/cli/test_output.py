@@ -32,11 +32,12 @@ def printed(*results: Result, first: tuple[str, ...] = (), verbose: bool = False
 
 def listed(out: str) -> list[str]:
     """Return the checkers that have a line of their own."""
-    return [line.split()[1].rstrip(":") for line in out.splitlines() if line.startswith("  valid ")]
+    return [line.split()[1].rstrip(":") for line in out.splitlines() if line.startswith(("  valid ", "  - "))]
 
 
 def test_a_valid_run_is_brief_and_verbose_lists_every_checker(call: Call) -> None:
-    seed, verdict, checked, *caveats, report = call("test", *SMALL).out.splitlines()
+    seed, verdict, checked, guarantee, *caveats, report = call("test", *SMALL).out.splitlines()
+    assert mentions(guarantee, "Guarantee", "Linearizability")
     assert seed.startswith("seed 1; ")
     assert verdict == "verdict: valid"
     assert "linearizability" in checked
@@ -65,7 +66,9 @@ def test_what_limits_a_valid_verdict_stays_visible() -> None:
     assert mentions(warning, "warning:", "failover")
     assert mentions(unchecked, "not checked: growth, rest", "--verbose")
     assert mentions(note, "note: progress:", "quorum")
-    assert "  valid   growth: too few samples" in printed(*results, verbose=True)
+    (growth,) = (line for line in printed(*results, verbose=True) if "growth" in line)
+    assert "too few samples" in growth
+    assert "valid" not in growth
 
 
 def test_an_invalid_run_shows_each_violation_once_and_nothing_else() -> None:

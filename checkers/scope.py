@@ -1,0 +1,82 @@
+"""The scope of a verdict: the guarantees that were checked, and what the checkers saw but tolerated.
+
+A checker whose guarantee depends on its options has a method ``guarantee_for(options)``. One that counts something
+suspicious without failing adds it to its result:
+
+    return tolerating(result, Tolerated("stale", 3, "reads were out of date", {"linearizable": True}))
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable
+from typing import Any
+
+import msgspec
+
+from checkers.registry import BUILT_IN
+from checkers.result import NOT_CHECKED, Result, Tolerated
+
+_INTERNALS = ("checkers.liveness.", "checkers.runs.", "checkers.replicas.", "checkers.byzantine.")
+_ABOUT_RESPONSES = frozenset({"assertions", "convergence", "crdt"})
+"""the checkers in the packages ``_INTERNALS`` that check what clients were told"""
+
+
+def tolerating(result: Result, *found: Tolerated) -> Result:
+    """Return ``result`` with those of ``found`` that occurred at least once."""
+    occurred = [one for one in found if one.count > 0]
+    return msgspec.structs.replace(result, tolerated=[*result.tolerated, *occurred]) if occurred else result
+
+
+def is_about_responses(checker: str) -> bool:
+    """Return whether a checker examines what clients were told, and not the nodes, the timing or the run itself."""
+    if checker == "bite":
+        return False
+    return checker in _ABOUT_RESPONSES or not BUILT_IN.get(checker, "").startswith(_INTERNALS)
+
+
+def held(results: Iterable[Result]) -> dict[str, str]:
+    """Map each checker that found the responses valid to the guarantee that it checked."""
+    return {
+        result.checker: result.guarantee
+        for result in results
+        if result.verdict == "valid" and result.reason != NOT_CHECKED
+        if result.guarantee and is_about_responses(result.checker)
+    }
+
+
+def declaration(tolerated: Tolerated, *, is_run: bool = True) -> str:
+    """Return the flags that make ``tolerated`` a failure, for a run or else for ``splitbrain check``; "" if none."""
+    values = {name: _written(value) for name, value in tolerated.options.items()}
+    if not is_run:
+        return " ".join(_flag_of_check(name, value) for name, value in values.items())
+    if tolerated.promise:
+        return f"--promise {shlex.quote(tolerated.promise)}"
+    pairs = ", ".join(f"{name}: {value}" for name, value in values.items())
+    return f"--option {shlex.quote(f'checker={{{pairs}}}')}" if pairs else ""
+
+
+def _written(value: Any) -> str:
+    return value if isinstance(value, str) else msgspec.json.encode(value).decode()
+
+
+def _flag_of_check(name: str, value: str) -> str:
+    return (
+        f"--model {shlex.quote(value)}" if name == "model" else f"--option {shlex.quote(f'{name}={value}')}"
+    )
+
+
+def tolerated_line(checker: str, tolerated: Tolerated, *, is_run: bool = True, where: str = "") -> str:
+    """Describe what a checker tolerated in one line. ``where`` follows the count, as in ``" in 3 runs"``."""
+    times = "once" if tolerated.count == 1 else f"{tolerated.count:,} times"
+    parts = [f"tolerated by {checker}: {tolerated.what} ({times}{where})"]
+    if tolerated.example:
+        parts.append(tolerated.example)
+    if flags := declaration(tolerated, is_run=is_run):
+        parts.append(f"to make this a failure, pass {flags}")
+    return "; ".join(parts)
+
+
+def tolerated_lines(results: Iterable[Result], *, is_run: bool = True) -> list[str]:
+    """Return a line for each thing that the checkers of a run or a history tolerated."""
+    return [tolerated_line(r.checker, one, is_run=is_run) for r in results for one in r.tolerated]
