@@ -2,7 +2,7 @@
 
 | module | what |
 |---|---|
-| ``port`` | ``FaultPort``: the interface by which faults act on a cluster; each environment implements it |
+| ``port`` | the interfaces through which faults act on a cluster, such as ``ProcessPort`` and ``NetworkPort`` |
 | ``fault`` | ``Fault``: one fault of a schedule, as data; ``Trigger``: the event that it waits for |
 | ``schedule`` | generates, loads and saves fault schedules |
 | ``aiming`` | faults that name groups or nodes, such as ``kill:worker`` |
@@ -11,11 +11,11 @@
 | ``family`` | ``Family``: a fault type, such as partition; ``Shape``: a variant, such as one-way |
 | ``partition``, ``link``, ``kill``, ``power_loss``, ``pause``, ``clock`` | one family of faults in each |
 | ``disk``, ``resource``, ``byzantine``, ``membership`` | one family of faults in each |
-| ``restart``, ``lose_reply`` | graceful restarts and lost replies; for third-party systems only |
+| ``lose_reply`` | lost replies |
 | ``upgrade`` | restarts on another version of a protocol |
 | ``step``, ``request`` | faults at single steps, and requests at critical moments; mostly in simulation |
-| ``crash_points`` | the variants of ``step`` for third-party programs |
-| ``variants`` | variants with a file of their own |
+| ``crash_points`` | the variants of ``step`` for real programs |
+| ``types``, ``variants`` | fault types and variants that register themselves, one in each file |
 | ``crash`` | what ``kill``, ``power_loss`` and ``pause`` share |
 | ``user_file`` | families that users write in files of their own |
 | ``registry`` | looks up built-in and plugin families by name |

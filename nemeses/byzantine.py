@@ -10,6 +10,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
+from msgspec.structs import replace
+
 from nemeses.draws import Draws
 from nemeses.family import (
     HONESTY,
@@ -26,7 +28,7 @@ from nemeses.family import (
 )
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, count, listing, of_nodes
-from nemeses.port import FaultPort, Lie, NodeState
+from nemeses.port import ByzantinePort, CorePort, Lie, NodeState
 from nemeses.targets import resolve
 
 PPM = 1_000_000
@@ -34,7 +36,7 @@ SPAN_MS_MAX = 60_000
 
 
 @asynccontextmanager
-async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(fault: Fault, port: ByzantinePort, stream: Draws) -> AsyncIterator[Effect]:
     liars = await resolve(fault.target, port, stream)
     others = stream.shuffle([node for node in port.nodes if node not in liars.nodes])
     victims = sorted(others[: (len(others) + 1) // 2], key=port.nodes.index)
@@ -107,6 +109,10 @@ def _shape(name: str, doc: str, weight: int, *parameters: Parameter, by_name: bo
     return Shape(name, doc, weight, parameters=parameters, nodes_min=2, by_name=by_name, series=_by_all)
 
 
+def _of_core(name: str, doc: str, *parameters: Parameter) -> Shape:
+    return replace(_shape(name, doc, 1, *parameters, by_name=True), uses=(CorePort,))
+
+
 _SHARE = Parameter(
     "share_ppm", 1, PPM, lambda s: s.between(50_000, PPM), doc="the fraction of messages affected"
 )
@@ -132,8 +138,8 @@ FAMILY = Family(
             _SHARE,
             by_name=True,
         ),
-        _shape("amnesia", "a node repeatedly rolls back to an earlier state", 1, _BACK, by_name=True),
-        _shape("twin", "a node runs as two instances, each talking to different peers", 1, by_name=True),
+        _of_core("amnesia", "a node repeatedly rolls back to an earlier state", _BACK),
+        _of_core("twin", "a node runs as two instances, each talking to different peers"),
         _shape(
             "improvise",
             "a node replaces messages with new ones that it builds from earlier traffic",
@@ -146,8 +152,8 @@ FAMILY = Family(
     liars=True,
     takes=(HONESTY,),
     needs=(*REACHABLE, STABILITY, HONESTY),
+    uses=(ByzantinePort,),
     words=Words(_phrase, _observed, rank=10),
     details="The same nodes stay Byzantine for the whole run, and the run's `liars` field sets how many there "
-    "are. They collude to deceive the same half of the other nodes and clients. Maelstrom nodes support all "
-    "variants except `amnesia` and `twin`, and third-party systems support none.",
+    "are. They collude to deceive the same half of the other nodes and clients.",
 )

@@ -26,7 +26,7 @@ from nemeses.family import (
 )
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, duration, listing, number, of_nodes, were
-from nemeses.port import FaultPort, NodeState
+from nemeses.port import ClockPort, NodeState
 from nemeses.targets import resolve
 
 MS = 1_000_000
@@ -56,7 +56,7 @@ def within_drift(faults: Iterable[Fault], most_ppm: int) -> list[Fault]:
 
 
 @asynccontextmanager
-async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(fault: Fault, port: ClockPort, stream: Draws) -> AsyncIterator[Effect]:
     chosen = await resolve(fault.target, port, stream)
     before = chosen.states
     offset_ns = int(fault.parameters.get("offset_ms", 0)) * MS
@@ -168,6 +168,7 @@ FAMILY = Family(
     applied,
     takes=(CLOCK,),
     needs=(LIFE, STABILITY, EXECUTION, CLOCK),
+    uses=(ClockPort,),
     words=Words(_phrase, _observed, rank=70),
     shrinking=Shrinking(works=lambda _: True),
     details="Generated drifts keep within a protocol's `drift_ppm`. Third-party systems and Maelstrom nodes must "

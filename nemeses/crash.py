@@ -7,27 +7,40 @@ Nodes that were already down are skipped and recorded as such.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import asynccontextmanager
 from functools import partial
 from typing import Any
 
 from nemeses.draws import Draws, weighted
-from nemeses.family import BRIEF, LIFE, PAIR, STABILITY, Effect, Shape, Slot, each, linger, on_new_leader
+from nemeses.family import (
+    BRIEF,
+    LIFE,
+    PAIR,
+    STABILITY,
+    Applied,
+    Effect,
+    Shape,
+    Slot,
+    each,
+    linger,
+    on_new_leader,
+)
 from nemeses.fault import Fault, Target
 from nemeses.phrases import of_nodes
-from nemeses.port import FaultPort, NodeState
+from nemeses.port import NodeState, ProcessPort
 from nemeses.targets import resolve
 
-Strike = Callable[[FaultPort, str], Awaitable[None]]
+Strike = Callable[[Any, str], Awaitable[None]]
+"""(port, node) -> brings the node down. The port has the interfaces that the fault uses"""
 NEEDS = (LIFE, STABILITY)
 """a kill has an observable effect only on a node that no other fault has brought down (``Family.needs``)"""
 
 
-def crashing(strike: Strike) -> Callable[[Fault, FaultPort, Draws], AbstractAsyncContextManager[Effect]]:
+def crashing(strike: Strike) -> Applied:
     """Return a fault context manager that crashes each target with ``strike(port, node)`` and restarts it on exit."""
 
     @asynccontextmanager
-    async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+    async def applied(fault: Fault, port: ProcessPort, stream: Draws) -> AsyncIterator[Effect]:
         chosen = await resolve(fault.target, port, stream)
         before = chosen.states
         effect = Effect(list(chosen.nodes), {"shape": fault.shape, **chosen.detail})

@@ -1,4 +1,4 @@
-"""Crash points: the variants of ``step`` for third-party programs, and the primitives that they need.
+"""Crash points: the variants of ``step`` for real programs, and the interface that they use.
 
 A point is a file operation, a log line or a send, named like ``sync wal/#.log``. One thread is held just before it,
 the program's other threads run on for a moment, and then the node crashes. A run's nemesis driver injects these
@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from nemeses.family import LIFE, Parameter, Shape, Slot, single
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, listing, number
-from nemeses.port import FaultPort
+from nemeses.port import Interface, PowerPort, ProcessPort
 
 CRASH_AT, SWEEP, SWEEP_POWER = "crash-at", "sweep", "sweep-power-loss"
 KILL, POWER_LOSS = "kill", "power-loss"
@@ -43,8 +43,8 @@ Answer = Literal["hold", "pass", "ignore"]
 """``pass`` and ``ignore`` let the thread continue. After ``ignore``, its point goes unreported for a moment."""
 
 
-class PointPort(FaultPort, Protocol):
-    """The additional primitives of an environment that intercepts the system calls of its nodes."""
+class PointPort(ProcessPort, Protocol):
+    """Intercepts the system calls of nodes."""
 
     async def hold(self, decide: Callable[[Arrival], Answer], is_over: Callable[[], bool]) -> Arrival | None:
         """Return the first arrival that ``decide`` holds, or None once ``is_over``. The thread waits for good."""
@@ -60,6 +60,11 @@ def needs(fault: Fault) -> set[str]:
     if not is_at_points(fault):
         return set()
     return {CAPABILITY, *([POWER_LOSS] if how(fault) == POWER_LOSS else [])}
+
+
+def interfaces(fault: Fault) -> tuple[Interface, ...]:
+    """Return the interfaces that a fault uses because of its parameters."""
+    return (PowerPort,) if is_at_points(fault) and how(fault) == POWER_LOSS else ()
 
 
 def is_at_points(fault: Fault) -> bool:
@@ -94,10 +99,18 @@ def _whole_run(family: str, shape: Shape, slot: Slot) -> list[Fault]:
     return [replace(fault, start_ms=min(fault.start_ms, FIRST_MS)) for fault in single(family, shape, slot)]
 
 
-def _sweep(name: str, doc: str) -> Shape:
+def _sweep(name: str, doc: str, *uses: Interface) -> Shape:
     forever = (10**9, 10**9)
     return Shape(
-        name, doc, 1, (("all", 1),), percent=forever, by_name=True, series=_whole_run, third_party=True
+        name,
+        doc,
+        1,
+        (("all", 1),),
+        percent=forever,
+        by_name=True,
+        series=_whole_run,
+        third_party=True,
+        uses=(PointPort, *uses),
     )
 
 
@@ -126,7 +139,8 @@ SHAPES = (
         parameters=PARAMETERS,
         third_party=True,
         takes=(LIFE,),
+        uses=(PointPort,),
     ),
     _sweep(SWEEP, "nodes are killed at the least tried crash points, one after another"),
-    _sweep(SWEEP_POWER, "nodes lose power at the least tried crash points, one after another"),
+    _sweep(SWEEP_POWER, "nodes lose power at the least tried crash points, one after another", PowerPort),
 )

@@ -20,7 +20,7 @@ from nemeses.family import (
 )
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, count, duration, listing, number, of_nodes
-from nemeses.port import Damage, DiskTrouble, FaultPort, NodeState
+from nemeses.port import Damage, DataPort, DiskPort, DiskTrouble, NodeState
 from nemeses.targets import resolve
 
 DELAY_US_MAX = 10_000_000
@@ -33,7 +33,7 @@ _RESTARTING = (*DAMAGES, LOST_SNAPSHOTS)
 
 
 @asynccontextmanager
-async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(fault: Fault, port: DiskPort, stream: Draws) -> AsyncIterator[Effect]:
     chosen = await resolve(fault.target, port, stream)
     before = chosen.states
     spared = _last_copies(port, chosen.nodes) if fault.shape in _RESTARTING else []
@@ -68,7 +68,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         await each(port, struck, lambda node: _heal(fault, port, node))
 
 
-def _last_copies(port: FaultPort, nodes: Sequence[str]) -> list[str]:
+def _last_copies(port: DiskPort, nodes: Sequence[str]) -> list[str]:
     """Return the nodes to exempt from a corruption fault on ``nodes``, so that an intact replica remains.
 
     This matters only if the cluster has shrunk since the fault was planned; at most ``port.may_fail`` members may
@@ -79,7 +79,7 @@ def _last_copies(port: FaultPort, nodes: Sequence[str]) -> list[str]:
     return [node for node in nodes if node in port.members][port.may_fail :]
 
 
-async def _heal(fault: Fault, port: FaultPort, node: str) -> None:
+async def _heal(fault: Fault, port: DiskPort, node: str) -> None:
     if fault.shape in _RESTARTING:
         await port.mend(node)
     else:
@@ -188,7 +188,16 @@ def _refusing(name: str, doc: str, weight: int) -> Shape:
 
 
 def _damaging(name: str, doc: str, weight: int) -> Shape:
-    return Shape(name, doc, weight, (*_FEW, ("follower", 1)), (_POSITION,), nodes_min=3, percent=(20, 70))
+    return Shape(
+        name,
+        doc,
+        weight,
+        (*_FEW, ("follower", 1)),
+        (_POSITION,),
+        nodes_min=3,
+        percent=(20, 70),
+        uses=(DataPort,),
+    )
 
 
 FAMILY = Family(
@@ -210,16 +219,16 @@ FAMILY = Family(
             nodes_min=3,
             percent=(20, 70),
             if_tolerated=True,
+            uses=(DataPort,),
         ),
         Shape(LOST_SNAPSHOTS, "all snapshots are lost, but the log is intact", 0, nodes_min=2),
     ),
     applied,
     takes=(STABILITY,),
     needs=REACHABLE,
+    uses=(DiskPort,),
     words=Words(_phrase, _observed, rank=30),
     details="A node that exits on an I/O error is restarted when the fault ends. A corruption fault kills the "
     "node, modifies its largest file and restarts the node. If the node refuses to start, the file is restored "
-    "when the fault ends. Generated schedules corrupt at most a minority of the nodes. Third-party systems "
-    "support only `bit-flip`, `lost-sector`, `truncated` and `lost`, and Maelstrom nodes support no disk "
-    "faults.",
+    "when the fault ends. Generated schedules corrupt at most a minority of the nodes.",
 )

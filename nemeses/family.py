@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from nemeses.draws import Draws, weighted
 from nemeses.fault import Fault, Target, Trigger
 from nemeses.phrases import Phrase
-from nemeses.port import FaultPort
+from nemeses.port import BasePort, Interface
 from splitbrain_loader.renamed import alias_fields
 
 LENGTH_MS_MIN = 200
@@ -119,8 +119,9 @@ class Slot(msgspec.Struct, frozen=True):
 Series: TypeAlias = Callable[[str, "Shape", Slot], list[Fault]]
 """(family, shape, slot) -> the faults planned together for one slot, in order, without overlap"""
 Bout = Series  # the name up to 0.4.0
-Applied: TypeAlias = Callable[[Fault, FaultPort, Draws], AbstractAsyncContextManager[Effect]]
-"""a context manager that injects a fault and heals it on exit"""
+Applied: TypeAlias = Callable[[Fault, Any, Draws], AbstractAsyncContextManager[Effect]]
+"""(fault, port, stream) -> a context manager that injects the fault and heals it on exit. The port has the
+interfaces in ``uses``"""
 
 
 def single(family: str, shape: Shape, slot: Slot) -> list[Fault]:
@@ -140,8 +141,8 @@ class Shape(msgspec.Struct, frozen=True):
     - ``succession``: if true, it is triggered by an election, so the system must have a leader.
     - ``fewest``: maps the cluster's size to its minimum size during the fault, for faults that remove members.
     - ``series``: plans its faults for one time window; by default, one fault that lasts for the whole window.
-    - ``third_party``: if true, an environment must list it as ``family:variant``; to list the family is not enough.
-    - ``takes``: if given, it replaces ``Family.takes``.
+    - ``third_party``: if true, lists of supported faults name it separately, as ``family:variant``.
+    - ``takes``, ``uses``: if given, they replace ``Family.takes`` and ``Family.uses``.
 
     ``borne`` and ``bout`` are the names of ``if_tolerated`` and ``series`` up to 0.4.0.
     """
@@ -163,6 +164,7 @@ class Shape(msgspec.Struct, frozen=True):
     series: Series = single
     third_party: bool = False
     takes: tuple[str, ...] = ()
+    uses: tuple[Interface, ...] = ()
     _aliased: tuple[Any, ...] = ()
 
     def __post_init__(self) -> None:
@@ -201,7 +203,7 @@ class Shrinking(msgspec.Struct, frozen=True):
 
 
 class Family(msgspec.Struct, frozen=True):
-    """A kind of fault, such as ``partition``. An environment supports it if ``name`` is among its capabilities.
+    """A kind of fault, such as ``partition``. An environment supports it if it has the interfaces in ``uses``.
 
     ``applied(fault, port, stream)`` is a context manager that injects the fault and heals it on exit. ``takes`` and
     ``needs`` are used to detect when one fault masks another, as a crash masks a pause of the same node.
@@ -220,11 +222,17 @@ class Family(msgspec.Struct, frozen=True):
     in_turn: bool = False
     """whether each of its faults waits until the previous one is healed, however long that takes"""
     visits: bool = False
-    """whether its faults call nodes as clients do (``FaultPort.visit``); only third-party systems support that"""
+    """whether its faults call nodes as clients do (``ClientPort.visit``); only third-party systems support that"""
     words: Words = Words()
     shrinking: Shrinking = Shrinking()
     details: str = ""
-    """for the reference: how its faults work, and where they are unavailable"""
+    """for the reference: how its faults work"""
+    uses: tuple[Interface, ...] = ()
+    """the interfaces (nemeses/port.py) through which its faults act. If it names none, no environment rejects it"""
+
+    def interfaces(self, shape: Shape | None) -> tuple[Interface, ...]:
+        """Return the interfaces that one of its variants uses."""
+        return self.uses if shape is None or not shape.uses else shape.uses
 
     def shape(self, name: str) -> Shape | None:
         return next((s for s in self.shapes if s.name == name), None)
@@ -243,7 +251,7 @@ class Variant(msgspec.Struct, frozen=True):
         assert general is not None
         inject, describe = self.applied or family.applied, self.phrase or general
 
-        def applied(fault: Fault, port: FaultPort, stream: Draws) -> AbstractAsyncContextManager[Effect]:
+        def applied(fault: Fault, port: BasePort, stream: Draws) -> AbstractAsyncContextManager[Effect]:
             return (inject if fault.shape == name else family.applied)(fault, port, stream)
 
         def phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
@@ -282,19 +290,19 @@ def on_trigger(family: str, shape: Shape, slot: Slot, trigger: Trigger, start_ms
     return replace(fault, start_ms=start_ms, stop_ms=stop_ms, trigger=trigger)
 
 
-async def linger(fault: Fault, port: FaultPort, since_ns: int) -> None:
+async def linger(fault: Fault, port: BasePort, since_ns: int) -> None:
     """Sleep until a triggered fault that began at ``since_ns`` has lasted its minimum duration, ``hold_ms``."""
     if fault.trigger is not None:
         await port.sleep_until(since_ns + fault.trigger.hold_ms * 1_000_000)
 
 
-async def each(port: FaultPort, nodes: Iterable[str], act: Callable[[str], Awaitable[None]]) -> None:
+async def each(port: BasePort, nodes: Iterable[str], act: Callable[[str], Awaitable[None]]) -> None:
     """Apply an action to every node, even if some fail; then raise the first error."""
     await port.at_once([partial(act, node) for node in nodes])
 
 
 async def one_by_one(acts: Sequence[Callable[[], Awaitable[None]]]) -> None:
-    """Run the actions in turn: the simulator's ``FaultPort.at_once``, as its actions take no virtual time."""
+    """Run the actions in turn: the simulator's ``BasePort.at_once``, as its actions take no virtual time."""
     first: Exception | None = None
     for act in acts:
         try:

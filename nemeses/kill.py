@@ -7,6 +7,7 @@ from typing import Any
 from nemeses.crash import NEEDS, crashing, observed, shapes
 from nemeses.family import LIFE, Family, Shape, Words
 from nemeses.phrases import Phrase, listing, were
+from nemeses.port import ProcessPort
 
 NEVER_STARTS = "never-starts"
 
@@ -45,6 +46,7 @@ FAMILY = Family(
     applied,
     takes=(LIFE,),
     needs=NEEDS,
+    uses=(ProcessPort,),
     words=Words(_phrase, observed, rank=50),
     details="A node gets SIGKILL, and stays down until the fault ends. Even unsynced writes survive.",
 )

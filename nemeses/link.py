@@ -24,7 +24,7 @@ from nemeses.family import (
 from nemeses.fault import Fault
 from nemeses.links import OTHERS, Touching, counted, frames, idle, messages, named, on_one_link
 from nemeses.phrases import Phrase, duration, listing, mapping
-from nemeses.port import FaultPort, LinkRule
+from nemeses.port import LinkRule, TrafficPort
 from nemeses.targets import resolve
 
 IDLE = "no message on these links was affected; more clients or a higher rate would produce more messages"
@@ -53,7 +53,7 @@ def _ppm(name: str, low: int, high: int) -> Parameter:
 
 
 @asynccontextmanager
-async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(fault: Fault, port: TrafficPort, stream: Draws) -> AsyncIterator[Effect]:
     side = await resolve(fault.target, port, stream)
     between = OTHERS in fault.parameters
     links = named(side.nodes, fault.parameters) if between else Touching(port.nodes, side.nodes)
@@ -188,6 +188,7 @@ FAMILY = Family(
     applied,
     takes=(TIMELY_MESSAGES,),
     needs=REACHABLE,
+    uses=(TrafficPort,),
     words=Words(_phrase, counted("altered", "affected"), "delayed, lost and corrupted messages", rank=80),
     shrinking=Shrinking(parts=_on_one_link, works=_works),
     details="The fault affects all links to and from its targets, and overlapping faults add up. For a "

@@ -10,7 +10,7 @@ import msgspec
 
 from nemeses.fault import Fault
 from nemeses.phrases import count, listing, mapping
-from nemeses.port import ANY, EACH_MAX, FaultPort, Link, LinkCount
+from nemeses.port import ANY, EACH_MAX, Link, LinkCount, NetworkPort
 
 NONE = LinkCount()
 
@@ -96,7 +96,7 @@ class Distant(Links):
         return ((a, b) for a in self._place for b in self._place if self.has(a, b))
 
 
-def frames(port: FaultPort, links: Links, what: str) -> dict[str, int]:
+def frames(port: NetworkPort, links: Links, what: str) -> dict[str, int]:
     """Return the ``refused`` or ``altered`` messages per link (``n0>n1``); in large clusters, per pair of groups."""
     counts = port.links()
     if len(port.nodes) <= EACH_MAX:
@@ -125,7 +125,7 @@ def messages(side: Sequence[str], others: Sequence[str], direction: object) -> s
     return f"messages from {listing(sender)} to {listing(receiver)}"
 
 
-def idle(port: FaultPort, reason: str) -> dict[str, Any]:
+def idle(port: NetworkPort, reason: str) -> dict[str, Any]:
     """Return the evidence of a fault that affected no message: ``reason``, unless no link has carried any yet."""
     # Elsewhere only the affected messages may be counted, as by a packet filter.
     if getattr(port, "counts_all_messages", False) and all(count == NONE for count in port.links().values()):

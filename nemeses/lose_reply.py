@@ -13,7 +13,7 @@ import re
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
-from typing import Any, Protocol, cast
+from typing import Any, Protocol
 
 from nemeses.draws import Draws
 from nemeses.family import (
@@ -30,7 +30,7 @@ from nemeses.family import (
 from nemeses.fault import Fault
 from nemeses.links import OTHERS, counted
 from nemeses.phrases import Phrase, listing, mapping
-from nemeses.port import FaultPort, Link
+from nemeses.port import BasePort, Link
 from nemeses.targets import resolve
 
 NAME = "lose-reply"
@@ -110,25 +110,28 @@ class ReplyLoss:
         return exchange.spared < 0
 
 
-class ReplyPort(Protocol):
-    """The primitives of a cluster that has this family among its capabilities."""
+class ReplyPort(BasePort, Protocol):
+    """Drops single replies."""
 
-    async def lose_replies(self, loss: ReplyLoss) -> None: ...
+    async def lose_replies(self, loss: ReplyLoss) -> None:
+        """Begin to drop the replies that ``loss`` chooses."""
+        ...
+
     async def deliver_replies(self, loss: ReplyLoss) -> None:
         """Undo ``lose_replies``."""
         ...
 
 
 @asynccontextmanager
-async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(fault: Fault, port: ReplyPort, stream: Draws) -> AsyncIterator[Effect]:
     servers = await resolve(fault.target, port, stream)
     everyone = [CLIENTS] if fault.shape == CLIENTS else [*port.nodes, CLIENTS]
     clients = str(fault.parameters.get(OTHERS, "")).split() or everyone
     links = [(server, client) for server in servers.nodes for client in clients if server != client]
     loss = ReplyLoss(links, int(fault.parameters["share_ppm"]), stream)
     effect = Effect(list(servers.nodes), {"shape": fault.shape, **servers.detail, **fault.parameters})
-    since, replies = port.now(), cast("ReplyPort", port)
-    await replies.lose_replies(loss)
+    since = port.now()
+    await port.lose_replies(loss)
     try:
         yield effect
         await linger(fault, port, since)
@@ -139,7 +142,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
             **({} if loss.lost else {"idle": IDLE}),
         }
     finally:
-        await replies.deliver_replies(loss)
+        await port.deliver_replies(loss)
 
 
 def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
@@ -192,6 +195,7 @@ FAMILY = Family(
     applied,
     takes=(TIMELY_MESSAGES,),
     needs=REACHABLE,
+    uses=(ReplyPort,),
     words=Words(_phrase, _observed, rank=70),
     details=(
         "For third-party systems. `lose-reply:SERVER/CLIENT` names the connections, and the client `clients` stands "

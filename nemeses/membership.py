@@ -12,7 +12,7 @@ from nemeses.draws import Draws
 from nemeses.family import EXECUTION, LIFE, MESSAGES, Effect, Family, Shape, Shrinking, Words, linger
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, listing, mapping, were
-from nemeses.port import FaultPort
+from nemeses.port import MembershipPort
 from nemeses.targets import resolve
 
 PATIENCE_NS = 10_000_000_000
@@ -23,7 +23,7 @@ UNFINISHED = frozenset({"not done in time", "given up"})
 """the last lines of a log of ``regroup`` after which the members are not known for sure"""
 
 
-async def _wanted(fault: Fault, port: FaultPort, stream: Draws) -> tuple[list[str], dict[str, Any]]:
+async def _wanted(fault: Fault, port: MembershipPort, stream: Draws) -> tuple[list[str], dict[str, Any]]:
     """Return the desired membership during the fault, and details of how the nodes to remove were selected."""
     members = list(port.members)
     spares = stream.shuffle([n for n in port.nodes if n not in members])
@@ -47,7 +47,7 @@ async def _wanted(fault: Fault, port: FaultPort, stream: Draws) -> tuple[list[st
     return left + come or members, chosen.detail  # the last member stays
 
 
-async def _changed(port: FaultPort, come: list[str], go: list[str]) -> dict[str, list[str]]:
+async def _changed(port: MembershipPort, come: list[str], go: list[str]) -> dict[str, list[str]]:
     """Return each member's membership view, if it shows that a node in ``come`` joined or one in ``go`` left."""
     return {
         node: list(names)
@@ -57,7 +57,7 @@ async def _changed(port: FaultPort, come: list[str], go: list[str]) -> dict[str,
 
 
 @asynccontextmanager
-async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(fault: Fault, port: MembershipPort, stream: Draws) -> AsyncIterator[Effect]:
     before = port.members
     wanted, detail = await _wanted(fault, port, stream)
     come, go = [n for n in wanted if n not in before], [n for n in before if n not in wanted]
@@ -81,7 +81,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         effect.evidence["after"] = list(port.members)
 
 
-async def _restore_size(port: FaultPort, stream: Draws, patience_ns: int) -> list[str]:
+async def _restore_size(port: MembershipPort, stream: Draws, patience_ns: int) -> list[str]:
     """Restore the cluster's size: remove random members, or add random spares."""
     members = stream.shuffle(port.members)
     spares = stream.shuffle([n for n in port.nodes if n not in members])
@@ -137,6 +137,7 @@ FAMILY = Family(
     applied,
     in_turn=True,
     needs=(LIFE, EXECUTION, MESSAGES),
+    uses=(MembershipPort,),
     words=Words(_phrase, _observed, rank=60),
     shrinking=Shrinking(pinned=_pinned),
     details="Nodes are added and removed one at a time, and every attempt is recorded. Healing restores the "

@@ -45,7 +45,7 @@ from nemeses.links import (
     only_between,
 )
 from nemeses.phrases import Phrase, listing, were
-from nemeses.port import FaultPort
+from nemeses.port import NetworkPort
 from nemeses.targets import resolve
 
 Cut: TypeAlias = tuple[Links, dict[str, Any]]
@@ -121,7 +121,7 @@ CUTS: dict[str, Choose] = {
 
 @asynccontextmanager
 async def applied(
-    fault: Fault, port: FaultPort, stream: Draws, cut: Choose = _split
+    fault: Fault, port: NetworkPort, stream: Draws, cut: Choose = _split
 ) -> AsyncIterator[Effect]:
     """Cut the links that ``cut`` chooses, unless the variant is in ``CUTS``."""
     side = await resolve(fault.target, port, stream)
@@ -372,6 +372,7 @@ FAMILY = Family(
     applied,
     takes=(MESSAGES,),
     needs=REACHABLE,
+    uses=(NetworkPort,),
     words=Words(_phrase, counted("refused", "blocked"), "partitions", rank=40),
     shrinking=Shrinking(pinned=_pinned, parts=on_one_link),
     details="The targets form one side of the partition. A partition takes effect if it drops a message. For a "

@@ -11,12 +11,12 @@ from nemeses.draws import Draws
 from nemeses.family import EXECUTION, REACHABLE, Effect, Family, Words, each, linger
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, count, listing, of_nodes, unasked, were
-from nemeses.port import FaultPort
+from nemeses.port import ProcessPort
 from nemeses.targets import resolve
 
 
 @asynccontextmanager
-async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(fault: Fault, port: ProcessPort, stream: Draws) -> AsyncIterator[Effect]:
     chosen = await resolve(fault.target, port, stream)
     before, leader = chosen.states, port.leader()
     effect = Effect(list(chosen.nodes), {"shape": fault.shape, **chosen.detail})
@@ -74,6 +74,7 @@ FAMILY = Family(
     applied,
     takes=(EXECUTION,),
     needs=REACHABLE,
+    uses=(ProcessPort,),
     words=Words(
         lambda targets, _: Phrase(listing(targets) or "a node", were(targets), "paused"), _observed, rank=60
     ),

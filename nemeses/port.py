@@ -1,13 +1,14 @@
-"""The interface through which faults act on a cluster. Each environment (simulator, containers...) implements it.
+"""The interfaces through which faults act on a cluster.
 
-Faults are built from its primitives, each of which returns once it has taken effect. Links are directed
-``(src, dst)`` pairs of node names.
+A fault names the interfaces that it uses (``Family.uses``), and works in every environment that has them
+(harness/live/interfaces.py, harness/sim/interfaces.py). Each method returns once it has taken effect. Links are
+directed ``(src, dst)`` pairs of node names.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeAlias
 
 import msgspec
 
@@ -124,16 +125,15 @@ class NodeState(msgspec.Struct):
     """``old`` or ``new``: the version of its latest start, in a run with upgrades (nemeses/upgrade.py)"""
 
 
-class FaultPort(Protocol):
-    """How faults act on a cluster. ``capabilities`` names the supported families (``partition``, ``kill``, ...)."""
+class BasePort(Protocol):
+    """What every cluster offers: its nodes, its time, observations, and requests that a system may ignore."""
 
     capabilities: frozenset[str]
+    """the names of the built-in fault types that the cluster is prepared for"""
     nodes: tuple[str, ...]
     """names of all nodes: the cluster's members and the spares"""
     size: int
     """the number of members at the start of the run"""
-    may_lie: int
-    """the number of nodes that may lie while the system still has to keep its guarantees"""
 
     @property
     def members(self) -> tuple[str, ...]:
@@ -143,6 +143,14 @@ class FaultPort(Protocol):
     @property
     def may_fail(self) -> int:
         """Return how many simultaneous member failures the cluster tolerates."""
+        ...
+
+    def leader(self) -> str | None:
+        """Return the node that last became leader and has not stepped down or died, or None if unknown."""
+        ...
+
+    async def observe(self) -> dict[str, NodeState]:
+        """Return the present state of each node. A fault compares two observations to show its effect."""
         ...
 
     def now(self) -> int:
@@ -155,25 +163,6 @@ class FaultPort(Protocol):
         """Run all actions, concurrently if that saves time, even if some fail. Then raise the first error."""
         ...
 
-    def leader(self) -> str | None:
-        """Return the node that last became leader and has not stepped down or died, or None if unknown."""
-        ...
-
-    async def cut(self, links: Iterable[Link]) -> int:
-        """Drop all messages on these links, and return a handle for ``release``. Cuts may overlap.
-
-        In large clusters, ``links`` is a compact set from nemeses/links.py rather than a list.
-        """
-        ...
-
-    async def shape(self, links: Iterable[Link], rule: LinkRule) -> int:
-        """Apply ``rule`` on these links, and return a handle. Overlapping rules add up."""
-        ...
-
-    async def release(self, handle: int) -> None:
-        """Undo the call of ``cut`` or ``shape`` that returned ``handle``."""
-        ...
-
     async def leave(self, node: str) -> None:
         """Ask a node to announce that it is leaving the cluster. Does nothing if the system does not support this."""
         ...
@@ -182,19 +171,22 @@ class FaultPort(Protocol):
         """Ask the other nodes to remove ``node`` from the cluster. Does nothing if unsupported."""
         ...
 
-    async def regroup(self, members: Sequence[str], deadline_ns: int) -> list[str]:
-        """Add and remove nodes one at a time until the membership equals ``members`` or the deadline passes.
 
-        Returns a log line for each request and its outcome, including errors.
-        """
+Interface: TypeAlias = type[Any]
+"""one of the protocols that extend ``BasePort``"""
+
+
+class ProcessPort(BasePort, Protocol):
+    """Stops, starts and pauses nodes."""
+
+    async def kill(self, node: str) -> None:
+        """Send the node SIGKILL, and wait until it exits. Does nothing if it is down."""
         ...
 
-    async def roster(self) -> dict[str, tuple[str, ...]]:
-        """Return the members of the cluster, according to each node that answers."""
+    async def stop(self, node: str) -> None:
+        """Send the node its stop signal, and wait until it exits. It is killed after its grace period."""
         ...
 
-    async def kill(self, node: str) -> None: ...
-    async def power_loss(self, node: str) -> None: ...
     async def start(self, node: str) -> None:
         """Start a dead node. Does nothing if it is up."""
         ...
@@ -207,13 +199,59 @@ class FaultPort(Protocol):
         """Undo one ``pause``. The node continues when none is left."""
         ...
 
+
+class NetworkPort(BasePort, Protocol):
+    """Cuts links, and counts the messages on them."""
+
+    async def cut(self, links: Iterable[Link]) -> int:
+        """Drop all messages on these links, and return a handle for ``release``. Cuts may overlap.
+
+        In large clusters, ``links`` is a compact set from nemeses/links.py rather than a list.
+        """
+        ...
+
+    async def release(self, handle: int) -> None:
+        """Undo the call of ``cut`` or ``shape`` that returned ``handle``."""
+        ...
+
+    async def refresh(self) -> None:
+        """Update the message counters that ``links()`` returns, fetching them from remote machines if necessary."""
+        ...
+
+    def links(self) -> dict[Link, LinkCount]:
+        """Return each link's message counters since the start of the run. Unused links may be omitted.
+
+        In clusters larger than ``EACH_MAX``, counters may be summed per sender, under the key ``(node, ANY)``.
+        """
+        ...
+
+
+class TrafficPort(NetworkPort, Protocol):
+    """Delays, drops, duplicates and reorders messages."""
+
+    async def shape(self, links: Iterable[Link], rule: LinkRule) -> int:
+        """Apply ``rule`` on these links, and return a handle for ``release``. Overlapping rules add up."""
+        ...
+
+
+class ClockPort(BasePort, Protocol):
+    """Sets the clocks of nodes."""
+
     async def set_clock(self, node: str, offset_ns: int, rate_ppm: int) -> None:
         """Set the node's wall-clock offset, and the drift of its wall and monotonic clocks in parts per million."""
         ...
 
-    async def set_disk(self, node: str, trouble: DiskTrouble) -> None:
-        """Set the node's disk faults to ``trouble``, replacing any previous ones. They persist across restarts."""
+
+class PowerPort(ProcessPort, Protocol):
+    """Discards the writes that a node has not synced."""
+
+    async def power_loss(self, node: str) -> None:
+        """Kill the node, and discard some or all of its unsynced writes. Does nothing if it is down."""
         ...
+
+
+class DataPort(ProcessPort, Protocol):
+    """Damages the files of nodes."""
 
     async def damage(self, node: str, damage: Damage) -> int:
         """Kill a running node and corrupt its data, without allowing a restart in between.
@@ -226,6 +264,18 @@ class FaultPort(Protocol):
         """Undo ``damage`` if the node is down and has not modified the damaged data since; otherwise do nothing."""
         ...
 
+
+class DiskPort(DataPort, Protocol):
+    """Controls the disk beneath Splitbrain's write-ahead log."""
+
+    async def set_disk(self, node: str, trouble: DiskTrouble) -> None:
+        """Set the node's disk faults to ``trouble``, replacing any previous ones. They persist across restarts."""
+        ...
+
+
+class ResourcePort(ProcessPort, Protocol):
+    """Limits the CPU time and memory of nodes."""
+
     async def limit_cpu(self, node: str, percent: int) -> None:
         """Limit the node to ``percent`` of one CPU, across restarts. 100 removes the limit."""
         ...
@@ -237,22 +287,54 @@ class FaultPort(Protocol):
         """
         ...
 
-    async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:
-        """Call the blocking function ``act(host, port)`` with the node's client address."""
+
+class MembershipPort(BasePort, Protocol):
+    """Adds and removes members."""
+
+    async def regroup(self, members: Sequence[str], deadline_ns: int) -> list[str]:
+        """Add and remove nodes one at a time until the membership equals ``members`` or the deadline passes.
+
+        Returns a log line for each request and its outcome, including errors.
+        """
         ...
+
+    async def roster(self) -> dict[str, tuple[str, ...]]:
+        """Return the members of the cluster, according to each node that answers."""
+        ...
+
+
+class ByzantinePort(ProcessPort, Protocol):
+    """Alters the messages that nodes send and receive."""
+
+    may_lie: int
+    """the number of nodes that may lie while the system still has to keep its guarantees"""
 
     async def lie(self, node: str, lie: Lie) -> None:
         """Set the node's Byzantine behaviour, replacing any previous one. It persists across restarts."""
         ...
 
-    async def observe(self) -> dict[str, NodeState]: ...
-    async def refresh(self) -> None:
-        """Update the message counters that ``links()`` returns, fetching them from remote machines if necessary."""
+
+class CorePort(ByzantinePort, Protocol):
+    """Copies and rolls back the state machines of nodes, for the behaviours of ``lie`` that need this."""
+
+
+class ClientPort(BasePort, Protocol):
+    """Connects to nodes as a client of a third-party system does."""
+
+    async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:
+        """Call the blocking function ``act(host, port)`` with the node's client address."""
         ...
 
-    def links(self) -> dict[Link, LinkCount]:
-        """Return each link's message counters since the start of the run. Unused links may be omitted.
 
-        In clusters larger than ``EACH_MAX``, counters may be summed per sender, under the key ``(node, ANY)``.
-        """
-        ...
+class FaultPort(
+    TrafficPort,
+    ClockPort,
+    PowerPort,
+    DiskPort,
+    ResourcePort,
+    MembershipPort,
+    ByzantinePort,
+    ClientPort,
+    Protocol,
+):
+    """All of the above, for a fault that does not name the interfaces that it uses."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from nemeses.crash import NEEDS, crashing, observed, shapes
 from nemeses.family import LIFE, Family, Words
 from nemeses.phrases import Phrase, listing
+from nemeses.port import PowerPort
 
 FAMILY = Family(
     "power-loss",
@@ -28,8 +29,8 @@ FAMILY = Family(
     crashing(lambda port, node: port.power_loss(node)),
     takes=(LIFE,),
     needs=NEEDS,
+    uses=(PowerPort,),
     words=Words(lambda targets, _: Phrase(listing(targets) or "a node", "", "lost power"), observed, rank=20),
     details="The fault often targets most or all nodes, because a missing fsync loses acknowledged data only "
-    "when several replicas lose power together. A third-party system needs FUSE and the `process` environment. "
-    "Maelstrom nodes do not support power loss.",
+    "when several replicas lose power together.",
 )

@@ -1,7 +1,7 @@
 """The registry of fault families: built-in ones and plugins (entry-point group ``splitbrain.nemeses``).
 
-Faults are named by family (``partition``) or by family and variant (``partition:halves``). An environment must list
-the family among its capabilities. A name ending in ``.py`` is the path of a user-defined family.
+Faults are named by family (``partition``) or by family and variant (``partition:halves``). A name ending in
+``.py`` is the path of a user-defined family.
 """
 
 from __future__ import annotations
@@ -10,6 +10,8 @@ from difflib import get_close_matches
 from functools import cache
 from importlib import import_module
 from importlib.metadata import entry_points
+from pkgutil import iter_modules
+from types import ModuleType
 
 from nemeses import (
     byzantine,
@@ -24,26 +26,31 @@ from nemeses import (
     power_loss,
     request,
     resource,
-    restart,
     step,
+    types,
     upgrade,
     user_file,
+    variants,
 )
 from nemeses.family import Family, Shape
+from nemeses.port import Interface
 
 GROUP = "splitbrain.nemeses"
-VARIANTS = (
-    "kill:leave",
-    "pause:stutter",
-)
-"""variants with a file of their own: ``kill:leave`` is the ``VARIANT`` of nemeses/variants/kill_leave.py. Add new
-ones at the end, because the order decides which variant a seed selects"""
+
+
+def _files(package: ModuleType) -> dict[str, ModuleType]:
+    """Import the files of a package, and return them by name, in alphabetical order."""
+    found = sorted(module.name for module in iter_modules(package.__path__))
+    return {name: import_module(f"{package.__name__}.{name}") for name in found}
+
+
+_VARIANT_FILES = _files(variants)
 
 
 def _with_variants(family: Family) -> Family:
-    for name in VARIANTS:
-        if name.startswith(f"{family.name}:"):
-            module = import_module(f"nemeses.variants.{name.replace(':', '_').replace('-', '_')}")
+    """Return ``family`` with the variants in nemeses/variants/ whose files are named after it."""
+    for file, module in _VARIANT_FILES.items():
+        if file == f"{family.name}_{module.VARIANT.shape.name}".replace("-", "_"):
             family = module.VARIANT.added_to(family)
     return family
 
@@ -65,13 +72,11 @@ FAMILIES: dict[str, Family] = {
 }
 
 SIMULATED: dict[str, Family] = {f.name: _with_variants(f) for f in (step.FAMILY, request.FAMILY)}
-"""built-in families that only the simulator injects, except for their ``third_party`` variants"""
-THIRD_PARTY: dict[str, Family] = {f.name: _with_variants(f) for f in (restart.FAMILY, lose_reply.FAMILY)}
-"""built-in families that only clusters of third-party systems inject"""
-VERSIONED: dict[str, Family] = {upgrade.NAME: upgrade.FAMILY}
-"""built-in families that need two versions of a protocol"""
-_REPLACEABLE = SIMULATED | THIRD_PARTY | VERSIONED
+"""built-in families that act on single steps and requests, which a hunt plans separately"""
+_LATER = (*(module.FAMILY for module in _files(types).values()), lose_reply.FAMILY, upgrade.FAMILY)
+_REPLACEABLE = SIMULATED | {f.name: _with_variants(f) for f in _LATER}
 """a plug-in with one of these names takes precedence"""
+BUILT_IN = FAMILIES | _REPLACEABLE
 
 SYNONYMS = {
     word: name
@@ -106,12 +111,28 @@ class UnknownNameError(ValueError):
 
 def names() -> list[str]:
     """List the names of all fault families, built-in ones first."""
-    return list(dict.fromkeys([*FAMILIES, *_REPLACEABLE, *sorted(e.name for e in entry_points(group=GROUP))]))
+    return list(dict.fromkeys([*BUILT_IN, *sorted(e.name for e in entry_points(group=GROUP))]))
 
 
 def built_in(name: str) -> bool:
-    """Return whether a family is built in. An environment must list such a family among its capabilities."""
+    """Return whether a family is built in, and no plug-in replaces it."""
     return name in FAMILIES or (name in _REPLACEABLE and _replaceable(name) is _REPLACEABLE[name])
+
+
+def listed_name(family: Family, shape: Shape | None) -> str:
+    """Return the name under which lists of supported faults have a variant."""
+    return f"{family.name}:{shape.name}" if shape is not None and shape.third_party else family.name
+
+
+@cache
+def usable(interfaces: frozenset[Interface]) -> frozenset[str]:
+    """Name the built-in faults of which at least one variant needs only these interfaces."""
+    return frozenset(
+        listed_name(family, shape)
+        for family in BUILT_IN.values()
+        for shape in family.shapes
+        if interfaces.issuperset(family.interfaces(shape))
+    )
 
 
 @cache
@@ -161,7 +182,7 @@ def _from_others(name: str) -> Family | None:
 def _meant(word: str) -> list[str]:
     """Return the faults that an unknown fault type may mean: as a synonym, a variant's name or a misspelling."""
     meanings: dict[str, list[str]] = {}
-    for family in (FAMILIES | _REPLACEABLE).values():
+    for family in BUILT_IN.values():
         for shape in family.shapes:
             name = f"{family.name}:{shape.name}"
             meanings[f"{family.name}-{shape.name}"] = [name]

@@ -7,7 +7,7 @@ from typing import Any
 
 from nemeses.family import REACHABLE, Family, Parameter, Shape, Shrinking, Words
 from nemeses.phrases import Phrase
-from nemeses.step import observed, trapped
+from nemeses.step import StepPort, observed, trapped
 
 NEW_LEADER, OLD_LEADER, RETRY, HAND_OVER = "new-leader", "old-leader", "retry", "hand-over"
 READ_BACK, AFTER_RESTART, CUT_OFF = "read-back", "after-restart", "cut-off"
@@ -58,6 +58,7 @@ FAMILY = Family(
     ),
     trapped,
     needs=REACHABLE,
+    uses=(StepPort,),
     words=Words(_phrase, observed, rank=95),
     shrinking=Shrinking(pinned=lambda fault, _: [] if fault.shape in FOLLOW_UPS else [fault]),
     details="The fault disturbs no node. It sends requests of the workload, which become part of the "

@@ -23,7 +23,7 @@ from nemeses.family import (
 )
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, count, duration, listing, number, of_nodes, unasked, were
-from nemeses.port import FaultPort, NodeState
+from nemeses.port import NodeState, ResourcePort
 from nemeses.targets import resolve
 
 HEADROOM_KB_MAX = 1 << 30
@@ -32,7 +32,7 @@ NO_LIMIT = 100
 
 
 @asynccontextmanager
-async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(fault: Fault, port: ResourcePort, stream: Draws) -> AsyncIterator[Effect]:
     chosen = await resolve(fault.target, port, stream)
     before = chosen.states
     effect = Effect(list(chosen.nodes), {"shape": fault.shape, **chosen.detail, **fault.parameters})
@@ -60,7 +60,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         await each(port, chosen.nodes, lambda node: _heal(port, node, slow=slow))
 
 
-async def _heal(port: FaultPort, node: str, *, slow: bool) -> None:
+async def _heal(port: ResourcePort, node: str, *, slow: bool) -> None:
     if slow:
         await port.limit_cpu(node, NO_LIMIT)
     else:
@@ -126,7 +126,7 @@ FAMILY = Family(
     applied,
     takes=(STABILITY,),
     needs=REACHABLE,
+    uses=(ResourcePort,),
     words=Words(_phrase, _observed, rank=90),
-    details="A node that exits or is killed for lack of memory is restarted when the fault ends. Third-party "
-    "systems do not support resource faults.",
+    details="A node that exits or is killed for lack of memory is restarted when the fault ends.",
 )

@@ -1,7 +1,7 @@
 """Faults at single steps: one message, one file operation or one sync.
 
 Such a fault is a *trap*, which is armed on its target nodes from ``start_ms`` to ``stop_ms``. The variants in this
-file are for the simulator, and those in nemeses/crash_points.py for third-party programs.
+file are for the simulator, and those in nemeses/crash_points.py for real programs.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from itertools import zip_longest
-from typing import Any, Protocol, cast
+from typing import Any, Protocol
 
 import msgspec
 
@@ -28,7 +28,7 @@ from nemeses.family import (
 )
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, listing, mapping, were
-from nemeses.port import FaultPort
+from nemeses.port import ProcessPort
 from nemeses.targets import resolve
 
 MS = 1_000_000
@@ -66,8 +66,8 @@ class Strike(msgspec.Struct, omit_defaults=True):
     """how many such messages the node had sent unhindered in this millisecond of the schedule, plus one"""
 
 
-class StepPort(FaultPort, Protocol):
-    """The additional primitives of an environment that sees every step of its nodes."""
+class StepPort(ProcessPort, Protocol):
+    """Sees every step of simulated nodes."""
 
     def arm(self, trap: Trap) -> int:
         """Arm a trap, and return a handle for ``disarm``."""
@@ -77,35 +77,30 @@ class StepPort(FaultPort, Protocol):
         """Remove a trap, restart a node that it crashed, and return where it struck."""
         ...
 
-    async def shut_down(self, node: str) -> None:
-        """Stop a node as SIGTERM does: it hands over its duties and finishes its writes first."""
-        ...
-
 
 @asynccontextmanager
-async def trapped(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def trapped(fault: Fault, port: StepPort, stream: Draws) -> AsyncIterator[Effect]:
     """Keep the trap that ``fault`` describes armed, and record where it struck."""
-    steps = cast("StepPort", port)
     # "all" includes the spares, which may join while the trap is armed.
     nodes = port.nodes if fault.target == "all" else (await resolve(fault.target, port, stream)).nodes
     since = port.now()
     lasts_ms = fault.trigger.hold_ms if fault.trigger else fault.stop_ms - fault.start_ms
     effect = Effect(list(nodes), {"shape": fault.shape, **fault.parameters})
-    handle = steps.arm(Trap(fault.shape, nodes, fault.parameters, since + lasts_ms * MS))
+    handle = port.arm(Trap(fault.shape, nodes, fault.parameters, since + lasts_ms * MS))
     try:
         yield effect
         await linger(fault, port, since)
     finally:
-        strikes = steps.disarm(handle)
+        strikes = port.disarm(handle)
     effect.evidence = {"strikes": msgspec.to_builtins(strikes), "bit": bool(strikes)}
     if not strikes:
         effect.evidence["idle"] = "the step that would trigger the fault never occurred"
 
 
-_SHUT_DOWN = crash.crashing(lambda port, node: cast("StepPort", port).shut_down(node))
+_SHUT_DOWN = crash.crashing(lambda port, node: port.stop(node))
 
 
-def applied(fault: Fault, port: FaultPort, stream: Draws) -> AbstractAsyncContextManager[Effect]:
+def applied(fault: Fault, port: StepPort, stream: Draws) -> AbstractAsyncContextManager[Effect]:
     if crash_points.is_at_points(fault):
         raise ValueError(f"step:{fault.shape} can be injected only by a run")
     return (_SHUT_DOWN if fault.shape == SHUTDOWN else trapped)(fault, port, stream)
@@ -279,12 +274,13 @@ FAMILY = Family(
     applied,
     takes=(STABILITY, TIMELY_MESSAGES),
     needs=REACHABLE,
+    uses=(StepPort,),
     words=Words(_phrase, observed, rank=65),
     details="The fault fires when a target takes its `nth` matching step between `start_ms` and "
     "`stop_ms`. By `stop_ms`, whatever it holds back is released, and a node that it crashed is restarted. "
     "With `times`, it fires again. It holds one node at a time: while a node is down, paused or cut off, it counts "
     "steps only once a write has been acknowledged, and its next strike releases that node. "
-    "`crash-at` and the sweeps act on the [crash points](hunting.md#crash-points) of third-party programs in the "
-    "`process` environment; the other variants need the simulator. `crash-at` restarts its node after `down_ms`, "
+    "`crash-at` and the sweeps act on the [crash points](hunting.md#crash-points) of real programs. "
+    "`crash-at` restarts its node after `down_ms`, "
     "even past `stop_ms`.",
 )

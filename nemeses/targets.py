@@ -13,7 +13,7 @@ import msgspec
 
 from nemeses.draws import Draws
 from nemeses.fault import Target
-from nemeses.port import FaultPort, NodeState
+from nemeses.port import BasePort, NodeState
 
 
 class Resolved(msgspec.Struct, frozen=True):
@@ -82,7 +82,7 @@ def check(target: Target, nodes: Sequence[str] | None = None) -> None:
         raise ValueError(f"unknown node {strangers[0]!r}; the nodes are {known}")
 
 
-async def resolve(target: Target, port: FaultPort, stream: Draws) -> Resolved:
+async def resolve(target: Target, port: BasePort, stream: Draws) -> Resolved:
     """Choose the target's nodes at this moment. Raises ValueError if a named node does not exist."""
     check(target, port.nodes)
     states = await port.observe()

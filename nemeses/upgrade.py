@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from typing import Any, Protocol, cast
+from typing import Any, Protocol
 
 from nemeses import crash
 from nemeses.draws import Draws, weighted
 from nemeses.family import BRIEF, LIFE, PAIR, Effect, Family, Shape, Words, each, linger
 from nemeses.fault import Fault, Target
 from nemeses.phrases import Phrase, listing, of_nodes, were
-from nemeses.port import FaultPort
+from nemeses.port import ProcessPort
 from nemeses.targets import resolve
 
 NAME = "upgrade"
@@ -28,8 +28,8 @@ FIRST_PERCENT, LAST_PERCENT = 10, 85
 """the part of the main phase in which versions change"""
 
 
-class UpgradePort(Protocol):
-    """The primitives of a cluster that has this family among its capabilities. It also sets ``NodeState.version``."""
+class UpgradePort(ProcessPort, Protocol):
+    """Runs two versions of a protocol. It also sets ``NodeState.version``."""
 
     @property
     def versions(self) -> Mapping[str, str]:
@@ -47,15 +47,15 @@ def destination(fault: Fault) -> str:
 
 
 @asynccontextmanager
-async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+async def applied(fault: Fault, port: UpgradePort, stream: Draws) -> AsyncIterator[Effect]:
     """Kill the targets, and start them on the fault's version. It took effect if a node's version changed."""
-    cluster, version = cast("UpgradePort", port), destination(fault)
+    version = destination(fault)
     chosen = await resolve(fault.target, port, stream)
     before, since = chosen.states, port.now()
-    detail = {"shape": fault.shape, **chosen.detail, "to": version, "versions": dict(cluster.versions)}
+    detail = {"shape": fault.shape, **chosen.detail, "to": version, "versions": dict(port.versions)}
     effect = Effect(list(chosen.nodes), detail)
     try:
-        await each(port, chosen.nodes, lambda node: cluster.install(node, version))
+        await each(port, chosen.nodes, lambda node: port.install(node, version))
         await each(port, [node for node in chosen.nodes if before[node].up], port.kill)
         yield effect
         await linger(fault, port, since)
@@ -154,6 +154,7 @@ FAMILY = Family(
     takes=(LIFE,),
     needs=crash.NEEDS,
     in_turn=True,
+    uses=(UpgradePort,),
     words=Words(_phrase, _observed, rank=52),
     details="Needs `upgrade_from` (`--upgrade-from REF`), the version on which the nodes start. A node is killed, "
     "and starts on the other version when the fault ends. It keeps that version until the next `upgrade` fault. In a "

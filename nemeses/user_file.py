@@ -20,7 +20,7 @@ from nemeses.draws import Draws
 from nemeses.family import EXECUTION, LIFE, Effect, Family, Shape, Words, each, linger
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, listing, of_nodes
-from nemeses.port import FaultPort
+from nemeses.port import BasePort, ClientPort
 from nemeses.targets import resolve
 from splitbrain_loader import UserFileError, failure, load
 
@@ -52,6 +52,7 @@ def from_file(name: str) -> Family:
         partial(_applied, name, namespace["begin"], namespace.get("end")),
         needs=(LIFE, EXECUTION),
         visits=True,
+        uses=(ClientPort,),
         words=Words(partial(_phrase, file.path.stem), _observed),
     )
 
@@ -63,7 +64,7 @@ def guarded(family: Family, file: str) -> Family:
 
 @asynccontextmanager
 async def _guarded(
-    file: str, family: Family, fault: Fault, port: FaultPort, stream: Draws
+    file: str, family: Family, fault: Fault, port: BasePort, stream: Draws
 ) -> AsyncIterator[Effect]:
     outside = None
     try:
@@ -82,7 +83,7 @@ async def _guarded(
     _check_recordable(file, effect, "evidence")
 
 
-def _is_mistake(error: Exception, file: str, port: FaultPort) -> bool:
+def _is_mistake(error: Exception, file: str, port: BasePort) -> bool:
     """Return whether the code in ``file`` caused ``error``, and not the harness that it called."""
     called = None  # the harness function that the user's innermost frame called
     for frame, _ in walk_tb(error.__traceback__):
@@ -113,7 +114,7 @@ def _check_recordable(file: str, effect: object, field: str) -> None:
 
 @asynccontextmanager
 async def _applied(
-    name: str, begin: Act, end: Act | None, fault: Fault, port: FaultPort, stream: Draws
+    name: str, begin: Act, end: Act | None, fault: Fault, port: ClientPort, stream: Draws
 ) -> AsyncIterator[Effect]:
     chosen = await resolve(fault.target, port, stream)
     effect = Effect(list(chosen.nodes), {"shape": fault.shape, **chosen.detail})

@@ -5,7 +5,10 @@ from splitbrain_loader.names import own_packages
 with own_packages():
     from nemeses.draws import Draws
     from nemeses.family import (
+        EXECUTION,
         HONESTY,
+        LIFE,
+        MESSAGES,
         REACHABLE,
         SPOKEN_TO,
         Effect,
@@ -18,23 +21,47 @@ with own_packages():
     )
     from nemeses.fault import Fault, Trigger
     from nemeses.phrases import Phrase, count, listing, of_nodes
-    from nemeses.port import FaultPort, Lie
+    from nemeses.port import (
+        ClientPort,
+        ClockPort,
+        DataPort,
+        FaultPort,
+        Lie,
+        LinkRule,
+        NetworkPort,
+        PowerPort,
+        ProcessPort,
+        ResourcePort,
+        TrafficPort,
+    )
     from nemeses.targets import resolve
     from nodes.liar import Way
 
 __all__ = [
+    "EXECUTION",
     "HONESTY",
+    "LIFE",
+    "MESSAGES",
     "REACHABLE",
     "SPOKEN_TO",
+    "ClientPort",
+    "ClockPort",
+    "DataPort",
     "Draws",
     "Effect",
     "Family",
     "Fault",
     "FaultPort",
     "Lie",
+    "LinkRule",
+    "NetworkPort",
     "Parameter",
     "Phrase",
+    "PowerPort",
+    "ProcessPort",
+    "ResourcePort",
     "Shape",
+    "TrafficPort",
     "Trigger",
     "Way",
     "Words",

@@ -31,6 +31,7 @@ MOVED = {
     "checkers.txn.tell": "checkers.txn.descriptions",
     "checkers.words": "checkers.formatting",
     "nemeses.own": "nemeses.user_file",
+    "nemeses.restart": "nemeses.types.restart",
     "nemeses.strict_yaml": "splitbrain_io.strict_yaml",
     "nodes.bft.testimony": "nodes.bft.vote_log",
     "nodes.gossip.youth": "nodes.gossip.initial_sync",

@@ -9,6 +9,7 @@
 | `cluster_system`, `cluster_table` | the part of `cluster` for third-party systems; the table of nodes |
 | `board` | the commands `fleet` and `advise`, whose code is in the package `fleet` |
 | `catalogue`, `reference` | the command `list`, and its explanations |
+| `fault_support` | the table of faults by environment |
 | `check_options`, `check_request` | the options of `check`, for typer and as a value |
 | `checker_choice` | selects and runs the checkers for `check` |
 | `inference`, `guesses` | infers the workload or model of a history; says what was guessed, and what else fits |

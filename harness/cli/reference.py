@@ -12,10 +12,10 @@ from typing import NamedTuple
 from checkers import registry as checkers
 from checkers.declarations import AnomalyType, Description
 from checkers.txn.isolation import VARIANTS
-from harness.planning.spec import ENVIRONMENTS, VERSIONED_ENVIRONMENTS
+from harness.cli import fault_support
 from nemeses import registry as nemeses
-from nemeses import restart, targets
-from nemeses.family import Family, Parameter, Shape, single
+from nemeses import targets
+from nemeses.family import Parameter, Shape, single
 from workloads import registry as workloads
 
 WIDTH = 100
@@ -47,8 +47,7 @@ def fault(name: str) -> Explanation:
     ]
     return [
         f"{family.doc[:1].upper()}{family.doc[1:].removesuffix('.')}. {family.details}" if family.doc else "",
-        f"Environments: {_names(environments(family))}"
-        + (", and `process` for third-party programs." if any(s.third_party for s in family.shapes) else "."),
+        f"Environments: {_names(fault_support.environments(family, shapes))}.",
         Table(("Variant", "Effect", "Targets", "Parameters", "Conditions"), variants),
         Table(("Parameter", "Meaning", "Values"), _parameters(shapes)),
         *([] if family.liars else [_target_table(way for s in shapes for way in _targets(s))]),
@@ -68,15 +67,11 @@ def _parameters(shapes: Sequence[Shape]) -> list[tuple[str, ...]]:
     ]
 
 
-def environments(family: Family) -> list[str]:
-    """List the environments that can inject a fault type into some system."""
-    if nemeses.VERSIONED.get(family.name) is family:
-        return list(VERSIONED_ENVIRONMENTS)
-    if family.visits:
-        return ["process", "docker"]
-    if nemeses.THIRD_PARTY.get(family.name) is family:
-        return ["docker"] if family is restart.FAMILY else ["process", "docker"]
-    return ["sim"] if nemeses.SIMULATED.get(family.name) is family else list(ENVIRONMENTS)
+def _support_table() -> Table:
+    """Tabulate the built-in faults by environment."""
+    columns = fault_support.COLUMNS
+    rows = [(row.title, *(column.cell(row) for column in columns)) for row in fault_support.rows()]
+    return Table(("Fault", *(column.title for column in columns)), rows)
 
 
 def _targets(shape: Shape) -> list[str]:
@@ -105,7 +100,6 @@ def _conditions(shape: Shape) -> str:
         "only in a schedule file": not shape.weight,
         "only by name or in hunts": shape.by_name,
         "only by name or if the system tolerates it": shape.if_tolerated,
-        "only for third-party programs": shape.third_party,
         "needs a leader": shape.succession,
         f"needs {shape.nodes_min} nodes": shape.nodes_min > 1,
     }
@@ -180,7 +174,7 @@ CATEGORIES = {
     "nemeses": Category(
         fault,
         ("Fault type", "Effect"),
-        [*nemeses.FAMILIES, *nemeses.SIMULATED, *nemeses.THIRD_PARTY, *nemeses.VERSIONED],
+        list(nemeses.BUILT_IN),
         lambda n: (nemeses.get(n).doc,),
     ),
     "checkers": Category(
@@ -239,7 +233,7 @@ def page(what: str, *, full: bool) -> str:
     rows = [(f"[`{n}`](#{n})" if full else f"`{n}`", *category.row(n)) for n in category.built_in]
     parts: Explanation = [Table(category.header, rows)]
     if full and what == "nemeses":
-        parts.append(_target_table(targets.NAMES))
+        parts += [_support_table(), _target_table(targets.NAMES)]
     for name in category.built_in if full else ():
         own = [p for p in category.explain(name) if isinstance(p, str) or p.header[0] != "Target"]
         parts += [f"## {name}", *own]

@@ -29,7 +29,8 @@ from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import pinned
-from nemeses import crash_points
+from harness.systems.compose.adapter import ComposeAdapter
+from nemeses import crash_points, lose_reply, upgrade
 from nemeses import registry as nemeses
 from nemeses.aiming import aim, kind_of, needs_leader
 from nemeses.fault import Fault
@@ -122,7 +123,7 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
     one = replace(base, workload=served[0])
     unfit = _unfit(system)
     may_lose = None if "may_fail" in system.stated else 0
-    faults = _faults(one, unfit)
+    faults = _faults(one, {*unfit, *_by_name_only(system)})
     if system.drift_ppm is not None and "clock" in faults and "clock:drift" not in faults["clock"]:
         unfit["clock:drift"] = "the system declares a `drift_ppm` of 0"
     space = SearchSpace(base, served, faults, may_lose, unfit=unfit)
@@ -160,6 +161,24 @@ def _unfit(system: SystemUnderTest) -> dict[str, str]:
             elif shape.if_tolerated and variant not in system.tolerates:
                 unfit[variant] = UNCLAIMED
     return unfit
+
+
+def _by_name_only(system: SystemUnderTest) -> set[str]:
+    """Name the built-in faults that a hunt of this system injects only if the user asks for them.
+
+    A seed must keep its runs, so a hunt does not gain a fault when an environment does, or when one is added.
+    """
+    hunted = {*nemeses.FAMILIES, *nemeses.SIMULATED, upgrade.NAME}
+    sweeps = set(crash_points.SWEEPS)
+    if system.adapter is not None:
+        hunted.add(lose_reply.NAME)
+        hunted -= {"resource"}.difference(system.adapter.faults)
+        sweeps.clear()
+    elif system.protocol is None:
+        hunted -= {"power-loss", "disk"}
+    if isinstance(system.adapter, ComposeAdapter):
+        hunted.add("restart")
+    return set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted | sweeps
 
 
 def _faults(one: RunSpec, unfit: Container[str]) -> dict[str, list[str]]:

@@ -19,6 +19,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.running.point_tally import PointTally, tally_file
 from nemeses import crash_points
+from nemeses.crash_points import PointPort
 from workloads import drivers
 
 KILLS, POWER_LOSSES = crash_points.SWEEPS
@@ -76,7 +77,7 @@ def obstacle(space: SearchSpace) -> str:
     if under_test(space.base).adapter is None or space.nemesis:
         return ""
     planned = looked_up(replace(space.base, workload=space.workloads[0]))
-    return planned.environment.lacking(planned).get(KILLS, "")
+    return planned.environment.support(planned).missing(planned, [PointPort])
 
 
 def coverage(space: SearchSpace, campaign: Path) -> CrashPoints | None:

@@ -5,6 +5,7 @@ them.
 |---|---|
 | `drive` | one run: opens the cluster, runs a coroutine on it, cleans up, merges the traces |
 | `cut_off` | ends runs early, when a command's time is over |
+| `interfaces` | the fault interfaces that each kind of cluster has |
 | `cluster` | a live cluster, which implements `FaultPort` and `Runtime` |
 | `runtime` | runs the harness's coroutines on asyncio |
 | `trace` | traces of members: followed live, merged at the end |

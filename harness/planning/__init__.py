@@ -14,6 +14,7 @@
 | `long_fault` | a fault that tests whether the healthy groups keep serving |
 | `promises` | the checkers and options that follow from a system's promises |
 | `timeouts`, `checker_options` | the waits, deadlines and options that follow from the system and the run |
+| `support` | which faults follow from the interfaces of an environment |
 | `environment` | the interface that each environment implements |
 | `random_streams` | random numbers: one stream for each purpose, all from one seed |
 | `random_settings` | randomizes network, disk, cluster and client settings from the seed |

@@ -5,7 +5,7 @@ Each environment is a module with an ``ENVIRONMENT`` constant, registered in ``h
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from importlib import import_module
 from pathlib import Path
 from typing import Any, BinaryIO, Protocol
@@ -14,8 +14,10 @@ import msgspec
 
 from harness.planning.spec import ENVIRONMENTS, RunSpec
 from harness.planning.subject import Subject
+from harness.planning.support import Support
 from harness.runtime import Runtime
 from harness.systems.compose.adapter import ComposeAdapter
+from nemeses import registry as nemeses
 from nemeses.port import FaultPort
 from splitbrain_io.platforms import require_linux
 
@@ -71,15 +73,21 @@ class Drive(Protocol):
 class Environment(msgspec.Struct, frozen=True):
     """A backend that runs clusters: simulation, local processes, containers or SSH hosts."""
 
-    faults: Callable[[Subject], frozenset[str]]
-    """Returns the fault families that this environment supports for the run."""
+    support: Callable[[Subject], Support]
+    """Returns the fault interfaces that this environment has for the run's kind of system."""
     check: Callable[[Subject], None]
     """Raises UsageError if this environment cannot execute the run."""
     drive: Drive
-    lacking: Callable[[Subject], Mapping[str, str]] = lambda _: {}
-    """Returns, for unsupported fault families, the reason why, where one is known."""
     one_clock: Callable[[RunSpec], bool] = lambda _: True
     """Returns whether all nodes' trace timestamps come from one clock and can therefore be compared."""
+
+    def faults(self, subject: Subject) -> frozenset[str]:
+        """Name the built-in faults that the run could have."""
+        return self.support(subject).faults(subject)
+
+    def obstacle(self, subject: Subject, name: str) -> str:
+        """Return why the run cannot have the fault type or variant ``name``, or "" if it can."""
+        return self.support(subject).obstacle(subject, *nemeses.parse(name))
 
 
 def environment_of(subject: Subject) -> Environment:

@@ -27,10 +27,11 @@ from nemeses import crash_points, lose_reply
 from nemeses import registry as nemeses
 from nemeses.aiming import Aim, aim, needs_leader, with_nodes
 from nemeses.clock import within_drift
-from nemeses.family import Shape
+from nemeses.family import Family, Shape
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
 from nemeses.permanent import permanent_faults
+from nemeses.port import Interface, MembershipPort
 from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
 from nodes.systems import SYSTEMS
@@ -78,7 +79,14 @@ def make_plan(spec: RunSpec, schedule: Schedule | None = None) -> Plan:
     planned.schedule = schedule
     planned.families = {fault.family: nemeses.get(fault.family) for fault in schedule.faults}
     planned.implied = frozenset().union(*map(crash_points.needs, schedule.faults))
+    planned.interfaces = frozenset(chain.from_iterable(map(_interfaces, schedule.faults)))
     return planned
+
+
+def _interfaces(fault: Fault) -> tuple[Interface, ...]:
+    """Return the interfaces through which a fault acts."""
+    family = nemeses.get(fault.family)
+    return (*family.interfaces(family.shape(fault.shape)), *crash_points.interfaces(fault))
 
 
 def check_spec(spec: RunSpec) -> None:
@@ -156,7 +164,7 @@ def _check_spares(planned: Plan) -> None:
         raise UsageError(
             f"spares: {spec.bin or spec.system} does not support membership changes, so it cannot use spare nodes"
         )
-    elif MEMBERSHIP not in planned.environment.faults(planned):
+    elif planned.environment.support(planned).missing(planned, [MembershipPort]):
         raise UsageError(f"spares: environment {spec.env!r} does not support spare nodes")
 
 
@@ -275,11 +283,9 @@ def _workload_options(spec: RunSpec, workload: Workload, sut: SystemUnderTest) -
 
 def _check_nemesis(planned: Plan) -> None:
     """Raise UsageError for a fault family that is unknown or unsupported in this environment."""
-    able = planned.environment.faults(planned)
     for name in planned.spec.nemesis:
         with as_usage_error(ValueError, "nemesis: "):
             found, shape, *_ = aim(name, planned.places)
-        family = found.name
         if shape is not None and needs_leader(shape) and planned.sut.groups and not planned.sut.has_leader:
             raise UsageError(
                 f"nemesis: {name} needs a leader, but {planned.spec.system} reports none; name a group"
@@ -289,26 +295,28 @@ def _check_nemesis(planned: Plan) -> None:
                 f"nemesis: {name} sends client requests to the nodes, but {planned.spec.system} has no "
                 "client file. Set `system` to a client file, such as ./client.py."
             )
-        _check_supported(planned, able, "nemesis", _capability(family, shape))
+        check_supported(planned, "nemesis", found, shape)
 
 
-def _capability(family: str, shape: Shape | None) -> str:
-    """Return the name under which an environment lists a fault that it supports."""
-    return f"{family}:{shape.name}" if shape is not None and shape.third_party else family
-
-
-def _check_supported(planned: Plan, able: frozenset[str], place: str, name: str) -> None:
-    """Raise UsageError if the environment lacks a built-in capability. Plug-ins do their own checking."""
-    if is_upgrade(name) and planned.spec.upgrade_from is None:
+def check_supported(planned: Plan, place: str, family: Family, shape: Shape | None) -> None:
+    """Raise UsageError if the run cannot have a fault. The message lists the faults that it can have."""
+    if is_upgrade(family.name) and planned.spec.upgrade_from is None:
         raise UsageError(
-            f"{place}: {name!r} needs the version to start on; set `upgrade_from` (--upgrade-from REF)"
+            f"{place}: {family.name!r} needs the version to start on; set `upgrade_from` (--upgrade-from REF)"
         )
-    if nemeses.built_in(name.partition(":")[0]) and name not in able:
-        why = planned.environment.lacking(planned).get(name, "")
-        raise UsageError(
-            f"{place}: {name!r} is not supported in environment {planned.spec.env!r}, which supports "
-            f"{', '.join(sorted(able))}" + (f" ({why})" if why else "")
-        )
+    if not family.uses and not family.interfaces(shape):
+        return  # such a plug-in does its own checking
+    support = planned.environment.support(planned)
+    why = support.obstacle(planned, family, shape)
+    if not why:
+        return
+    drawn = (one for one in family.shapes if one.weight)
+    variants = [f"{family.name}:{one.name}" for one in drawn if not support.obstacle(planned, family, one)]
+    name = f"{family.name}:{shape.name}" if shape and variants else nemeses.listed_name(family, shape)
+    raise UsageError(
+        f"{place}: {name!r} is not supported in environment {planned.spec.env!r}, which supports "
+        f"{', '.join(variants or sorted(support.faults(planned)))} ({why})"
+    )
 
 
 def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[str], Schedule]:
@@ -398,7 +406,7 @@ def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int, aims:
             f"{spec.bin or spec.system} tolerates no failures (`may_fail`)"
             + ("; use more nodes" if planned.may_fail(len(members) + 4) else "")
         )
-    families = [name for name in ("kill", "partition") if name in planned.environment.faults(planned)]
+    families = [name for name in ("kill", "partition") if not planned.environment.obstacle(planned, name)]
     if not families:
         raise UsageError(
             f"`heal: quorum` leaves some nodes down or isolated, but environment {spec.env!r} can neither kill "
@@ -469,7 +477,7 @@ def _check_operations(spec: RunSpec, served: tuple[str, ...]) -> None:
 
 def check_schedule(planned: Plan, schedule: Schedule) -> None:
     """Raise UsageError if a scheduled fault has an invalid target or is unsupported in this environment."""
-    able, spec = planned.environment.faults(planned), planned.spec
+    spec = planned.spec
     places = planned.places
     for number, written in enumerate(schedule.faults):
         fault = with_nodes(written, places) if spec.groups else written
@@ -481,6 +489,7 @@ def check_schedule(planned: Plan, schedule: Schedule) -> None:
                     *([lose_reply.CLIENTS] if fault.family == lose_reply.NAME else []),
                 )
                 check_target(tuple(str(fault.parameters[OTHERS]).split()), ends)
-        shape = nemeses.get(fault.family).shape(fault.shape) if nemeses.built_in(fault.family) else None
-        for name in (_capability(fault.family, shape), *sorted(crash_points.needs(fault))):
-            _check_supported(planned, able, f"faults[{number}]", name)
+        family = nemeses.get(fault.family)
+        check_supported(planned, f"faults[{number}]", family, family.shape(fault.shape))
+        if crash_points.is_at_points(fault):
+            check_supported(planned, f"faults[{number}]", nemeses.get(crash_points.how(fault)), None)

@@ -15,7 +15,7 @@ from harness.planning.system_under_test import SystemUnderTest
 from harness.systems.port import Adapter, blame
 from nemeses.disk import LOST_SNAPSHOTS
 from nemeses.family import Family
-from nemeses.port import Damage
+from nemeses.port import Damage, Interface
 from nodes.description import Membership, Roles
 from nodes.systems import SYSTEMS, System
 from workloads.port import Workload
@@ -39,6 +39,8 @@ class Subject(msgspec.Struct, kw_only=True):
     """the families of faults that the run's schedule may have, by name; None before faults are planned"""
     implied: frozenset[str] = frozenset()
     """further capabilities that the schedule uses, such as ``power-loss`` for a power loss at a crash point"""
+    interfaces: frozenset[Interface] | None = None
+    """the fault interfaces that the run's schedule uses; None if any fault of its ``families`` may come"""
     on_message: Callable[[int, str, Any], None] | None = None
     """in simulation, called with the time, the sender and each message between nodes"""
     on_step: Callable[[int, str, Any, Any, list[Any], Any], None] | None = None
@@ -83,11 +85,6 @@ class Subject(msgspec.Struct, kw_only=True):
         return self.sut.membership
 
     @property
-    def changes(self) -> frozenset[str]:
-        """The extra fault families that this system supports: ``{"membership"}`` if its members can change."""
-        return frozenset() if self.membership is None else frozenset({MEMBERSHIP})
-
-    @property
     def stated_recovery_s(self) -> float | None:
         """The recovery time that the system states for this run's configuration."""
         return self.sut.recovery_s(self.config) if self.sut.recovery_s else None
@@ -123,6 +120,12 @@ class Subject(msgspec.Struct, kw_only=True):
                 hint = nearest(str(name), places)
                 raise UserCodeError(f"system {self.sut.name}: needs: unknown group or node {name!r}{hint}")
         return names
+
+    def may_use(self, interface: Interface) -> bool:
+        """Return whether a fault of this run may act through an interface (nemeses/port.py)."""
+        if self.interfaces is not None:
+            return interface in self.interfaces
+        return self.families is None or any(interface in family.uses for family in self.families.values())
 
     def may_have(self, family: str) -> bool:
         """Return whether this run's schedule can contain faults of the given family."""

@@ -21,5 +21,6 @@ Modules with a ``.pxd`` file may run as machine code (harness/compiled.py).
 | `storm_limit` | detection of message storms |
 | `frame_balance` | the check that every frame sent was delivered, lost or refused |
 | `environment` | the environment `sim` |
+| `interfaces` | the fault interfaces that the simulator has |
 | `cluster` | the cluster that faults and clients see |
 """

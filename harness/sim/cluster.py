@@ -12,13 +12,14 @@ from checkers.liveness.positions import SCALES, position
 from harness.errors import HarnessError, UsageError, as_usage_error
 from harness.planning.random_streams import Streams
 from harness.planning.spec import SECOND, RunSpec
-from harness.planning.subject import MEMBERSHIP, fair_damage
+from harness.planning.subject import fair_damage
 from harness.running.caller import expel, farewell
 from harness.running.membership_changes import Roster
 from harness.runtime import Believe, Mailbox
 from harness.sim.costs import Costs
 from harness.sim.event_loop import Observer, World
 from harness.sim.frame_balance import balance, leaked
+from harness.sim.interfaces import SIMULATOR
 from harness.sim.invariants import Invariants
 from harness.sim.mixed_versions import MixedVersions
 from harness.sim.network import ActiveFaults, Latency, SimLink
@@ -31,17 +32,26 @@ from harness.sim.timed_requests import OPERATOR, Asked, Prompts
 from harness.user_input import decode
 from nemeses.family import one_by_one
 from nemeses.links import Links
-from nemeses.port import ANY, EACH_MAX, Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
-from nemeses.registry import SIMULATED, VERSIONED
+from nemeses.port import (
+    ANY,
+    EACH_MAX,
+    Damage,
+    DiskTrouble,
+    Lie,
+    Link,
+    LinkCount,
+    LinkRule,
+    MembershipPort,
+    NodeState,
+)
+from nemeses.registry import usable
 from nemeses.step import Strike, Trap
+from nemeses.upgrade import UpgradePort
 from nodes import kernel
 from nodes.kernel import Core
 from nodes.systems import System
 from workloads.port import CallTimeoutError
 
-CAPABILITIES = frozenset(
-    {"partition", "link", "kill", "power-loss", "pause", "clock", "disk", "resource", "byzantine", *SIMULATED}
-)
 DRAIN_NS = 2 * SECOND
 """how long a node that shuts down waits for its hand-over and its writes, at least"""
 DRAIN_POLLS = 200
@@ -54,9 +64,14 @@ OWN_STREAMS_MAX = 1_000
 """In clusters with more nodes than this, the links of a node share one random stream."""
 
 
-def capabilities(spec: RunSpec) -> frozenset[str]:
-    """Return the fault types that the simulator can inject in a run, whatever its protocol."""
-    return CAPABILITIES if spec.upgrade_from is None else CAPABILITIES.union(VERSIONED)
+def capabilities(spec: RunSpec, system: System) -> frozenset[str]:
+    """Return the fault types that the simulator can inject in a run."""
+    interfaces = set(SIMULATOR.interfaces)
+    if spec.upgrade_from is None:
+        interfaces.remove(UpgradePort)
+    if system.membership is None:
+        interfaces.remove(MembershipPort)
+    return usable(frozenset(interfaces))
 
 
 def option(spec: RunSpec, name: str) -> Any:
@@ -105,9 +120,7 @@ class SimCluster:
     ) -> None:
         make_node, make_link = parts or (SimNode, SimLink)
         self.nodes = spec.node_names()
-        self.capabilities = capabilities(spec) | (
-            {MEMBERSHIP} if system.membership is not None else frozenset()
-        )
+        self.capabilities = capabilities(spec, system)
         self.size, self._system = spec.nodes, system
         self._fair = partial(fair_damage, spec, system)
         self.may_lie = system.may_lie(spec.nodes)
@@ -521,7 +534,8 @@ class SimCluster:
     def _keeper(self, trap: Trap) -> Traps | Prompts:
         return self._traps if trap.shape in self._traps.lists else self._prompts
 
-    async def shut_down(self, node: str) -> None:
+    async def stop(self, node: str) -> None:
+        """Stop a node as SIGTERM does: it hands over its duties and finishes its writes first."""
         member = self._nodes[node]
         member.retire()
         for _ in range(DRAIN_POLLS):

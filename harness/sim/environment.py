@@ -12,7 +12,8 @@ from harness.errors import UsageError
 from harness.planning.environment import Cluster, Environment, Observer
 from harness.planning.subject import Subject
 from harness.sim import probes
-from harness.sim.cluster import SimCluster, capabilities, check_options
+from harness.sim.cluster import SimCluster, check_options
+from harness.sim.interfaces import SIMULATOR
 from harness.sim.malformed import send_malformed
 from harness.sim.tap import Tap
 
@@ -86,4 +87,4 @@ def drive(
     }
 
 
-ENVIRONMENT = Environment(lambda subject: capabilities(subject.spec) | subject.changes, check, drive)
+ENVIRONMENT = Environment(lambda _: SIMULATOR, check, drive)

@@ -1,1 +1,1 @@
-"""Fault variants that are defined outside the file of their family. nemeses/registry.py lists them."""
+"""Variants that register themselves: the file ``kill_leave.py`` defines the ``VARIANT`` named ``kill:leave``."""

@@ -3,13 +3,13 @@
 from nemeses.crash import crashing
 from nemeses.family import Shape, Variant
 from nemeses.phrases import Phrase, listing
-from nemeses.port import FaultPort
+from nemeses.port import ProcessPort
 
 ANNOUNCEMENT_NS = 500_000_000
 """the time between the announcement and the kill, so that the other members hear of it"""
 
 
-async def _leave(port: FaultPort, node: str) -> None:
+async def _leave(port: ProcessPort, node: str) -> None:
     await port.leave(node)
     await port.sleep_until(port.now() + ANNOUNCEMENT_NS)
     await port.kill(node)

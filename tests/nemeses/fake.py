@@ -134,6 +134,9 @@ class FakePort:
             self.states[node].up = self.states[node].paused = False
             self.states[node].exit_status = -9
 
+    async def stop(self, node: str) -> None:
+        await self.kill(node)
+
     async def power_loss(self, node: str) -> None:
         assert self.states[node].up
         if self._may("power_loss", node):

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+from pkgutil import iter_modules
 from typing import Any
 
 import pytest
@@ -9,13 +10,14 @@ from checkers.history import Op
 from checkers.runs import earlier
 from checkers.runs.fault_effect import outcome
 from harness.planning.random_streams import Streams
-from nemeses import disk
+from nemeses import disk, variants
 from nemeses.family import Effect, Shape, Slot
 from nemeses.fault import Fault, Trigger
-from nemeses.registry import FAMILIES, VARIANTS, get
+from nemeses.registry import FAMILIES, get
 from tests.nemeses.fake import FakePort, run
 from tests.text import mentions
 
+VARIANTS = {module.name for module in iter_modules(variants.__path__)}
 SHAPES = [(f.name, s) for f in FAMILIES.values() for s in f.shapes]
 IDS = [f"{name}:{shape.name}" for name, shape in SHAPES]
 
@@ -68,7 +70,9 @@ def test_each_shape_takes_effect_and_heals(family: str, shape: Shape) -> None:
         fault = fault_of(family, shape, seed)
         effect = run(play(fault, port, seed))
         assert judged(fault, effect) == "bit"
-        if family != "membership" and f"{family}:{shape.name}" not in VARIANTS:  # not in earlier records
+        if (
+            family != "membership" and f"{family}_{shape.name}".replace("-", "_") not in VARIANTS
+        ):  # not in earlier records
             assert earlier.took_effect(family, effect.evidence, effect.detail), (
                 "earlier records are read alike"
             )

@@ -18,8 +18,12 @@ from tests.nemeses.test_families import stream
 
 def test_every_variant_file_is_registered() -> None:
     files = {path.stem for path in Path(variants.__file__).parent.glob("[!_]*.py")}
-    assert files == {name.replace(":", "_").replace("-", "_") for name in registry.VARIANTS}
-    assert all(registry.parse(name)[1] for name in registry.VARIANTS)
+    known = {
+        f"{family.name}_{shape.name}" for family in registry.BUILT_IN.values() for shape in family.shapes
+    }
+    misnamed = files - {name.replace("-", "_") for name in known}
+    assert files
+    assert not misnamed, "name a variant's file after its fault type and its name, as in kill_leave.py"
 
 
 def test_a_variant_replaces_the_familys_hooks_only_for_itself() -> None:

@@ -15,14 +15,12 @@ from harness.live.compose.stack import created
 from harness.live.containers.engine import require_local
 from harness.live.containers.environment import Exits
 from harness.live.drive import drive
+from harness.live.interfaces import COMPOSE
 from harness.live.settings import latency
-from harness.live.third_party.limits import NO_POINTS
 from harness.planning.environment import Environment
 from harness.planning.subject import Subject
 from harness.systems.compose import project, safety
 from harness.systems.compose.adapter import ComposeAdapter
-
-FAULTS = frozenset({"kill", "restart", "pause", "partition", "link", "lose-reply"})
 
 
 def check(subject: Subject) -> None:
@@ -52,7 +50,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     base, folder = spec.options.get("base_image"), await asyncio.to_thread(folder.absolute)
     async with created(current, spec.groups, folder, base, needs_tun=needs_tun) as (stack, client):
         with closing(Exits(client, asyncio.get_running_loop())) as exits:
-            yield ComposeCluster(subject, folder, FAULTS, stack, exits.watch, hear)
+            yield ComposeCluster(subject, folder, COMPOSE.prepared(subject), stack, exits.watch, hear)
 
 
-ENVIRONMENT = Environment(lambda _: FAULTS, check, partial(drive, opened), lambda _: NO_POINTS)
+ENVIRONMENT = Environment(lambda _: COMPOSE, check, partial(drive, opened))

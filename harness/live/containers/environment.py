@@ -39,6 +39,7 @@ from harness.live.drive import drive
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem, mixes_duplicates
 from harness.live.faults.netem import trouble as netem_trouble
+from harness.live.interfaces import PROTOCOL_REMOTE
 from harness.live.leftovers import owner
 from harness.live.links.namespace_proxy import InsideProxies
 from harness.live.links.tcp_proxies import LinkProxies
@@ -56,14 +57,6 @@ from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 
 NODES_MAX = 100
-FAULTS = frozenset(
-    {"partition", "link", "kill", "pause", "resource", "byzantine", "clock", "power-loss", "disk"}
-)
-
-
-def faults(subject: Subject) -> frozenset[str]:
-    """Return the fault families supported for built-in systems in containers."""
-    return FAULTS | subject.changes
 
 
 def check(subject: Subject) -> None:
@@ -234,7 +227,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
         if is_here and (cluster := await _local(subject, folder, hear, leaving)):
             yield cluster
             return
-    async with hosts.opened(subject, folder, faults(subject), hear) as cluster:
+    async with hosts.opened(subject, folder, PROTOCOL_REMOTE.prepared(subject), hear) as cluster:
         yield cluster
 
 
@@ -255,7 +248,7 @@ async def _local(subject: Subject, folder: Path, hear: Hear, leaving: AsyncExitS
         place = Containers(subject, folder, host, image, network)
         leaving.push_async_callback(asyncio.to_thread, place.close)
         await place.open()
-    made = partial(LiveCluster, subject, folder, faults(subject), place.member, hear)
+    made = partial(LiveCluster, subject, folder, PROTOCOL_REMOTE.prepared(subject), place.member, hear)
     cluster = made(place.proxies, place.firewall, place.netem)
     cluster.means = place.means
     return cluster
@@ -293,4 +286,4 @@ class Exits:
             ended(status)
 
 
-ENVIRONMENT = Environment(faults, check, partial(drive, opened))
+ENVIRONMENT = Environment(lambda _: PROTOCOL_REMOTE, check, partial(drive, opened))

@@ -16,6 +16,7 @@ from harness.live.drive import drive
 from harness.live.hosts.feed import BOOT
 from harness.live.hosts.host import Facts, Machine
 from harness.live.hosts.host_group import Found, clustered, everywhere
+from harness.live.interfaces import PROTOCOL_REMOTE
 from harness.live.leftovers import sweep_files
 from harness.live.remote.hosts_file import Access, Host, Hosts, read_hosts
 from harness.live.remote.port import RemoteError
@@ -24,11 +25,7 @@ from harness.live.settings import latency
 from harness.planning.environment import Environment
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
-
-FAULTS = frozenset(
-    {"partition", "link", "kill", "pause", "clock", "power-loss", "disk", "resource", "byzantine"}
-)
-"""the families of faults that any host can have"""
+from harness.planning.support import Support
 
 
 def hosts_of(spec: RunSpec) -> Hosts:
@@ -53,11 +50,11 @@ def hosts_of(spec: RunSpec) -> Hosts:
     return Hosts(used, found.jump)
 
 
-def faults(subject: Subject) -> frozenset[str]:
-    """Return the fault families supported on SSH hosts, after probing that the run's hosts are usable."""
+def support(subject: Subject) -> Support:
+    """Return the fault interfaces of SSH hosts, after probing that the run's hosts are usable."""
     if subject.adapter is None:
         probed(hosts_of(subject.spec))
-    return FAULTS | subject.changes
+    return PROTOCOL_REMOTE
 
 
 def no_filters(found: Hosts) -> str:
@@ -123,7 +120,7 @@ def opened(subject: Subject, folder: Path, hear: Hear) -> AbstractAsyncContextMa
         no_filters(asked),
         f"splitbrain cluster sweep --hosts {spec.hosts}",
     )
-    return clustered(subject, folder, FAULTS | subject.changes, hear, found)
+    return clustered(subject, folder, PROTOCOL_REMOTE.prepared(subject), hear, found)
 
 
 def probed(found: Hosts) -> tuple[Facts, ...]:
@@ -170,4 +167,4 @@ def sweep_hosts(path: Path, *, force: bool = False) -> tuple[int, list[str]]:
     return sum(everywhere(machines(found), one)), troubles
 
 
-ENVIRONMENT = Environment(faults, check, partial(drive, opened), one_clock=one_clock)
+ENVIRONMENT = Environment(support, check, partial(drive, opened), one_clock=one_clock)

@@ -11,7 +11,7 @@ from harness.errors import UsageError
 from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.drive import drive
-from harness.live.faults.faketime import refusal
+from harness.live.interfaces import MAELSTROM_PROCESSES, PROTOCOL_PROCESSES
 from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.members.member import Member, OnExit, OnLine
 from harness.live.processes.process import StdioMember, find_binary
@@ -20,30 +20,16 @@ from harness.live.processes.versions import MixedCluster, builds_of, check_versi
 from harness.live.reaper import Reaper
 from harness.live.settings import latency
 from harness.planning.environment import Environment
-from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
+from harness.planning.support import Support
 from nemeses import upgrade
+from nemeses.port import ClockPort
 
-ANY = frozenset({"partition", "link", "kill", "pause", "resource", "byzantine"})
-"""faults that any process can have"""
-OWN = frozenset({"clock", "power-loss", "disk"})
-"""faults that need the help of the project's own nodes"""
-INSIDE = frozenset({"byzantine:amnesia", "byzantine:twin"})
-"""Byzantine behaviours that need access to a node's protocol core, which a third-party binary does not offer."""
 TCP_NODES_MAX = 50
 
 
-def faults(subject: Subject) -> frozenset[str]:
-    if subject.spec.bin is None:
-        upgrades = () if subject.spec.upgrade_from is None else (upgrade.NAME,)
-        return ANY.union(OWN, subject.changes, upgrades)
-    return ANY | {"clock"} if _fakes_clocks(subject.spec) else ANY
-
-
-def _fakes_clocks(spec: RunSpec) -> bool:
-    """Return whether the run has clock faults for a binary whose wall clock libfaketime can set."""
-    asked = any(name.partition(":")[0] == "clock" for name in spec.disturbances())
-    return asked and spec.bin is not None and not refusal(spec.bin)
+def support(subject: Subject) -> Support:
+    return PROTOCOL_PROCESSES if subject.spec.bin is None else MAELSTROM_PROCESSES
 
 
 def check(subject: Subject) -> None:
@@ -53,12 +39,6 @@ def check(subject: Subject) -> None:
     check_versions(spec)
     if spec.bin is not None:
         find_binary(spec.bin)
-        for fault in spec.disturbances():
-            if fault in INSIDE:
-                raise UsageError(
-                    f"nemesis: {fault} works only with built-in nodes. With the program {spec.bin}, only "
-                    "messages in transit can be altered."
-                )
     if spec.transport != "tcp":
         return
     if spec.bin is not None:
@@ -78,7 +58,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     spec, streams = subject.spec, subject.streams
     if spec.bin is not None:
         find_binary(spec.bin)
-    fake_clock = spec.bin is not None and _fakes_clocks(spec)
+    fake_clock = spec.bin is not None and MAELSTROM_PROCESSES.provides(subject, ClockPort)
     builds = builds_of(spec, folder)
     reaper = Reaper()
     proxies = LinkProxies(spec.node_names(), streams) if spec.transport == "tcp" else None
@@ -96,7 +76,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
             signing_keys.generate(subject, folder)
             await proxies.open()
         make = LiveCluster if spec.upgrade_from is None else partial(MixedCluster, builds)
-        yield make(subject, folder, faults(subject), member, hear, proxies)
+        yield make(subject, folder, support(subject).prepared(subject), member, hear, proxies)
     finally:
         if proxies is not None:
             proxies.close()
@@ -104,4 +84,4 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
         signing_keys.delete_private(folder)
 
 
-ENVIRONMENT = Environment(faults, check, partial(drive, opened))
+ENVIRONMENT = Environment(support, check, partial(drive, opened))

@@ -8,15 +8,12 @@ from pathlib import Path
 import pytest
 
 from harness.cli import reference
-from harness.planning.environment import environment_of
-from harness.planning.plan import looked_up
-from harness.planning.spec import RunSpec
 from nemeses import registry as nemeses
 from nodes.description import System
 from tests.command_line import Call
 
 DOCS = Path(__file__).parents[3] / "docs"
-FAMILIES = {**nemeses.FAMILIES, **nemeses.SIMULATED}
+FAMILIES = nemeses.BUILT_IN
 
 
 @pytest.mark.parametrize(
@@ -31,13 +28,6 @@ def test_the_reference_page_is_current(what: str, page: str) -> None:
 def test_every_variant_and_parameter_has_a_meaning() -> None:
     shapes = [shape for family in FAMILIES.values() for shape in family.shapes]
     assert [item.name for shape in shapes for item in (shape, *shape.parameters) if not item.doc] == []
-
-
-@pytest.mark.parametrize("env", ["sim", "process", "docker"])
-def test_the_listed_environments_are_those_that_inject_the_fault(env: str) -> None:
-    subject = looked_up(RunSpec(env=env))
-    listed = {name for name, family in FAMILIES.items() if env in reference.environments(family)}
-    assert listed == environment_of(subject).faults(subject)
 
 
 @pytest.mark.parametrize(

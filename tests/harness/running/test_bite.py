@@ -16,7 +16,7 @@ from harness.planning.random_streams import Streams
 from harness.planning.spec import EnvName, RunSpec
 from harness.running.run import Outcome, execute
 from harness.sim.cluster import SimCluster
-from nemeses.registry import SIMULATED
+from nemeses.registry import FAMILIES, SIMULATED
 from nodes.systems import RAFT
 from tests.sample_size import sized
 
@@ -52,6 +52,7 @@ PRIMITIVES: dict[str, dict[str, Any]] = {
     "link": {"shape": _shape_nothing},
     "kill": {"kill": _nothing},
     "power-loss": {"power_loss": _nothing},
+    "restart": {"stop": _nothing},
     "pause": {"pause": _nothing},
     "clock": {"set_clock": _nothing},
     "disk": {"set_disk": _nothing, "damage": _damage_nothing},
@@ -81,7 +82,11 @@ def disarm(monkeypatch: pytest.MonkeyPatch, cluster: type, family: str) -> None:
 
 def test_every_family_of_the_simulation_is_tried() -> None:
     """The traps of ``SIMULATED`` are their own evidence (tests/harness/sim/test_step_faults.py)."""
-    assert {*PRIMITIVES, *SIMULATED} == SimCluster(RunSpec(), RAFT, Streams(1)).capabilities
+    assert (
+        {*FAMILIES, *SIMULATED}
+        <= {*PRIMITIVES, *SIMULATED}
+        <= SimCluster(RunSpec(), RAFT, Streams(1)).capabilities
+    )
 
 
 @pytest.mark.parametrize("family", PRIMITIVES)

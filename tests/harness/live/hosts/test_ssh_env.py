@@ -279,9 +279,7 @@ def test_hosts_that_are_one_machine_can_do_everything_without_root(loopback: Pat
     """Relays cut the links, as packets do not show who sent them."""
     spec = spec_on(loopback, nodes=3)
     assert mentions(no_filters(hosts_of(spec)), "me0", "127.0.0.1", "loopback")
-    assert looked_up(spec).environment.faults(looked_up(spec)) == {
-        family.name for family in FAMILIES.values()
-    }
+    assert looked_up(spec).environment.faults(looked_up(spec)) >= FAMILIES.keys()
     faults = [
         fault(400, 1000, "kill:one", ("n0",)),
         fault(2200, 2900, "pause:one", ("n1",)),

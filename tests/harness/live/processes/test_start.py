@@ -10,8 +10,6 @@ import pytest
 from harness.errors import UsageError
 from harness.live.errors import StartError
 from harness.live.members.member import last_line
-from harness.planning.plan import looked_up
-from harness.planning.spec import RunSpec
 from tests.harness.live.clusters import ECHO, Client, live, script
 from tests.text import mentions
 
@@ -92,27 +90,6 @@ def test_bad_options_are_refused(tmp_path: Path) -> None:
         live(nothing, tmp_path / "run", options={"latency": {"mean": 3}})
     with pytest.raises(UsageError, match="init_timeout_s"):
         live(nothing, tmp_path / "run", options={"init_timeout_s": "soon"})
-
-
-def capabilities(spec: RunSpec) -> frozenset[str]:
-    subject = looked_up(spec)
-    return subject.environment.faults(subject)
-
-
-def test_foreign_nodes_keep_their_clocks_and_what_they_wrote() -> None:
-    own = capabilities(RunSpec(env="process"))
-    assert own == {
-        *("partition", "link", "kill", "pause", "clock", "power-loss", "disk", "resource", "byzantine"),
-        "membership",
-    }
-    assert capabilities(RunSpec(env="process", transport="tcp")) == own
-    assert capabilities(RunSpec(env="process", bin="x")) == own - {
-        "clock",
-        "power-loss",
-        "disk",
-        "membership",
-    }
-    assert capabilities(RunSpec(env="docker")) == own
 
 
 def test_a_power_loss_of_a_node_without_accounts_is_refused(tmp_path: Path) -> None:

@@ -2,20 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Protocol, cast
-
 from nemeses.crash import NEEDS, crashing, observed, rolling
 from nemeses.family import BRIEF, LIFE, Family, Shape, Words
 from nemeses.phrases import Phrase, listing, were
-
-
-class StopPort(Protocol):
-    """The primitive of a cluster that has this family among its capabilities."""
-
-    async def stop(self, node: str) -> None:
-        """Send the node its stop signal, and wait until it exits. It is killed after its grace period."""
-        ...
-
+from nemeses.port import ProcessPort
 
 FAMILY = Family(
     "restart",
@@ -26,12 +16,14 @@ FAMILY = Family(
         Shape("rolling", "one node after another", 1, series=rolling, by_name=True),
         Shape("explicit", "the named nodes", 0, percent=BRIEF),
     ),
-    crashing(lambda port, node: cast("StopPort", port).stop(node)),
+    crashing(lambda port, node: port.stop(node)),
     takes=(LIFE,),
     needs=NEEDS,
     in_turn=True,
+    uses=(ProcessPort,),
     words=Words(
         lambda targets, _: Phrase(listing(targets) or "a node", were(targets), "restarted"), observed, rank=55
     ),
-    details="For Compose files. A service gets its `stop_signal`, and is killed after its `stop_grace_period`.",
+    details="A node gets SIGTERM, and SIGKILL if it still runs after 10 s. A container gets its own stop signal, and "
+    "a Compose service its `stop_grace_period`. A simulated node hands over its duties and finishes its writes.",
 )

@@ -1,0 +1,137 @@
+"""The fault interfaces (nemeses/port.py) that each kind of real cluster has. Its faults follow from them."""
+
+from __future__ import annotations
+
+import os
+
+from harness.live.faults import faketime, lazyfs
+from harness.live.links import packets
+from harness.live.third_party import namespaces, points
+from harness.planning.subject import Subject
+from harness.planning.support import ALWAYS, IF_DECLARED, IF_UPGRADED, Condition, Support
+from nemeses.crash_points import PointPort
+from nemeses.lose_reply import ReplyPort
+from nemeses.port import (
+    ByzantinePort,
+    ClientPort,
+    ClockPort,
+    CorePort,
+    DataPort,
+    DiskPort,
+    Interface,
+    MembershipPort,
+    NetworkPort,
+    PowerPort,
+    ProcessPort,
+    ResourcePort,
+    TrafficPort,
+)
+from nemeses.step import StepPort
+from nemeses.upgrade import UpgradePort
+
+
+def _no_namespaces(_: Subject) -> str:
+    return "" if namespaces.able() else "network namespaces require root"
+
+
+def _no_packet_relay(_: Subject) -> str:
+    return "" if namespaces.able() and packets.able() else "carrying packets requires root and /dev/net/tun"
+
+
+def _no_fake_clock(subject: Subject) -> str:
+    """Return why libfaketime cannot set the clocks of the run's programs, or "" if it can."""
+    if faketime.library() is None:
+        return faketime.MISSING
+    if subject.adapter is None:
+        return faketime.refusal(subject.spec.bin or "")
+    refusals = map(faketime.refusal, subject.adapter.clocks(subject.config))
+    return next(filter(None, refusals), "")
+
+
+def _no_clock_in_container(subject: Subject) -> str:
+    """The harness cannot read a clock inside a container, so the adapter must be able to query a node's time."""
+    assert subject.adapter is not None
+    if faketime.library() is None:
+        return faketime.MISSING
+    if not subject.adapter.tells_clock():
+        return f"{subject.spec.system} does not report its current time, so clock faults cannot be verified"
+    return ""
+
+
+ROOT = Condition("root", _no_namespaces)
+ROOT_AND_TUN = Condition("root", _no_packet_relay)
+LIBFAKETIME = Condition("libfaketime", _no_fake_clock, on_demand=True)
+FUSE = Condition("FUSE", lambda _: lazyfs.missing(), on_demand=True)
+SECCOMP = Condition("seccomp", lambda _: points.missing(), on_demand=True)
+
+_EVERYWHERE: dict[Interface, Condition] = {
+    ProcessPort: ALWAYS,
+    NetworkPort: ALWAYS,
+    TrafficPort: ALWAYS,
+    ResourcePort: ALWAYS,
+}
+_REASONS: dict[Interface, str] = {
+    StepPort: "only the simulator sees each step of a node",
+    PointPort: "crash points need nodes in the `process` environment",
+    PowerPort: "Splitbrain does not support FUSE data directories in containers",
+    DiskPort: "this fault needs Splitbrain's write-ahead log",
+    ByzantinePort: "Splitbrain cannot decode the system's messages",
+    CorePort: "this fault needs the state machine of a protocol written in Python",
+    ClientPort: "this fault needs a client file",
+}
+
+PROTOCOL_REMOTE = Support(
+    {
+        **_EVERYWHERE,
+        ClockPort: ALWAYS,
+        PowerPort: ALWAYS,
+        DataPort: ALWAYS,
+        DiskPort: ALWAYS,
+        ByzantinePort: ALWAYS,
+        CorePort: ALWAYS,
+        MembershipPort: IF_DECLARED,
+    },
+    _REASONS,
+)
+"""a protocol in containers or on SSH hosts"""
+
+PROTOCOL_PROCESSES = Support({**PROTOCOL_REMOTE.interfaces, UpgradePort: IF_UPGRADED}, _REASONS)
+
+MAELSTROM_PROCESSES = Support(
+    {**_EVERYWHERE, ClockPort: LIBFAKETIME, DataPort: ALWAYS, ByzantinePort: ALWAYS},
+    _REASONS,
+)
+
+THIRD_PARTY_PROCESSES = Support(
+    {
+        **_EVERYWHERE,
+        NetworkPort: ROOT,
+        TrafficPort: ROOT_AND_TUN,
+        ReplyPort: ROOT_AND_TUN,
+        ClockPort: LIBFAKETIME,
+        PowerPort: FUSE,
+        DataPort: ALWAYS,
+        PointPort: SECCOMP,
+        MembershipPort: IF_DECLARED,
+        ClientPort: ALWAYS,
+    },
+    _REASONS,
+)
+
+THIRD_PARTY_CONTAINERS = Support(
+    {
+        **_EVERYWHERE,
+        NetworkPort: Condition(
+            "root", lambda _: "" if os.geteuid() == 0 else "network namespaces require root"
+        ),
+        TrafficPort: ROOT_AND_TUN,
+        ReplyPort: ROOT_AND_TUN,
+        ClockPort: Condition("libfaketime, `clock`", _no_clock_in_container, on_demand=True),
+        DataPort: ALWAYS,
+        MembershipPort: IF_DECLARED,
+        ClientPort: ALWAYS,
+    },
+    _REASONS,
+)
+
+COMPOSE = Support({**_EVERYWHERE, ReplyPort: ALWAYS, ClientPort: ALWAYS}, _REASONS)
