@@ -14,13 +14,15 @@ is limited, a wait for a failover leaves a third of it for the restart. A slow f
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Container
+from collections.abc import AsyncIterator, Callable, Container
+from contextlib import asynccontextmanager
 from functools import partial
 
 import msgspec
 
 from checkers.history import Op
 from checkers.runs.stats import refused
+from harness.errors import UsageError
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
@@ -42,6 +44,8 @@ REJOIN_S = 15.0
 SLOW_S = 15.0
 """a failover that takes longer is not measured a second time"""
 FAILOVER_SHARE = 2 / 3
+HELD_MS = 200
+"""the shortest fault in a run that repeats the trial"""
 POLL_NS = SECOND // 50
 SHAPES = (("partition", "isolated-leader", "leader"), ("kill", "leader", "leader"), ("kill", "all", "all"))
 
@@ -63,6 +67,18 @@ class Recovery(msgspec.Struct):
     """whether the trial gave up a wait early, because its time was limited"""
     request_s: float = 0.0
     """how long nine in ten successful requests took at most, before the first fault"""
+    error: str = ""
+    """why a node could not be brought back after a fault"""
+    faults: list[Fault] = []
+    """the faults that were injected, with their times since the trial began"""
+    history: list[Op] = []
+    logs: dict[str, bytes] = {}
+    """the end of each node's log, if the caller collects them"""
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether the cluster did not come back from the last of ``faults``."""
+        return bool(self.faults and (self.stalled_s or self.error))
 
 
 def faults(able: Container[str]) -> list[Fault]:
@@ -85,8 +101,11 @@ class _Service:
         """Only writes count, if the workload has any."""
         self.responded: dict[str | None, int] = {}
         self.latencies: list[int] = []
+        self.history: list[Op] = []
 
     def record(self, op: Op) -> Op:
+        op = msgspec.structs.replace(op, index=len(self.history))
+        self.history.append(op)
         if op.type == "invoke":
             self._began[op.process] = op.time
             self._writes |= op.f not in self._reads
@@ -113,11 +132,13 @@ class FailoverTrial:
         self._service = _Service(planned.workload.reads)
         self._over = False
         self._end_s = math.inf
-        self.found = Recovery()
+        self._began = 0
+        self.found = Recovery(history=self._service.history)
 
     async def run(self, cluster: Cluster, within_s: float = math.inf) -> None:
         """Measure on a cluster that has started, and stop waiting for it after ``within_s``."""
         planned, found = self._planned, self.found
+        self._began = cluster.now()
         self._end_s = cluster.now() / SECOND + within_s
         caller = partial(phases.caller_of(planned, cluster), cluster)
         setup_call = phases.setup_caller(planned, cluster, cluster)
@@ -153,8 +174,20 @@ class FailoverTrial:
                     await self._restart(cluster, fault)
                 elif len(served) > 1 and self._has_time_for_failover(cluster):
                     await self._fail_over(cluster, fault)
+        except UsageError as e:
+            found.error = str(e)
+            raise
         finally:
             self._over = True
+
+    @asynccontextmanager
+    async def _applied(self, fault: Fault, cluster: Cluster, repeated: Fault) -> AsyncIterator[None]:
+        """Hold ``fault`` during the block, and note ``repeated`` with its times for a run that repeats the trial."""
+        start_ms = (cluster.now() - self._began) * 1000 // SECOND
+        async with nemeses.get(fault.family).applied(fault, cluster, self._planned.streams.stream("nemesis")):
+            yield
+            stop_ms = max(start_ms + HELD_MS, (cluster.now() - self._began) * 1000 // SECOND)
+            self.found.faults.append(msgspec.structs.replace(repeated, start_ms=start_ms, stop_ms=stop_ms))
 
     def _left_s(self, cluster: Cluster) -> float:
         return max(0.0, self._end_s - cluster.now() / SECOND)
@@ -171,7 +204,7 @@ class FailoverTrial:
         usual_s = UNLED_LIMIT_S if leader is None else LIMIT_S
         limit_s = min(usual_s, FAILOVER_SHARE * self._left_s(cluster))
         aimed = msgspec.structs.replace(fault, target=(hit,), shape="explicit")
-        async with nemeses.get(fault.family).applied(aimed, cluster, self._planned.streams.stream("nemesis")):
+        async with self._applied(aimed, cluster, fault if leader else aimed):
             # Clients of other nodes may still reach the old leader, so their writes alone show no failover.
             since = cluster.now()
             elected_s = await _took_s(
@@ -188,7 +221,7 @@ class FailoverTrial:
         await cluster.sleep_until(cluster.now() + int(min(2.0, found.failover_s or 0.0) * SECOND))
 
     async def _restart(self, cluster: Cluster, fault: Fault) -> None:
-        async with nemeses.get(fault.family).applied(fault, cluster, self._planned.streams.stream("nemesis")):
+        async with self._applied(fault, cluster, fault):
             since = cluster.now()
         await cluster.tend()
         await self._recover(cluster, since, restarted=True)

@@ -65,12 +65,13 @@ def judge(
     missing: int,
     known: Sequence[Recurrence] = (),
     short: ShortRuns | None = None,
+    unconfirmed: Sequence[str] = (),
 ) -> Judgement:
     """Evaluate the pass criteria in ``gate`` against the campaign's finished runs.
 
     ``missing`` is the number of planned runs that were not executed. ``known`` gives the status of previously
     known failures; at most ``gate.invalid`` of those that this campaign covers may recur. ``short`` adds a
-    hunt's short runs.
+    hunt's short runs, and ``unconfirmed`` the failures of its preparation that no run confirmed or cleared.
 
     The exit code is 1 if the system failed a criterion, 2 if the runs were inconclusive, 254 if a run could not
     start, and 255 after an internal error.
@@ -127,6 +128,8 @@ def judge(
         demand(again <= gate.invalid, "known failures that show again", text, INVALID)
     for hunt in hunts(entries):
         demand(hunt.caught, f"{hunt.name} caught", describe(hunt), INVALID)
+    for failure in unconfirmed:
+        demand(False, "failures during preparation", f"unconfirmed failure: {failure}", UNKNOWN)
     if not (entries or any_short):
         demand(False, "something ran", "no runs were executed", UNKNOWN)
     # The most severe exit code wins: internal error, invalid, could not start, unknown.

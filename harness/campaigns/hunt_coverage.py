@@ -147,6 +147,7 @@ class Tried(msgspec.Struct, kw_only=True):
     ``unreached`` describes what was never tested: one line for workloads and one per fault family.
     ``dropped`` has the reason for each fault family under which the system did not start.
     ``skipped`` has the reason for each workload that was left out because it could not be checked.
+    ``unconfirmed`` describes the failures during preparation that no run confirmed or cleared.
     """
 
     workloads: dict[str, int]
@@ -158,6 +159,7 @@ class Tried(msgspec.Struct, kw_only=True):
     points: CrashPoints | None = None
     dropped: dict[str, str] = {}
     skipped: dict[str, str] = {}
+    unconfirmed: list[str] = []
 
 
 def ranges(lines: list[int]) -> str:

@@ -13,10 +13,12 @@ from pathlib import Path
 
 import msgspec
 
-from checkers.result import Result
+from checkers.result import Result, merge
 from harness.campaigns import failover_trial
 from harness.campaigns.failover_trial import FailoverTrial, Recovery
-from harness.errors import HarnessError, UsageError
+from harness.campaigns.leads import Lead, last_logs
+from harness.diagnosis.run_summary import why
+from harness.errors import HarnessError, UsageError, one_line
 from harness.live.leftovers import run_scratch
 from harness.planning.environment import Cluster, environment_of
 from harness.planning.plan import Plan, looked_up, make_plan
@@ -30,7 +32,11 @@ NO_FAILOVER_S = 8.0
 """The recovery time of a system that reports a leader and was not seen to replace it, or that was not seen to
 recover at all. With less, a system that has no failover by design would be reported for standing still."""
 HURRIED_S_MAX = 30.0
-"""If a hunt had no time to wait for the recovery, it assumes as long as it has waited, up to this."""
+"""If a hunt had no time to wait for a failover, it assumes as long as it has waited, up to this."""
+RETRY_SHARE, RETRY_ALLOWANCE_S = 0.6, 15.0
+"""A run that repeats an outage has this share of the calibration's wait as its allowance, and at least these seconds.
+It watches the cluster for three allowances, so it sees a recovery that the calibration missed.
+"""
 REQUESTS = 4
 """The recovery time is at least that of so many requests, because the clients' timeouts follow from it."""
 RATE = 30.0
@@ -92,7 +98,7 @@ def recovery_s(subject: Subject) -> float | None:
 
 def measured_s(subject: Subject) -> float | None:
     """Measure the recovery time in seconds. Return None on failure."""
-    return _simulated_s(subject) if subject.spec.simulated else planned_s(measure(subject))
+    return simulated(subject)[0] if subject.spec.simulated else planned_s(measure(subject))
 
 
 def trial_plan(subject: Subject) -> Plan:
@@ -123,17 +129,25 @@ def measure(subject: Subject, until: float = math.inf) -> Recovery:
 
         if planned.spec.faults:
             with run_scratch() as scratch:
-                planned.environment.drive(planned, Path(scratch), BytesIO(), [], lambda *_: None, main)
+                try:
+                    planned.environment.drive(planned, Path(scratch), BytesIO(), [], lambda *_: None, main)
+                finally:
+                    trial.found.logs = last_logs(Path(scratch))
     except (UsageError, HarnessError):
         pass  # if the system does not even start, the campaign's own runs report that
     return Recovery() if trial is None else trial.found
 
 
 def planned_s(found: Recovery) -> float | None:
-    """Return the recovery time to plan with: the longest that was measured. None if nothing was."""
+    """Return the recovery time to plan with: the longest that was measured. None if nothing was.
+
+    The wait for a cluster that never served again is no measurement.
+    """
     seen = [seconds for seconds in (found.failover_s, found.restart_s) if seconds is not None]
-    if vain_s := max(found.stalled_s, found.waited_s if found.led else 0.0):
-        seen += [NO_FAILOVER_S, min(vain_s, HURRIED_S_MAX) if found.hurried else 0.0]
+    if found.stalled_s:
+        seen.append(NO_FAILOVER_S)
+    if found.led and found.waited_s:
+        seen += [NO_FAILOVER_S, min(found.waited_s, HURRIED_S_MAX) if found.hurried else 0.0]
     return round(max(LEAST_S, REQUESTS * found.request_s, *seen), 3) if seen else None
 
 
@@ -149,14 +163,38 @@ def in_words(found: Recovery) -> list[str]:
         )
     if found.stalled_s:
         lines.append(
-            f"the cluster acknowledged no write in the {found.stalled_s:.0f} s after a fault; assuming a recovery "
-            f"time of {planned_s(found):.1f} s (override with --recovery-s)"
+            f"the recovery time is unknown, as no write was acknowledged after a fault; assuming "
+            f"{planned_s(found):.1f} s (override with --recovery-s)"
         )
     return lines
 
 
-def _simulated_s(subject: Subject) -> float | None:
-    """Return the longest outage in a simulated run, in seconds; None on failure.
+def outage_lead(spec: RunSpec, found: Recovery) -> Lead:
+    """Return the lead for a calibration of ``spec`` that has failed. Its run repeats the calibration's faults."""
+    last = found.faults[-1]
+    name = f"{last.family}:{last.shape if isinstance(last.target, str) else last.target[0]}"
+    seen = found.error or f"the cluster acknowledged no write in {found.stalled_s:.0f} s"
+    checker = {
+        "allowance_s": round(max(RETRY_ALLOWANCE_S, RETRY_SHARE * found.stalled_s)),
+        **spec.options.get("checker", {}),
+    }
+    retry = msgspec.structs.replace(
+        spec,
+        nemesis=[],
+        faults=found.faults,
+        heal="all",
+        rate=RATE,
+        concurrency="3n",
+        time_limit=last.stop_ms / 1000 + CALM_MS / 1000,
+        recovery_s=planned_s(msgspec.structs.replace(found, stalled_s=0.0)) or LEAST_S,
+        options={**spec.options, "checker": checker},
+    )
+    text = one_line(f"after {name} during calibration, {seen}")
+    return Lead(why=text, spec=retry, history=found.history, logs=found.logs, is_outage=True)
+
+
+def simulated(subject: Subject) -> tuple[float | None, Lead | None]:
+    """Return the longest outage in a simulated run, in seconds, or None; and a lead if the run was invalid.
 
     The run kills the leader (or a random node), then isolates the leader, then restarts all nodes at once.
     """
@@ -174,7 +212,7 @@ def _simulated_s(subject: Subject) -> float | None:
         for start_ms in [CALM_MS + number * (FAULT_MS + CALM_MS)]
     ]
     if not faults:
-        return None
+        return None, None
     limit_s = (faults[-1].start_ms + FAULT_MS) / 1_000
     spec = msgspec.structs.replace(
         subject.spec, nemesis=[], faults=faults, heal="all", time_limit=limit_s, quiet=0.0
@@ -183,13 +221,19 @@ def _simulated_s(subject: Subject) -> float | None:
         try:
             results = execute(spec, Path(scratch), report=False).results
         except (UsageError, HarnessError):
-            return None  # if the system does not even start, the campaign's own runs report that
-    return _longest_gap_s(results)
+            return None, None  # if the system does not even start, the campaign's own runs report that
+    if merge(results) != "invalid":
+        return _longest_gap_s(results), None
+    retry = msgspec.structs.replace(spec, quiet=subject.spec.quiet)
+    lead = Lead(why=one_line(f"during calibration, {why(results, 'invalid')}"), spec=retry, results=results)
+    return _longest_gap_s(results), lead
 
 
 def _longest_gap_s(results: list[Result]) -> float | None:
     coverage = next((result.coverage for result in results if result.checker == "availability"), {})
     if not coverage.get("answered"):
         return None
+    if any(row.get("first_ok_ms") is None for row in coverage["faults"]):
+        return None  # the system never served again
     gap_ms: float = coverage["longest_gap_ms"]
     return round(max(LEAST_S, gap_ms / 1000), 3)

@@ -491,9 +491,9 @@ class CampaignRunner:
         runs, baseline = self._runs(), self._baseline()
         known = self.recurrences()
         tried = self.tried()
-        judgement = judge(
-            self.gate(), runs, baseline, self._remaining(), known, tried.short if tried else None
-        )
+        short = tried.short if tried else None
+        unconfirmed = tried.unconfirmed if tried else ()
+        judgement = judge(self.gate(), runs, baseline, self._remaining(), known, short, unconfirmed)
         total = figures(runs, self.started)
         trend_file = self.folder.parent / TREND_FILE
         trend = [*read_trend(trend_file), total]

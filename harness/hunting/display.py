@@ -71,7 +71,8 @@ def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -
         )
         counts = [both]
     skipped = (f"skipped the workload {name}: {why}" for name, why in reached.skipped.items())
-    return [*counts, *_kinds(long, short), *skipped]
+    unconfirmed = (f"unconfirmed failure: {line}" for line in reached.unconfirmed)
+    return [*counts, *_kinds(long, short), *unconfirmed, *skipped]
 
 
 def _kinds(long: Sequence[Entry], short: ShortRuns) -> list[str]:

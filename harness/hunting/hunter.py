@@ -9,6 +9,7 @@ shrinking only if two runs would fit in that time.
 
 from __future__ import annotations
 
+import shutil
 import time
 from collections import Counter, deque
 from collections.abc import Iterable, Sequence
@@ -29,10 +30,11 @@ from harness.campaigns.jobs import Batch, Failure, Job, Place
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import Failure as KnownFailure
 from harness.campaigns.known_failures import families, settings
+from harness.campaigns.leads import Lead
 from harness.campaigns.runner import CampaignRunner
 from harness.campaigns.side_by_side import RECENT, SideBySide, most_clusters
 from harness.errors import HarnessError
-from harness.hunting import code_coverage, execute_short_runs, sweeps
+from harness.hunting import code_coverage, execute_short_runs, retries, sweeps
 from harness.hunting.display import HuntProgress, lines
 from harness.hunting.first_runs import OPENING, overlooked
 from harness.hunting.frontier import Frontier
@@ -110,7 +112,9 @@ class Hunter(CampaignRunner):
         self.differing = 0
         """how many short runs had a step at which ``base`` would have acted differently"""
         prepared = prepared or Prepared(space)
-        self._space = space
+        self._leads = space.leads
+        self._retries = retries.Retries()
+        self._space = space = replace(space, leads=[])  # workers need none of their evidence
         self._trials, self._untried = prepared.trials, list(prepared.trials.pending)
         self._skipped = prepared.skipped
         self._opening = 0 if space.base.simulated else len(OPENING)
@@ -167,13 +171,18 @@ class Hunter(CampaignRunner):
             first.spec.nodes,
         )
         self._on_trial[first.number] = families(first.spec) & self._unproven
-        if bounds.runs == 0:  # the first run then only gives the campaign its seed
+        if bounds.runs == 0 or self._leads:  # the first run then only gives the campaign its seed
             self._lane_by_number[first.number].waiting.remove(first)
+        if self._leads:  # it is drawn again after them
+            self._numbered = self._long = self._drawn = 0
+            self._begun.clear()
+            self._on_trial.clear()
 
     def run(self, jobs: int | Place) -> Judgement:
         """Execute runs until a limit is reached or the user presses Ctrl-C, and evaluate the completed ones."""
         if why := sweeps.obstacle(self._space):
             self.progress.note(f"no sweeps over crash points: {why}")
+        self._follow(self._leads)
         try:
             return super().run(jobs)
         except KeyboardInterrupt:
@@ -191,10 +200,39 @@ class Hunter(CampaignRunner):
             return self._planned(SHORT, self._repeats.popleft())
         if (self._bounds.first and (self._failed or self._doubtful)) or self._search_s() < 0:
             return None
+        if self._retries.is_measuring:
+            return None
+        if retry := self._retries.take(self._numbered):
+            return self._planned(retries.GROUP, self._long_enough(retry, self._search_s()))
         left = bool(self._series) or self._short_max is None or self._short_begun < self._short_max
         if self._long_is_due(short_left=left):
             return self._long_run()
         return self._batch() if left else None
+
+    def _follow(self, leads: Iterable[Lead]) -> None:
+        for line in self._retries.add(leads, self.folder):
+            self.progress.note(line)
+
+    def _settle_retry(self, job: Job, entry: Entry) -> bool:
+        """Learn from a run that repeats a failure of the preparation, and return whether the run counts.
+
+        It does not if the cluster was only slower than the run assumed. Later runs get the time that it needed.
+        """
+        late_s = self._retries.late_recovery_s(entry, Path(job.folder))
+        self._retries.settle(entry, recovered=late_s is not None)
+        if late_s is None:
+            return True
+        base = replace(self._space.base, recovery_s=max(late_s, self._space.base.recovery_s or 0.0))
+        self._space = replace(self._space, base=base)
+        self._first_space = replace(self._first_space, base=base)
+        self.progress.note(
+            f"this time the cluster served again after {late_s:.1f} s; recovery time: {base.recovery_s:.1f} s"
+        )
+        if retries.is_only_late(entry):
+            shutil.rmtree(job.folder, ignore_errors=True)
+            self._forget(job, "")
+            return False
+        return True
 
     def _remaining_trials(self) -> Batch | None:
         """Return the job that tries the pending workloads, or None if it is under way."""
@@ -321,6 +359,8 @@ class Hunter(CampaignRunner):
         if isinstance(job, Job) and isinstance(result, Entry) and not job.spec.simulated:
             self._overheads_s.append(max(0.0, result.elapsed_s - job.spec.time_limit))
             self._learn_expiry(job)
+        if isinstance(job, Job) and isinstance(result, Failure):
+            self._retries.abandon(job.planned.number)
         super()._ended(job, result)
 
     def _batch(self) -> Batch:
@@ -375,6 +415,8 @@ class Hunter(CampaignRunner):
             if seeds := self._continued.pop(job.name):
                 self._series.append((seeds, result.frontier))
             return
+        if isinstance(result, Entry) and not self._settle_retry(job, result):
+            return
         super()._finished(job, result)
         if isinstance(result, Entry) and result.number >= 0 and result.group != SHORT:
             self._long_done += 1
@@ -390,6 +432,7 @@ class Hunter(CampaignRunner):
         self._expiries = trials.expiries | self._expiries
         for line in trial_lines(replace(trials, pending=[])):
             self.progress.note(line)
+        self._follow(trials.leads)
 
     def _add(self, made: execute_short_runs.Made) -> None:
         self.short.add(made.totals)
@@ -436,6 +479,7 @@ class Hunter(CampaignRunner):
         space = replace(self._space, workloads=[*self._space.workloads, *self._untried])
         found = tried(space, self._runs(), self.short)
         found.code, found.dropped, found.skipped = self._code, dict(self._dropped), self._skipped
+        found.unconfirmed = self._retries.unconfirmed()
         found.points = sweeps.coverage(space, self.folder)
         return found
 

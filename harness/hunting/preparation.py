@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
 import msgspec
@@ -14,14 +14,16 @@ from checkers.history import Op
 from checkers.liveness.streaks import BAD_REQUESTS
 from checkers.result import Result, merge
 from checkers.runs.stats import error_code
-from harness.campaigns.failover_trial import FailoverTrial
+from harness.campaigns.failover_trial import FailoverTrial, Recovery
+from harness.campaigns.leads import Lead
 from harness.campaigns.limits import SpentError, within
 from harness.campaigns.recovery_calibration import planned_s, trial_plan
+from harness.diagnosis.run_summary import why as failure_in_words
 from harness.errors import UsageError, one_line
 from harness.hunting.execute_short_runs import LIMITS
 from harness.hunting.first_runs import telling
 from harness.hunting.services import aimed
-from harness.hunting.space import LIVE_NODES, SearchSpace, calibrated, measured, search_space
+from harness.hunting.space import LIVE_NODES, SearchSpace, calibrated, measured, search_space, with_lead
 from harness.hunting.trials import Trials, contained, try_on_one_cluster
 from harness.live.cluster import LiveCluster
 from harness.live.cut_off import CutOffError, cut_off_when
@@ -92,11 +94,12 @@ def prepare(
     must_try = "requests" not in sut.stated
     if base.simulated:
         is_open = base.system not in SYSTEMS and not workload
-        skipped = _rejected(space) if is_open else {}
+        leads: dict[str, Lead] = {}
+        skipped = _rejected(space, leads) if is_open else {}
         space = _without(space, skipped)
         space = measured(space) if sut.recovery_s is None else space
-        skipped |= _inconclusive(space) if is_open else {}
-        return Prepared(_without(space, skipped), skipped=skipped)
+        skipped |= _inconclusive(space, leads) if is_open else {}
+        return Prepared(_with_leads(_without(space, skipped), leads.values()), skipped=skipped)
     trials, budget = Trials(pending=[]), _Budget(CALIBRATION_SHARE * (until - time.monotonic()))
     with (
         suppress(CutOffError),
@@ -111,28 +114,46 @@ def prepare(
     if time.monotonic() > until:
         raise UsageError("hunt: --minutes: time ran out during preparation; allow more minutes")
     has_run = must_try or base.recovery_s is None
-    return Prepared(space, trials, meter.use if has_run else None)
+    space = _with_leads(space, trials.leads)
+    return Prepared(space, replace(trials, leads=[], logs={}), meter.use if has_run else None)
+
+
+def _with_leads(space: SearchSpace, of_trials: Iterable[Lead]) -> SearchSpace:
+    """Add the failures of the trials of the hunt's workloads, and give all runs the recovery time that is known.
+
+    An outage has its own, and comes first because it may correct that of the hunt.
+    """
+    for lead in of_trials:
+        if lead.spec.workload in space.workloads:
+            space = with_lead(space, lead)
+    timed = [
+        replace(lead, spec=replace(lead.spec, recovery_s=lead.spec.recovery_s or space.base.recovery_s))
+        for lead in space.leads
+    ]
+    return replace(space, leads=timed)
 
 
 def _without(space: SearchSpace, skipped: dict[str, str]) -> SearchSpace:
     return replace(space, workloads=[name for name in space.workloads if name not in skipped])
 
 
-def _rejected(space: SearchSpace) -> dict[str, str]:
+def _rejected(space: SearchSpace, leads: dict[str, Lead]) -> dict[str, str]:
     """Return the workloads whose requests the protocol rejects even without faults, each with the reason.
 
     The protocol's default workload is kept, and so are all if it rejects all. The hunt then reports the error.
     """
     usual = under_test(space.base).defaults.get("workload")
     sound = replace(space.base, bug=None)
-    rejected = {name: why for name in space.workloads if name != usual and (why := _rejection(sound, name))}
+    rejected = {
+        name: why for name in space.workloads if name != usual and (why := _rejection(sound, name, leads))
+    }
     return rejected if len(rejected) < len(space.workloads) else {}
 
 
-def _rejection(base: RunSpec, workload: str) -> str:
+def _rejection(base: RunSpec, workload: str, leads: dict[str, Lead]) -> str:
     """Return how the protocol rejects the workload in a trial; "" if it does not, or if a node crashes."""
     try:
-        history, results = _trial(base, workload)
+        history, results = _trial(base, workload, leads)
     except UsageError as e:
         return one_line(str(e))
     refused = [op for op in history if error_code(op.error) in BAD_REQUESTS]
@@ -146,7 +167,7 @@ def _rejection(base: RunSpec, workload: str) -> str:
     )
 
 
-def _inconclusive(space: SearchSpace) -> dict[str, str]:
+def _inconclusive(space: SearchSpace, leads: dict[str, Lead]) -> dict[str, str]:
     """Return the workloads that compare the nodes' reads although only one node serves reads, each with the reason.
 
     A workload is kept if it sends a request that no other does, as its other checkers may still find a failure.
@@ -156,21 +177,24 @@ def _inconclusive(space: SearchSpace) -> dict[str, str]:
     return {
         name: f"only one node serves reads, so the {COMPARISON} checker has nothing to compare"
         for name in comparing
-        if sent.issuperset(workloads.get(name).requests) and _one_node_serves(space.base, name)
+        if sent.issuperset(workloads.get(name).requests) and _one_node_serves(space.base, name, leads)
     }
 
 
-def _one_node_serves(base: RunSpec, workload: str) -> bool:
+def _one_node_serves(base: RunSpec, workload: str, leads: dict[str, Lead]) -> bool:
     """Return whether just one of several nodes serves the final reads of a brief, fault-free run."""
     with suppress(UsageError):
-        _, results = _trial(base, workload)
+        _, results = _trial(base, workload, leads)
         alone = any(r.checker == COMPARISON and r.coverage.get("nodes") == 1 for r in results)
         return alone and base.nodes > 1 and merge(results) != "invalid"
     return False
 
 
-def _trial(base: RunSpec, workload: str) -> tuple[Sequence[Op], list[Result]]:
-    """Return the history and results of a brief, fault-free run. Raises UsageError if its setup is rejected."""
+def _trial(base: RunSpec, workload: str, leads: dict[str, Lead]) -> tuple[Sequence[Op], list[Result]]:
+    """Return the history and results of a brief, fault-free run. Raises UsageError if its setup is rejected.
+
+    If the run is invalid, it is noted in ``leads`` under its workload.
+    """
     spec = replace(
         base,
         upgrade_from=None,
@@ -184,11 +208,15 @@ def _trial(base: RunSpec, workload: str) -> tuple[Sequence[Op], list[Result]]:
         with within(LIMITS):
             recording = Recording(make_plan(spec), None)
             recording.make(None)
-            return recording.history, recording.results()
+            results = recording.results()
     except (Exception, SpentError) as e:  # the hunt's own runs report any other error
         if type(e) is UsageError:
             raise
         return [], []
+    if merge(results) == "invalid":
+        text = one_line(f"in the trial of {workload} without faults, {failure_in_words(results, 'invalid')}")
+        leads[workload] = Lead(why=text, spec=spec, history=recording.history, results=results)
+    return recording.history, results
 
 
 def trial_lines(trials: Trials) -> list[str]:
@@ -208,7 +236,7 @@ def _tried(
     recovery time too.
     """
     base, trials = space.base, Trials(pending=list(space.workloads))
-    measurements: list[FailoverTrial] = []
+    measurements: dict[str, Recovery] = {}
 
     def best() -> list[str]:
         return telling([name for name in space.workloads if name not in trials.left_out])
@@ -227,7 +255,7 @@ def _tried(
                 measurement = FailoverTrial(trial_plan(planned))
                 with suppress(CutOffError):
                     await contained(measurement.run(cluster, waiting_s), cluster)
-                measurements.append(measurement)
+                measurements[planned.spec.workload] = measurement.found
         return True
 
     while not is_enough():
@@ -245,8 +273,9 @@ def _tried(
         trials.served, trials.pending = [*trials.served, *trials.pending], []
     for line in trial_lines(trials):
         say(line)
-    if measurements and planned_s(measurements[0].found) is not None:
-        space = calibrated(space, measurements[0].found, say)
+    for workload, found in measurements.items():
+        if planned_s(found) is not None:
+            space = calibrated(space, replace(found, logs=trials.logs), say, workload)
     served = [name for name in space.workloads if name in trials.served]
     faults = {family: shapes if trials.led else _unled(shapes) for family, shapes in space.faults.items()}
     return replace(space, workloads=served, faults=faults), trials

@@ -12,13 +12,15 @@ from msgspec.structs import replace
 from harness.campaigns.failover_trial import Recovery
 from harness.campaigns.hunt_coverage import POINT_FAULTS, SHORT, ShortRuns, Tried, add_counts
 from harness.campaigns.journal_entry import Entry
+from harness.campaigns.leads import Lead
 from harness.campaigns.recovery_calibration import (
     NO_FAILOVER_S,
     in_words,
     measure,
-    measured_s,
+    outage_lead,
     planned_s,
     recovery_s,
+    simulated,
 )
 from harness.errors import UsageError
 from harness.planning.plan import checked, is_valid, looked_up
@@ -67,6 +69,8 @@ class SearchSpace(msgspec.Struct, frozen=True):
     """the groups and nodes that ``nemesis`` may name"""
     unfit: dict[str, str] = {}
     """fault type or variant -> why it does not apply to the system"""
+    leads: list[Lead] = []
+    """the failures that trials and the calibration saw"""
 
     def allows(self, fault: Fault) -> bool:
         """Return whether ``nemesis`` includes a fault. A rollback needs an upgrade, so these are always included."""
@@ -218,26 +222,54 @@ def measured(
     """
     if space.base.recovery_s is not None:
         return space
-    subject = looked_up(
-        replace(
-            space.base,
-            upgrade_from=None,
-            workload=space.workloads[0],
-            nodes=min(space.base.nodes, LIVE_NODES),
-            rate=50.0,
-        )
-    )
+    subject = looked_up(_calibration(space))
     if "restart" in subject.sut.stated:
         found_s = recovery_s(subject)
     elif subject.spec.simulated:
-        found_s = measured_s(subject)
+        found_s, lead = simulated(subject)
+        space = space if lead is None else with_lead(space, lead)
     else:
         return calibrated(space, measure(subject, until), say)
     return replace(space, base=replace(space.base, recovery_s=found_s))
 
 
-def calibrated(space: SearchSpace, found: Recovery, say: Callable[[str], None]) -> SearchSpace:
-    """Return ``space`` with what was measured on a real cluster, and ``say`` that."""
+def _calibration(space: SearchSpace) -> RunSpec:
+    return replace(
+        space.base,
+        upgrade_from=None,
+        workload=space.workloads[0],
+        nodes=min(space.base.nodes, LIVE_NODES),
+        rate=50.0,
+    )
+
+
+def with_lead(space: SearchSpace, lead: Lead) -> SearchSpace:
+    """Return ``space`` with a failure to try again, but without the faults that the user has left out.
+
+    An outage after such a fault is not what the hunt looks for.
+    """
+    allowed = [fault for fault in lead.spec.faults if space.allows(_as_named(fault))]
+    if lead.is_outage and lead.spec.faults[-1] not in allowed:
+        return space
+    return replace(space, leads=[*space.leads, replace(lead, spec=replace(lead.spec, faults=allowed))])
+
+
+def _as_named(fault: Fault) -> Fault:
+    """Return a calibration's fault on one given node under the name of the variant that hits a random node."""
+    shapes = {"kill": "one", "partition": "isolated-node"}
+    return replace(fault, shape=shapes[fault.family]) if fault.shape == "explicit" else fault
+
+
+def calibrated(
+    space: SearchSpace, found: Recovery, say: Callable[[str], None], workload: str | None = None
+) -> SearchSpace:
+    """Return ``space`` with what was measured on a real cluster, and ``say`` that.
+
+    ``workload`` is that of the measurement, if it was not the first of ``space``.
+    """
+    if found.has_failed:
+        spec = replace(_calibration(space), workload=workload or space.workloads[0])
+        space = with_lead(space, outage_lead(spec, found))
     for line in in_words(found):
         say(line)
     found_s = planned_s(found)

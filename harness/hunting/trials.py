@@ -20,9 +20,12 @@ from msgspec.structs import replace
 
 from checkers.history import Op
 from checkers.record import Record
-from checkers.result import UNREADABLE, merge
+from checkers.result import UNREADABLE, Result, merge
+from harness.campaigns.leads import Lead, last_logs
+from harness.campaigns.side_by_side import is_timing
 from harness.diagnosis.run_summary import why
-from harness.errors import HarnessError, UsageError
+from harness.diagnosis.severity import signs
+from harness.errors import HarnessError, UsageError, one_line
 from harness.hunting.run_length import Expiry
 from harness.hunting.space import LIVE_NODES
 from harness.live import cut_off
@@ -70,6 +73,10 @@ class Trials(msgspec.Struct, kw_only=True):
     """for each workload, what its trial showed of locks and leases"""
     latency_s: float = 0.0
     """the median latency of the slowest kind of operation"""
+    leads: list[Lead] = []
+    """the failures of workloads that the system serves"""
+    logs: dict[str, bytes] = {}
+    """the end of each node's log on the last cluster"""
 
     @property
     def patience_s(self) -> float:
@@ -93,6 +100,7 @@ def try_on_one_cluster(
     """
     plans = [make_plan(_trial(base, workload)) for workload in trials.pending]
     elections, began = Elections(plans[0].roles), time.monotonic()
+    leads: list[Lead] = []
 
     async def main(opened: Cluster) -> None:
         cluster = cast("LiveCluster", opened)
@@ -102,8 +110,11 @@ def try_on_one_cluster(
             workload = planned.spec.workload
             on_step(f"trying {workload} without faults")
             recorder = Recorder(None, unbuffered=False)
-            reason = await _reason_against(planned, cluster, recorder)
+            reason, results = await _outcome(planned, cluster, recorder)
             if not reason:
+                if merge(results) == "invalid":
+                    leads.append(_lead(base, workload, recorder.ops, results, is_first=planned is plans[0]))
+                    trials.leads.append(leads[-1])
                 trials.expiries[workload] = Expiry().updated(recorder.ops)
                 trials.latency_s = max(trials.latency_s, _latency_s(recorder.ops))
                 trials.pending.remove(workload)
@@ -120,9 +131,14 @@ def try_on_one_cluster(
     on_step("starting a cluster")
     try:
         with run_scratch() as folder:
-            figures = plans[0].environment.drive(
-                plans[0], Path(folder), BytesIO(), [elections.observe], lambda *_: None, main
-            )
+            try:
+                figures = plans[0].environment.drive(
+                    plans[0], Path(folder), BytesIO(), [elections.observe], lambda *_: None, main
+                )
+            finally:
+                trials.logs = last_logs(Path(folder))
+                for lead in leads:
+                    lead.logs = trials.logs
         trials.connections = figures.get("connections", [])
     except UsageError as e:
         # The start may depend on the workload, but a system that has never started gets no second long wait.
@@ -169,14 +185,28 @@ def _trial(base: RunSpec, workload: str) -> RunSpec:
     )
 
 
+def _lead(base: RunSpec, workload: str, history: list[Op], results: list[Result], *, is_first: bool) -> Lead:
+    """Return the lead for an invalid trial. Its run is the same, but has a new cluster and the usual deadlines."""
+    retry = replace(
+        _trial(base, workload), quiet=base.quiet, recovery_s=base.recovery_s, options=base.options
+    )
+    return Lead(
+        why=one_line(f"in the trial of {workload} without faults, {why(results, 'invalid')}"),
+        spec=retry,
+        history=history,
+        results=results,
+        is_proof=is_first and not all(is_timing(sign, retry.eventually) for sign in signs(results)),
+    )
+
+
 async def contained(work: Coroutine[Any, Any, None], cluster: LiveCluster) -> None:
     """Run ``work``. An exception in the user's client ends it and is raised, but leaves the cluster running."""
     cluster.failed = asyncio.get_running_loop().create_future()
     await either(work, cluster.failed)
 
 
-async def _reason_against(planned: Plan, cluster: LiveCluster, recorder: Recorder) -> str:
-    """Run a workload on a cluster that has started. Return why it cannot be used, or "" if it can."""
+async def _outcome(planned: Plan, cluster: LiveCluster, recorder: Recorder) -> tuple[str, list[Result]]:
+    """Run a workload on a cluster that has started. Return why it cannot be used ("" if it can), and the results."""
     guard = Watch(recorder, [])
     await cluster.serve(planned.workload.name)
     run = phases.take(planned, Ledger(guard), guard, Triggers(planned.roles), None, cluster, start=False)
@@ -186,10 +216,14 @@ async def _reason_against(planned: Plan, cluster: LiveCluster, recorder: Recorde
     except CutOffError:
         raise
     except (UsageError, HarnessError, UserFileError) as e:
-        return str(e)
+        return str(e), []
+    return _reason_against(planned, recorder.ops, results), results
+
+
+def _reason_against(planned: Plan, history: list[Op], results: list[Result]) -> str:
     unreadable = [result for result in results if result.reason == UNREADABLE]
     is_idle = planned.sut.is_application and not planned.spec.drivers
-    if not unreadable and (is_idle or any(op.type == "ok" for op in recorder.ops)):
+    if not unreadable and (is_idle or any(op.type == "ok" for op in history)):
         return ""
     if planned.spec.workload == drivers.NAME and not planned.spec.drivers:  # it has only checks
         return ""

@@ -1,0 +1,123 @@
+"""Follows up the failures that a hunt's preparation saw: stores each, runs it again, and says what remains open."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from checkers.faults import faults
+from checkers.history import read
+from checkers.operations import Operation, operations
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.leads import Lead
+from harness.campaigns.side_by_side import is_timing
+from harness.planning.plan import looked_up
+from harness.planning.spec import SECOND, RunSpec
+from harness.storage.store import slug
+
+GROUP = "preparation"
+"""the group of these runs in the journal, and the directory of the evidence"""
+
+
+class Retries:
+    """The leads of a hunt. Each is known by the directory of its evidence, relative to the hunt's."""
+
+    def __init__(self) -> None:
+        self._leads: dict[str, Lead] = {}
+        self._waiting: deque[str] = deque()
+        self._running: dict[int, str] = {}
+        self._abandoned: set[int] = set()
+        self._open: dict[str, str] = {}
+        """the leads that no run has confirmed or cleared, each with the reason"""
+
+    def add(self, leads: Iterable[Lead], folder: Path) -> list[str]:
+        """Store leads in the hunt's ``folder`` and queue them. Return a line about each."""
+        lines = []
+        for lead in leads:
+            place = f"{GROUP}/{len(self._leads) + 1:02d}-{slug(lead.spec.workload)}"
+            lead.store(folder / place)
+            self._leads[place] = lead
+            self._waiting.append(place)
+            self._open[place] = "the hunt ended before a run could check it; allow more --minutes"
+            lines.append(f"{lead.why}; stored in {folder / place}, and tried again first")
+        return lines
+
+    def take(self, number: int) -> RunSpec | None:
+        """Return the next run, which gets this number; None if no lead is waiting."""
+        if not self._waiting:
+            return None
+        self._running[number] = self._waiting.popleft()
+        return self._leads[self._running[number]].spec
+
+    @property
+    def is_measuring(self) -> bool:
+        """Whether other runs must wait, because a run in progress may yet show a longer recovery time."""
+        return any(
+            self._leads[place].is_outage
+            for number, place in self._running.items()
+            if number not in self._abandoned
+        )
+
+    def late_recovery_s(self, entry: Entry, folder: Path) -> float | None:
+        """Return the recovery time, if the run in ``folder`` repeated an outage and the cluster was only slow."""
+        place = self._running.get(entry.number)
+        if place is None or not self._leads[place].is_outage:
+            return None
+        with suppress(OSError, ValueError):  # a run that ended with an error may have no history
+            return _recovery_s(self._leads[place].spec, folder)
+        return None
+
+    def abandon(self, number: int) -> None:
+        """Stop waiting for a run that ended without a verdict."""
+        self._abandoned.add(number)
+
+    def settle(self, entry: Entry, *, recovered: bool) -> None:
+        """Note the outcome of a run, if it is a retry."""
+        if (place := self._running.pop(entry.number, None)) is None:
+            return
+        if (
+            entry.verdict == "invalid"
+            or recovered
+            or (entry.verdict == "valid" and not self._leads[place].is_proof)
+        ):
+            del self._open[place]
+        elif entry.verdict == "valid":
+            self._open[place] = f"it did not recur in {entry.folder}"
+        else:
+            self._open[place] = f"{entry.folder} could not check it"
+
+    def unconfirmed(self) -> list[str]:
+        """Describe the failures that the hunt saw, but could neither confirm nor clear."""
+        return [f"{self._leads[place].why} (see {place}); {reason}" for place, reason in self._open.items()]
+
+
+def is_only_late(entry: Entry) -> bool:
+    """Return whether deadlines that were too short may explain all that is wrong with a run."""
+    return entry.verdict != "valid" and all(is_timing(sign, ()) for sign in entry.anomalies if entry.sign)
+
+
+def _recovery_s(spec: RunSpec, folder: Path) -> float | None:
+    """Return the seconds from the last fault's end until the cluster served again; None if it never did.
+
+    Reads count only if the first of them was served when no more writes were sent.
+    """
+    history = list(read(folder / "history.jsonl"))
+    ends = [fault.stop.time for fault in faults(history) if fault.stop is not None]
+    if not ends:
+        return None
+    healed = max(ends)
+    reads = looked_up(spec).workload.reads
+    later = [operation for operation in operations(history) if operation.invoke.time >= healed]
+    writes = [operation for operation in later if operation.invoke.f not in reads]
+    first = _first_success(writes)
+    if first is None:
+        first = _first_success(later)
+        if first is None or any(write.invoke.time > first for write in writes):
+            return None
+    return round((first - healed) / SECOND, 3)
+
+
+def _first_success(found: Iterable[Operation]) -> int | None:
+    return min((o.completion.time for o in found if o.completion and o.type == "ok"), default=None)
