@@ -21,6 +21,7 @@ class Op(msgspec.Struct, omit_defaults=True, gc=False):
     ``time`` is in integer ns since the start of the run. ``process`` is an int for clients and ``"nemesis"`` for the
     nemesis. ``fail``: certainly did not happen; ``info``: outcome unknown, may take effect at any later time.
     ``node``: for an invocation the node that the client asked first, for a completion the node that answered.
+    ``statements``: what a SQL client sent for a transaction. Only reports read it.
     """
 
     index: int
@@ -32,6 +33,7 @@ class Op(msgspec.Struct, omit_defaults=True, gc=False):
     value: Any = None
     node: str | None = None
     error: Any = None
+    statements: Any = None
 
 
 NEMESIS = "nemesis"

@@ -104,6 +104,8 @@ class Promises(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     consistency: str | None = None
     """``linearizable``, ``sequential``, ``eventual`` or an isolation level; None: what the workload usually checks"""
+    isolation: str | None = None
+    """the isolation level of transactions, if ``consistency`` describes only operations on one key"""
     unacknowledged_converge: bool | None = None
     """whether all replicas end up agreeing on a write whose outcome is unknown; None: they do"""
     skip: Sequence[str] = ()

@@ -4,23 +4,28 @@ from splitbrain_loader.names import own_packages
 
 with own_packages():
     from harness.systems.connections import Connections
+    from harness.systems.embedded import Embedded
     from harness.systems.http import HttpError
     from harness.systems.http_client import HttpClient
-    from harness.systems.launching import together, write_config
+    from harness.systems.launching import together, without_root, write_config
     from harness.systems.port import Adapter, Client, Event, Place, RefusedError, UnknownError, led, role
+    from harness.systems.sql.client import SqlClient
 
 __all__ = [
     "Adapter",
     "Client",
     "Connections",
+    "Embedded",
     "Event",
     "HttpClient",
     "HttpError",
     "Place",
     "RefusedError",
+    "SqlClient",
     "UnknownError",
     "led",
     "role",
     "together",
+    "without_root",
     "write_config",
 ]

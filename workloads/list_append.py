@@ -59,7 +59,9 @@ class TransactionClient:
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         reply = await call(node, {"type": "txn", "txn": op.value})
-        return ok(op, node, field(reply, "txn", Micros))
+        completion = ok(op, node, field(reply, "txn", Micros))
+        completion.statements = reply.get("statements")
+        return completion
 
 
 def generator(options: dict[str, Any]) -> Gen:

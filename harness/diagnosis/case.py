@@ -30,6 +30,8 @@ class Case(msgspec.Struct, kw_only=True):
     spares: int = 0
     """how many more nodes run outside the cluster, ready to join it"""
     trace: Path | None = None
+    history_file: Path | None = None
+    """a run's ``history.jsonl``, for the fields that the columns lack"""
     roles: Roles = LED
     """the roles that members of the system can have; by default those of Raft"""
     schedule: list[dict[str, Any]] = []
@@ -109,6 +111,7 @@ def of_run(run: Run) -> Case:
         nodes=run.nodes(),
         spares=spares if isinstance(spares := run.spec.get("spares"), int) else 0,
         trace=run.folder / "trace.jsonl",
+        history_file=run.folder / "history.jsonl",
         roles=system.roles,
         schedule=run.schedule,
         means={str(family): str(how) for family, how in means.items()},

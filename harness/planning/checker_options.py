@@ -6,7 +6,7 @@ from typing import Any
 
 from harness.planning.functions import expected_checks
 from harness.planning.plan import Plan
-from harness.planning.promises import EVENTUAL, promised_options
+from harness.planning.promises import EVENTUAL, is_level_stated, promised_options
 from harness.planning.subject import role_options
 from harness.planning.system_registry import adapters
 from harness.planning.timeouts import checker_timeouts
@@ -76,7 +76,7 @@ def _assumed(planned: Plan) -> list[str]:
         "may_fail": is_default and not sut.groups and "may_fail" not in given,
         "half_connected": sut.protocol is not None and sut.half_connected and "half_connected" not in given,
         "recovery_s": not (spec.recovery_s or planned.stated_recovery_s or "allowance_s" in given),
-        "consistency": sut.promises.consistency is None and "model" not in given,
+        "consistency": not is_level_stated(sut.promises, planned.checkers) and "model" not in given,
     }
     return [name for name, is_assumed in defaults.items() if is_assumed]
 

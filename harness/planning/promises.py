@@ -30,6 +30,8 @@ REQUIRES = {
     "rw-register": "read-uncommitted",
 }
 """checker -> the weakest level under which it applies"""
+TRANSACTIONAL = frozenset({"bank", "long-fork", "list-append", "rw-register"})
+"""the checkers to which a promised ``isolation`` applies"""
 AT_ANY_LEVEL = frozenset({"list-append", "rw-register"})
 GENERAL = frozenset({"stats", "availability", "progress"})
 """the checkers of every workload, which do not look at what requests return"""
@@ -45,6 +47,8 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
     if not (stated or sut.unpromised) and sut.promises == Promises():
         return sut
     fields = {**msgspec.structs.asdict(sut.promises), **stated}
+    if "consistency" in stated and "isolation" not in stated:
+        fields["isolation"] = None  # a run's consistency model replaces all that the system says
     for name in fields.keys() - Promises.__struct_fields__:
         raise ValueError(f"promises: unknown promise {name!r}{nearest(name, Promises.__struct_fields__)}")
     if isinstance(fields["skip"], str):
@@ -54,6 +58,7 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
     except msgspec.ValidationError as e:
         raise ValueError(f"promises: {e}".replace("$.", "")) from e
     _level(promises)
+    _transaction_level(promises)
     for problem in _problems(tuple(promises.skip), sut.monitors):
         raise ValueError(f"promises: skip: {problem}")
     _warn(sut.name, tuple(sut.unpromised), sut.monitors)
@@ -100,13 +105,36 @@ def _level(promises: Promises) -> str | None:
         raise ValueError(f"promises: consistency: unknown model {name!r}{hint}") from e
 
 
+def _transaction_level(promises: Promises) -> str | None:
+    """Return the level that is promised for transactions, if there is one. Raises ValueError for an unknown one."""
+    name = promises.isolation
+    if name is None:
+        return _level(promises)
+    try:
+        return isolation.known(name)
+    except ValueError as e:
+        raise ValueError(
+            f"promises: isolation: unknown level {name!r}{nearest(name, isolation.STRONGER)}"
+        ) from e
+
+
 def _is_promised(promises: Promises, checker: str) -> bool:
     if checker in promises.skip:
         return False
-    if promises.consistency is None or checker not in REQUIRES:
+    if checker in TRANSACTIONAL and promises.isolation is not None:
+        level = _transaction_level(promises)
+    elif promises.consistency is None or checker not in REQUIRES:
         return True
-    level = _level(promises)
+    else:
+        level = _level(promises)
     return level is not None and isolation.FORBIDDEN[level] >= isolation.FORBIDDEN[REQUIRES[checker]]
+
+
+def is_level_stated(promises: Promises, chosen: Collection[str]) -> bool:
+    """Return whether the promises say which consistency model or isolation level the ``chosen`` checkers demand."""
+    if promises.isolation is not None and not TRANSACTIONAL.isdisjoint(chosen):
+        return True
+    return promises.consistency is not None
 
 
 def applicable(sut: SystemUnderTest, workload: Workload) -> tuple[str, ...]:
@@ -168,8 +196,9 @@ def check_workload(sut: SystemUnderTest, workload: Workload, chosen: Collection[
 def promised_options(promises: Promises, chosen: Collection[str]) -> dict[str, Any]:
     """Return the options that make the ``chosen`` checkers demand what is promised."""
     level, options = _level(promises), dict[str, Any]()
-    if level is not None and not AT_ANY_LEVEL.isdisjoint(chosen):
-        options["model"] = level
+    model = _transaction_level(promises)
+    if model is not None and not AT_ANY_LEVEL.isdisjoint(chosen):
+        options["model"] = model
     if level == LEVELS[LINEARIZABLE]:
         options["linearizable"] = True
     if promises.unacknowledged_converge is not None:

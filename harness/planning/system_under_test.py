@@ -128,6 +128,7 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
         max_clusters=adapter.max_clusters,
         is_probed=True,
         clients_start_servers=isinstance(adapter, ClientFileAdapter) and adapter.clients_start_servers,
+        run_defaults={"nodes": adapter.default_nodes} if adapter.default_nodes and not groups else {},
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from pathlib import Path
 
 import msgspec
 
@@ -12,7 +13,7 @@ from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import Incident, count_of_type
 from harness.diagnosis.suspected_faults import relevance_key
 from harness.report.anomaly_timeline import Band, Tick, lay_out
-from harness.report.cycle import Ring, ring
+from harness.report.cycle import Ring, Transaction, ring, transactions
 from harness.report.evidence_rows import VALUE_CHARS, Row, event_row, fault_row, operation_row
 
 ROWS_MAX = 60
@@ -33,9 +34,11 @@ class Card(msgspec.Struct):
     data: list[tuple[str, str]]
     ring: Ring | None
     traceback: list[str]
+    transactions: list[Transaction]
+    """the SQL statements of the cycle, if the history has them"""
 
 
-def card(incident: Incident, faults: Sequence[Fault]) -> Card:
+def card(incident: Incident, faults: Sequence[Fault], history_file: Path | None = None) -> Card:
     shown, left_out = _truncate_middle(_rows(incident))
     active = [fault for fault in faults if shown and fault.active(incident.start, incident.stop)]
     near = [fault for fault in incident.suspects if fault in active]
@@ -51,7 +54,8 @@ def card(incident: Incident, faults: Sequence[Fault]) -> Card:
     lines = [
         prose.sentence(line, incident.nodes) for line in incident.anomaly.explanation.splitlines() if line
     ]
-    return Card(incident, lines, shown, left_out, bands, ticks, is_compressed, data, drawn, frames)
+    sent = transactions(incident.anomaly.data.get("cycle"), history_file)
+    return Card(incident, lines, shown, left_out, bands, ticks, is_compressed, data, drawn, frames, sent)
 
 
 def by_relevance(faults: Sequence[Fault]) -> list[Fault]:

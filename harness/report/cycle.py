@@ -1,12 +1,15 @@
-"""A picture of a cycle of transactions: boxes in a ring, and arrows with the kind of each dependency."""
+"""A cycle of transactions: a ring of boxes with an arrow for each dependency, and the transactions' statements."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from math import cos, hypot, pi, sin
+from pathlib import Path
 from typing import Any
 
 import msgspec
+
+from harness.storage import run_reader
 
 BOXES_MAX = 8
 """The maximum number of transactions in a drawn cycle. Longer cycles are only described in text."""
@@ -59,6 +62,32 @@ class Ring(msgspec.Struct):
     legend: list[tuple[str, str]]
     box_width: int = BOX_WIDTH
     box_height: int = BOX_HEIGHT
+
+
+class Transaction(msgspec.Struct):
+    """A transaction of a cycle, such as ``T1``, and the SQL statements that its client sent."""
+
+    name: str
+    statements: list[str]
+
+
+class _Part(msgspec.Struct):
+    """The fields of a cycle's part that identify its transaction."""
+
+    txn: str
+    ops: list[int]
+
+
+def transactions(cycle: Any, history_file: Path | None) -> list[Transaction]:
+    """Return the transactions of a ``cycle`` whose statements the history records."""
+    try:
+        parts = msgspec.convert(cycle, list[_Part])[:BOXES_MAX]
+    except msgspec.ValidationError:
+        return []
+    if history_file is None:
+        return []
+    sent = run_reader.statements(history_file, {index for part in parts for index in part.ops})
+    return [Transaction(part.txn, sent[index]) for part in parts for index in part.ops if index in sent]
 
 
 def ring(cycle: Any) -> Ring | None:

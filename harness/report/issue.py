@@ -96,7 +96,7 @@ def markdown(failed: Failure, archive: Archive) -> str:
         ("Run", f"{'minimized to ' * case.is_shrunk}{case.size}; workload {run.spec.get('workload')}"),
     ):
         out.line(f"**{label}:**", text)
-    out.block("## Evidence", _evidence(found))
+    out.block("## Evidence", _evidence(found, case.history_file))
     faults = [fault for fault in found.faults if fault.start is not None]
     blamed = {fault.number for fault in found.blamed}
     shown = sorted(sorted(faults, key=lambda f: f.number not in blamed)[:ROWS_MAX], key=lambda f: f.number)
@@ -120,10 +120,10 @@ def _more(count: int) -> list[str]:
     return [f"… and {count:,} more"] if count > 0 else []
 
 
-def _evidence(found: Findings) -> Iterator[str]:
+def _evidence(found: Findings, history_file: Path | None) -> Iterator[str]:
     """Yield the checker's explanation of the worst anomaly, and the operations and events that it cites."""
     incident = found.incidents[0]
-    card = anomalies.card(incident, found.faults)
+    card = anomalies.card(incident, found.faults, history_file)
     rows: list[Row] = card.rows or [operation_row(o, frozenset()) for o in incident.damage.writes]
     kept = sorted(range(len(rows)), key=lambda n: (not rows[n].impossible, min(n, len(rows) - 1 - n)))[
         :ROWS_MAX
@@ -135,6 +135,10 @@ def _evidence(found: Findings) -> Iterator[str]:
         outcome = f" -> {row.outcome}" if row.outcome else ""
         yield f"{row.when}  {who}: {what}{outcome}{'  <- impossible' * row.impossible}"
     yield from _more(len(rows) - len(kept) + card.rows_left_out)
+    for transaction in card.transactions:
+        yield ""
+        yield f"-- {transaction.name}"
+        yield from (f"{statement};" for statement in transaction.statements[:ROWS_MAX])
 
 
 def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:

@@ -83,7 +83,10 @@ def draw(case: Case, about: About) -> str:
     packed, omissions = compact_history.fit(case.operations, about.rows, extra, _DATA_BUDGET, op_indexes)
     notes += omissions
     kinds = [
-        ([anomalies.card(one, faults) for one in alike], anomalies.count_similar(alike, incidents))
+        (
+            [anomalies.card(one, faults, case.history_file) for one in alike],
+            anomalies.count_similar(alike, incidents),
+        )
         for alike in anomalies.kinds(incidents)
     ]
     named = sum(len(result.anomalies) for result in blamed(case))

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -120,6 +122,16 @@ def _ops(path: Path, notes: list[str]) -> Iterator[Op]:
             f"history.jsonl is truncated or corrupt after line {count:,}; only the operations up to that "
             "line are shown."
         )
+
+
+def statements(path: Path, indexes: Collection[int]) -> dict[int, list[str]]:
+    """Return the SQL statements that a history file records for the ops with these indexes."""
+    found = {}
+    with suppress(OSError, msgspec.MsgspecError), path.open("rb") as file:
+        for index, line in enumerate(islice(file, max(indexes, default=-1) + 1)):
+            if index in indexes and isinstance(sent := history.decode(line).statements, list):
+                found[index] = [str(statement) for statement in sent]
+    return found
 
 
 def _results(judged: dict[str, Any], path: Path, notes: list[str]) -> tuple[list[Result], str]:

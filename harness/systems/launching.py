@@ -1,10 +1,11 @@
-"""What a ``command`` often needs: a configuration file, and one command line for several programs."""
+"""What a ``command`` often needs: a configuration file, one command line for several programs, and another user."""
 
 from __future__ import annotations
 
 import json
 import os
 import shlex
+import shutil
 import textwrap
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -68,3 +69,27 @@ def together(*commands: Iterable[object]) -> list[str]:
     stop = 'echo "error: $1 exited with status $?" >&2; kill $$; kill -9 $$ 2>/dev/null'
     script = [f'run() {{ "$@" || {{ {stop}; }}; }};', *(f"run {shlex.join(other)} &" for other in others)]
     return ["sh", "-c", " ".join([*script, f"exec {shlex.join(main)}"])]
+
+
+def without_root(place: Place, command: Iterable[object], user: str = "nobody") -> list[str]:
+    """Return a command line that runs ``command`` in the node's data directory, and not as root.
+
+    If Splitbrain runs as root, ``user`` gets the directory and runs the command. Otherwise the user stays the same.
+    """
+    if isinstance(command, str):
+        raise TypeError("without_root: expected a list of arguments")
+    words = ["env", f"--chdir={place.folder}", *map(str, command)]
+    if os.geteuid() != 0:
+        return words
+    import pwd  # noqa: PLC0415  Windows has none
+
+    account = pwd.getpwnam(user)
+    shutil.chown(place.folder, account.pw_uid)
+    return [
+        "setpriv",
+        f"--reuid={account.pw_uid}",
+        f"--regid={account.pw_gid}",
+        "--clear-groups",
+        "--",
+        *words,
+    ]

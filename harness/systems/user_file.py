@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.errors import UsageError, one_line
-from harness.systems import mcp
+from harness.systems import embedded, mcp
 from harness.systems.optional_names import HOOKS, hook_keywords, settings_of
 from harness.systems.port import (
     FAILURES,
@@ -36,6 +36,8 @@ from harness.systems.port import (
     ports_of,
     role,
 )
+from harness.systems.sql import adapter as sql
+from harness.systems.sql.client import SqlClient
 from harness.systems.user_client import ThreadedClient, run_in_thread
 from nodes.promises import Promises, check_groups
 from splitbrain_loader import UserFile
@@ -63,14 +65,8 @@ class ClientFileAdapter(Adapter):
         self.name = path.stem
         self.probe_timeout_s = 2 * READY_TIMEOUT_S if "ready" in namespace else READY_TIMEOUT_S
         made = namespace.get("Client", _NoClient)
-        missing = [part for part in CLIENT_METHODS if not callable(getattr(made, part, None))]
-        if missing:
-            raise ValueError(
-                f"class Client is missing {', '.join(missing)}; it must define {', '.join(CLIENT_METHODS)}"
-            )
+        _check_methods(made)
         hooks = {hook: namespace[hook] for hook in HOOKS if hook in namespace}
-        if any(inspect.iscoroutinefunction(getattr(made, part)) for part in CLIENT_METHODS):
-            raise ValueError("class Client is asynchronous; use blocking methods, or define a full ADAPTER")
         self._make: Callable[[], Any] = made
         self.clients_start_servers = isinstance(made, type) and issubclass(made, mcp.Agent)
         self._hooks: Mapping[str, Callable[..., Any]] = hooks
@@ -257,6 +253,48 @@ class ClientFileAdapter(Adapter):
         )
 
 
+class SqlAdapter(ClientFileAdapter):
+    """The adapter of a file whose ``Client`` is a ``SqlClient``."""
+
+    default_nodes = 1
+
+    async def setup(self, places: Mapping[str, Place]) -> None:
+        await super().setup(places)
+        serving = {name: place for name, place in places.items() if _serves(self, place)}
+        await sql.create_tables(serving, self.client)
+
+
+def _serves(adapter: Adapter, place: Place) -> bool:
+    group = group_of(adapter, place.name)
+    return not place.helper and (group is None or group.serves)
+
+
+def _of_client(file: UserFile) -> ClientFileAdapter:
+    """Return the adapter of a file with a ``Client``, whose base classes may supply some of the settings."""
+    namespace = settings_of(file)
+    bases = getattr(namespace["Client"], "__mro__", ())
+    if SqlClient in bases:
+        namespace = sql.client_file(namespace)
+    if embedded.Embedded in bases:
+        _check_methods(namespace["Client"])
+        namespace = embedded.client_file(file.path, namespace)
+    adapter = (SqlAdapter if SqlClient in bases else ClientFileAdapter)(file.path, namespace)
+    if embedded.Embedded in bases:
+        adapter.default_nodes = 1
+    return adapter
+
+
+def _check_methods(client: Any) -> None:
+    """Raise ValueError unless a ``Client`` class has the blocking methods that it needs."""
+    missing = [part for part in CLIENT_METHODS if not callable(getattr(client, part, None))]
+    if missing:
+        raise ValueError(
+            f"class Client is missing {', '.join(missing)}; it must define {', '.join(CLIENT_METHODS)}"
+        )
+    if any(inspect.iscoroutinefunction(getattr(client, part)) for part in CLIENT_METHODS):
+        raise ValueError("class Client is asynchronous; use blocking methods, or define a full ADAPTER")
+
+
 def _requests_of(names: Iterable[str]) -> list[str]:
     """Return the requests that these workloads send. Raises ValueError for an unknown name."""
     from workloads import registry  # noqa: PLC0415  imports every workload
@@ -277,7 +315,7 @@ def adapter_of(file: UserFile) -> Adapter | None:
         found = file.settings["ADAPTER"]
         return found if isinstance(found, Adapter) else None
     if "Client" in file.settings:
-        return ClientFileAdapter(file.path, settings_of(file))
+        return _of_client(file)
     if "server" in file.settings:
         return ClientFileAdapter(file.path, mcp.client_file(settings_of(file)))
     if not file.settings.keys().isdisjoint(("command", "image", "groups")):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import tempfile
 from pathlib import Path
 
 import pytest
@@ -15,14 +14,6 @@ DATABASES = [
 ]
 
 pytestmark = [pytest.mark.nightly, pytest.mark.parametrize(("name", "recovery_s"), DATABASES)]
-
-
-@pytest.fixture
-def store():
-    """A store that the database's own user can reach, unlike pytest's directories."""
-    with tempfile.TemporaryDirectory() as name:
-        Path(name).chmod(0o755)
-        yield Path(name)
 
 
 def test_a_hunt_finds_lost_writes_on_unsafe_settings(call, store, name, recovery_s):

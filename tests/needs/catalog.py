@@ -146,6 +146,12 @@ NEEDS = {
     "etcd": Need(("etcd",), ("etcd-server",)),
     "maelstrom": _variable("MAELSTROM_DIR"),
     "mcp-server-memory": Need(("mcp-server-memory",), own_path=True),
+    "mariadb": Need(
+        ("mariadbd", "mariadb-install-db"),
+        ("mariadb-server-core", "mariadb-client-core"),
+        own_path=True,
+        missing=_module("pymysql"),
+    ),
     "mongodb": Need(("mongod",), includes=("namespaces",), missing=_module("pymongo")),
     "nats": Need(("nats-server",)),
     "patroni": Need(
@@ -155,6 +161,7 @@ NEEDS = {
         own_path=True,
         missing=_module("psycopg"),
     ),
+    "postgresql": Need(("postgres", "initdb"), ("postgresql",), own_path=True, missing=_module("psycopg")),
     "pysyncobj": _variable("SPLITBRAIN_PYSYNCOBJ"),
     "redis": Need(("redis-server",), ("redis-server",)),
     "zookeeper": Need(

@@ -1,0 +1,21 @@
+"""One PostgreSQL server. It needs `psycopg`, and the directory `pg_config --bindir` on the PATH."""
+
+import psycopg
+
+from splitbrain.adapters import SqlClient, without_root
+
+port = 5432
+programs = ["postgres", "initdb"]
+CREATE = "initdb -U postgres -A trust db && echo host all all samenet trust >> db/pg_hba.conf"
+
+
+def command(place):
+    serve = f"exec postgres -D db -h {place.address} -k ''"
+    return without_root(place, ["sh", "-c", f"test -d db || ({CREATE}) && {serve}"])
+
+
+class Client(SqlClient):
+    isolation = "serializable"
+
+    def connect(self, host, port):
+        return psycopg.connect(host=host, port=port, user="postgres", connect_timeout=2)

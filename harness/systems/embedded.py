@@ -1,0 +1,166 @@
+"""Tests a library that runs inside its user's process, such as SQLite or LMDB, without a hand-written server.
+
+The node is this module, run as a program. It loads the client file, and gives each connection from the harness a
+thread with a ``Client`` of its own. Faults therefore hit the library, and not the harness. Requests and replies
+are JSON lines.
+"""
+
+from __future__ import annotations
+
+import socket
+import socketserver
+import sys
+import traceback
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, ClassVar
+
+import msgspec
+
+from harness.systems.port import CRASH, FAILURES, UNSERVED, Place, RefusedError, UnknownError, blame
+from harness.systems.user_client import reply
+from splitbrain_loader import load
+
+PORT = 9000
+CONNECT_S = 2.0
+BACKLOG = 128
+ROOT = Path(__file__).parents[2]
+"""the directory from which the node imports Splitbrain"""
+
+
+class Embedded:
+    """The base class of a ``Client`` that runs inside the node.
+
+    Its ``open`` receives the node's data directory instead of a host and port. Several clients run at once, each in a
+    thread of its own.
+    """
+
+
+class ClientBugError(Exception):
+    """An exception inside the node that the client file has not listed as an unknown outcome."""
+
+
+class Remote:
+    """The client in the harness: it forwards requests to an embedded ``Client``."""
+
+    workload = ""
+    config: ClassVar[Mapping[str, Any]] = {}
+
+    def open(self, host: str, port: int) -> None:
+        self._connection = socket.create_connection((host, port), timeout=CONNECT_S)
+        self._connection.settimeout(None)
+        self._connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._lines = self._connection.makefile("rb")
+        try:
+            self.invoke({"workload": self.workload, "config": dict(self.config)})
+        except BaseException:
+            self.close()
+            raise
+
+    def invoke(self, op: dict[str, Any]) -> dict[str, Any]:
+        self._connection.sendall(msgspec.json.encode(op) + b"\n")
+        line = self._lines.readline()
+        if not line.endswith(b"\n"):
+            raise EOFError("the node closed the connection")
+        match msgspec.json.decode(line):
+            case {"ok": dict(fields)}:
+                return fields
+            case {"code": code, "text": text} if code == CRASH:
+                raise UnknownError(text)
+            case {"code": code, "text": text}:
+                raise RefusedError(code, text)
+            case answer:
+                raise ClientBugError(f"in the node, {answer['bug']}")
+
+    def close(self) -> None:
+        self._lines.close()
+        self._connection.close()
+
+
+def client_file(path: Path, namespace: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the ``port``, ``command`` and ``Client`` that run an embedded client. Raises ValueError."""
+    for name in ("port", "command"):
+        if name in namespace:
+            raise ValueError(
+                f"{name}: an Embedded client runs in a node that Splitbrain starts; remove `{name}`"
+            )
+
+    def command(place: Place) -> list[str]:
+        start = f"import sys; sys.path.insert(0, {str(ROOT)!r}); from {__name__} import main; main()"
+        return [sys.executable, "-c", start, str(path), place.address, str(place.folder)]
+
+    return {**namespace, "port": PORT, "command": command, "Client": Remote}
+
+
+class Session:
+    """One embedded ``Client`` and the outcomes of its requests."""
+
+    def __init__(self, settings: Mapping[str, Any], directory: Path) -> None:
+        self._make = settings["Client"]
+        self._directory = directory
+        listed = settings.get("unknown_errors", ())
+        listed = listed if isinstance(listed, list | tuple) else (listed,)
+        self._unknown_errors: tuple[type[Exception], ...] = (UnknownError, *FAILURES, *listed)
+        self._client: Any = None
+
+    def answer(self, request: dict[str, Any]) -> dict[str, Any]:
+        """Open the client on the first request, which has its attributes, and pass on the later ones."""
+        is_open = self._client is not None
+        try:
+            return {
+                "ok": reply(request["type"], self._client.invoke(request)) if is_open else self._open(request)
+            }
+        except RefusedError as e:
+            return {"code": e.code, "text": str(e)}
+        except self._unknown_errors as e:
+            return {"code": CRASH if is_open else UNSERVED, "text": f"{type(e).__name__}: {e}"}
+        except Exception as e:  # noqa: BLE001  the harness ends the run with this message
+            traceback.print_exc()
+            return {"bug": blame("invoke" if is_open else "open", e)}
+
+    def _open(self, attributes: Mapping[str, Any]) -> dict[str, Any]:
+        client = self._make()
+        client.workload = attributes["workload"]
+        client.config = attributes["config"]
+        client.open(self._directory)
+        self._client = client
+        return {}
+
+    def close(self) -> None:
+        if self._client is not None:
+            with suppress(*self._unknown_errors):
+                self._client.close()
+
+
+def main() -> None:
+    """Run a node. The arguments are the client file, the address to listen on and the data directory."""
+    file, address, directory = sys.argv[1:]
+    settings = load(file).settings
+
+    class Handler(socketserver.StreamRequestHandler):
+        disable_nagle_algorithm = True
+
+        def handle(self) -> None:
+            session = Session(settings, Path(directory))
+            try:
+                with suppress(ConnectionError):
+                    for line in self.rfile:
+                        self.wfile.write(_encoded(session.answer(msgspec.json.decode(line))))
+            finally:
+                session.close()
+
+    class Server(socketserver.ThreadingTCPServer):
+        allow_reuse_address = True
+        daemon_threads = True
+        request_queue_size = BACKLOG
+
+    with Server((address, PORT), Handler) as server:
+        server.serve_forever()
+
+
+def _encoded(answer: Mapping[str, Any]) -> bytes:
+    try:
+        return msgspec.json.encode(answer) + b"\n"
+    except (TypeError, ValueError, OverflowError) as e:
+        return _encoded({"bug": f"its result cannot be stored: {e}; expected JSON values"})

@@ -1,0 +1,32 @@
+"""The SQL client on real servers: every workload passes at a level that holds, and a weaker level is caught."""
+
+from pathlib import Path
+
+import pytest
+
+pytestmark = pytest.mark.nightly
+
+EXAMPLES = Path(__file__).parents[2] / "examples"
+LOAD = ("--rate", "300", "--concurrency", "8", "--time-limit", "3")
+SNAPSHOTS = ("--option", 'config={"flags": "--innodb-snapshot-isolation=ON"}')
+SYSTEMS = [
+    pytest.param("postgresql", (), marks=pytest.mark.needs("postgresql", "namespaces")),
+    pytest.param("mariadb", SNAPSHOTS, marks=pytest.mark.needs("mariadb", "namespaces")),
+    pytest.param("sqlite", ()),
+]
+
+
+@pytest.mark.parametrize(("name", "flags"), SYSTEMS)
+@pytest.mark.parametrize("workload", ["register", "g-set", "bank", "txn-list-append", "txn-rw-register"])
+def test_a_correct_database_is_valid(call, store, name, flags, workload):
+    system = f"{EXAMPLES / name}.py"
+    called = call("test", "--system", system, "--workload", workload, "--store", str(store), *LOAD, *flags)
+    assert called.code == 0, called
+
+
+@pytest.mark.needs("mariadb", "namespaces")
+def test_repeatable_read_without_snapshot_isolation_is_invalid(call, store):
+    system = str(EXAMPLES / "mariadb.py")
+    called = call("test", "--system", system, "--workload", "txn-list-append", "--store", str(store), *LOAD)
+    assert called.code == 1, called
+    assert "snapshot-isolation" in called.out
