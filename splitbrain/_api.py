@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import io
 import os
 import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -35,16 +34,14 @@ with own_packages():
     from checkers.result import NOT_CHECKED, Anomaly, Result, Verdict, merge
     from harness.campaigns.html_report import campaign_report
     from harness.cli import check as check_command
-    from harness.cli import hunt as hunt_command
     from harness.cli import test as test_command
     from harness.cli.check_request import Request
     from harness.cli.common import DEFAULT_STORE, open_store, result_lines
     from harness.cli.replay import in_original_directory
-    from harness.cli.shrink import CAMPAIGN_S
     from harness.diagnosis.case import of_run
     from harness.diagnosis.console import history_headline, run_headline
     from harness.diagnosis.severity import signs, worst_first
-    from harness.errors import FAILED, USAGE, HarnessError, UsageError, nearest, one_line
+    from harness.errors import FAILED, INVALID, OK, USAGE, HarnessError, UsageError, nearest, one_line
     from harness.planning.functions import PARAMETERS
     from harness.planning.spec import RunSpec
     from harness.report import run_report
@@ -52,12 +49,16 @@ with own_packages():
     from harness.running.run import execute
     from harness.shrinking import inspection
     from harness.shrinking.search import report_with_messages
-    from harness.shrinking.search import shrink as shrink_run
     from harness.storage import node_data, run_reader
     from harness.storage.messages_file import MESSAGE, MESSAGES_FILE, Activity
     from harness.storage.store import Store, slug
     from nodes.description import Invariant, System
     from nodes.systems import SYSTEMS
+
+if TYPE_CHECKING:
+    from harness.hunting.hunter import Hunter
+    from harness.hunting.orchestration import HuntResult
+    from harness.hunting.scheduler import Bounds
 
 StrPath = str | os.PathLike[str]
 Function = Callable[[Any, Any], object] | str
@@ -67,6 +68,8 @@ RUNS = 1_000
 """runs of a hunt for which no limit is given"""
 RUNS_PER_LONG = 100
 """one in so many runs of a simulated hunt is a long one"""
+UNLIMITED_S = 1e9
+"""the time limit of a hunt for which only the runs are limited"""
 MESSAGES_S = 1.5
 """CPU seconds that a report may spend on replays for its sequence diagram; a failing test waits for it"""
 HUNT_FIELDS = (
@@ -233,67 +236,79 @@ def hunt(
     expect("hunt: --jobs", jobs, POSITIVE_INTEGER)
     expect("hunt: shrink", shrink, BOOLEAN)
     expect("hunt: --clusters", clusters, POSITIVE_INTEGER, optional=True)
-    called = time.monotonic()
-    effort = getattr(_test(), "effort", 1)
-    total = None if minutes and not runs else max(1, round((runs or RUNS) * effort))
+    began = time.monotonic()
+    for name in fields.keys() - HUNT_FIELDS:
+        raise UsageError(
+            f"hunt: unknown argument {name!r}{nearest(name, (*HUNT_FIELDS, 'workload', 'nemesis'))}"
+        )
+    fields |= {"drivers": drivers, "always": always, "eventually": eventually}
     with own_packages():
-        from rich.console import Console  # noqa: PLC0415 (only hunts need these)
+        from harness.hunting import orchestration  # noqa: PLC0415 (only hunts need it)
 
-        from harness.hunting.display import HuntProgress, lines, verdict_lines  # noqa: PLC0415
-        from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
-        from harness.hunting.preparation import prepare  # noqa: PLC0415
-
-        for name in fields.keys() - HUNT_FIELDS:
-            raise UsageError(
-                f"hunt: unknown argument {name!r}{nearest(name, (*HUNT_FIELDS, 'workload', 'nemesis'))}"
-            )
-        fields |= {"drivers": drivers, "always": always, "eventually": eventually}
         base = spec_of(system, invariants, {**fields, "seed": _seed(seed)}, "hunt")
         if jobs > 1 and not _is_named(base):
             raise UsageError(
                 "hunt: --jobs: worker processes cannot import the system or invariants; define them at the "
                 "top level of a module"
             )
-        seconds = minutes * 60 * effort if minutes else 1e9
-        only = hunt_command.limits(workload, nemesis)
-        prepared = prepare(
-            msgspec.structs.replace(base, seed=1),
-            called + seconds,
-            workload=only["workload"],
-            nemesis=only["nemesis"],
+        request = orchestration.HuntRequest(
+            base=base,
+            stated=frozenset(fields),
+            bounds=_bounds(base, runs, minutes, clusters),
+            began=began,
+            workloads=orchestration.listed_names("--workload", workload),
+            nemesis=orchestration.listed_names("--nemesis", nemesis),
+            jobs=jobs,
+            shrink=shrink,
+            failures="first",
+            remembers=False,
+            reports=False,
         )
-        space, left_s = prepared.space, called + seconds - time.monotonic()
-        long = total and (max(1, total // RUNS_PER_LONG) if base.simulated else total)
-        bounds = Bounds(
-            left_s, long, first=True, short_runs=total and long and total - long, clusters=clusters
-        )
-        progress = HuntProgress(space, Console(file=io.StringIO(), force_terminal=False), left_s)
-        stated = {"system", "env", "options", *fields}
-        hunter = Hunter(space, base.seed, stated, bounds, _store(store), progress, prepared=prepared)
-        hunter.open(resume=False)
-        _note(hunter.folder, store)
-        began = time.monotonic()
-        judgement = hunter.run(jobs)
-        if hunter.interrupted:
-            raise KeyboardInterrupt
-        entries = hunter.state.runs
-        failed = next((entry for entry in entries if entry.verdict == "invalid"), None)
-        if failed is not None:
-            until = time.monotonic() + max(CAMPAIGN_S, hunt_command.SHARE * (time.monotonic() - began))
-            until = min(until, called + seconds) if shrink else called
-            outcome = _of_failure(hunter.folder / failed.folder, until)
-            outcome.runs = hunter.runs
-            return outcome
-        if judgement.code in (USAGE, FAILED):
-            why = next((entry.why for entry in entries if entry.failed or entry.refused), "")
-            raise (UsageError if judgement.code == USAGE else HarnessError)(f"hunt: {why}")
-        verdict: Verdict = "valid" if judgement.passed else "invalid" if judgement.code == 1 else "unknown"
-        summary = lines(entries, hunter.tried())
-        if (test := _test()) is not None:
-            test.hunts.append(verdict_lines(entries, hunter.tried(), together=True))
-        return Outcome(
-            verdict, [], None, lambda: summary, lambda: campaign_report(hunter.folder), hunter.runs
-        )
+
+        class Observer(orchestration.HuntObserver):
+            def searching(self, hunter: Hunter) -> None:
+                _note(hunter.folder, store)
+
+        return _of_hunt(orchestration.hunt(request, _store(store), Observer()))
+
+
+def _bounds(base: RunSpec, runs: int | None, minutes: float | None, clusters: int | None) -> Bounds:
+    """Return the limits of a hunt, multiplied by pytest's effort. ``runs`` counts long and short runs together."""
+    from harness.hunting.scheduler import Bounds  # noqa: PLC0415
+
+    effort = getattr(_test(), "effort", 1)
+    seconds = minutes * 60 * effort if minutes else UNLIMITED_S
+    if minutes and not runs:
+        return Bounds(seconds, first=True, clusters=clusters)
+    total = max(1, round((runs or RUNS) * effort))
+    long = max(1, total // RUNS_PER_LONG) if base.simulated else total
+    return Bounds(seconds, long, first=True, short_runs=total - long, clusters=clusters)
+
+
+def _of_hunt(result: HuntResult) -> Outcome:
+    """Describe the failure that a hunt found, or else all its runs. Raises an error if they could not be executed."""
+    from harness.hunting.display import lines, verdict_lines  # noqa: PLC0415
+
+    hunter = result.hunter
+    if hunter.interrupted:
+        raise KeyboardInterrupt
+    if result.failures:
+        failure = result.failures[0]
+        is_minimal = failure.outcome is not None and failure.outcome.complete
+        outcome = _of_failure(failure.directory, failure.smallest, is_minimal=is_minimal)
+        outcome.runs = hunter.runs
+        return outcome
+    entries = hunter.state.runs
+    code = result.judgement.code
+    if code in (USAGE, FAILED):
+        why = next((entry.why for entry in entries if entry.failed or entry.refused), "")
+        raise (UsageError if code == USAGE else HarnessError)(f"hunt: {why}")
+    verdicts: dict[int, Verdict] = {OK: "valid", INVALID: "invalid"}
+    verdict = verdicts.get(code, "unknown")
+    summary = lines(entries, hunter.tried())
+    if (test := _test()) is not None:
+        test.hunts.append(verdict_lines(entries, hunter.tried(), together=True))
+    return Outcome(verdict, [], None, lambda: summary, lambda: campaign_report(hunter.folder), hunter.runs)
 
 
 @brief_errors
@@ -410,21 +425,12 @@ def _has_messages(folder: Path) -> bool:
     return _is_named(spec) and (spec.simulated or (folder / MESSAGES_FILE).is_file())
 
 
-def _of_failure(folder: Path, until: float) -> Outcome:
-    """Shrink the failed run of a hunt until the monotonic time ``until``, and describe what is left of it."""
-
-    def ends() -> bool:
-        return time.monotonic() >= until
-
-    smallest = None
-    if not ends():
-        # A run that cannot be shrunk has failed all the same.
-        with suppress(UsageError, HarnessError):
-            smallest = shrink_run(folder, 1, lambda *_: None, until=until, report=False)[0]
+def _of_failure(folder: Path, smallest: Path | None = None, *, is_minimal: bool = False) -> Outcome:
+    """Describe the failed run of a hunt, or the ``smallest`` one to which it was shrunk."""
     folder = smallest or folder
     spec = load_spec(folder)[0]
     first = f"the {'smallest ' if smallest else ''}failing run has {of_run(run_reader.read(folder)).size}"
-    if ends() and _is_named(spec):
+    if not is_minimal and _is_named(spec):
         first += f"; to shrink it further: splitbrain shrink {folder}"
     return _of_run(folder, "invalid", run_reader.read(folder).results, [first])
 

@@ -58,6 +58,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/campaigns/limits.py",
         "harness/campaigns/recovery_calibration.py",
         "harness/running/resource_use.py",
+        "harness/campaigns/shrink_failures.py",
         "harness/campaigns/side_by_side.py",
         "harness/cli/hunt.py",
         "harness/cli/shrink.py",

@@ -7,6 +7,7 @@
 | `jobs` | executes runs in parallel |
 | `worker_pool`, `dask_cluster` | worker pools: local, or on a Dask cluster |
 | `side_by_side` | how many runs on real clusters execute at once |
+| `shrink_failures` | minimizes a campaign's failures within a time limit |
 | `cluster_pool` | executes the candidates of shrinking in that way |
 | `limits` | time and memory limits for simulated runs |
 | `journal_entry` | one line of the journal `runs.jsonl` |

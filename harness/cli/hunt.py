@@ -6,14 +6,16 @@ import os
 import secrets
 import shlex
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from harness.campaigns.html_report import campaign_report
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.known_failures import of_systems, remember
+from harness.campaigns.shrink_failures import Minimized, OnProgress
 from harness.cli.common import (
     DEFAULT_STORE,
     STYLES,
@@ -30,7 +32,7 @@ from harness.cli.common import (
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.run import say_known
-from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
+from harness.cli.shrink import progress_reporter, say_failure, say_shrinking, say_shrunk
 from harness.cli.test import (
     AtOption,
     ChecksOption,
@@ -42,11 +44,13 @@ from harness.cli.test import (
     spec_of,
 )
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError
-from harness.storage.store import slug, utc_now
+from harness.hunting import display, orchestration
+from harness.hunting.hunter import Hunter
+from harness.hunting.orchestration import SHRINK_SHARE, HuntObserver, HuntRequest, HuntResult, listed_names
+from harness.hunting.scheduler import Bounds
+from harness.storage.store import slug
 from nemeses.phrases import count
 
-SHARE = 0.25
-"""shrinking the failures of a hunt may take this share of its time"""
 OUTCOMES = {
     OK: "no failures found",
     INVALID: "failures found",
@@ -71,16 +75,50 @@ def outcome_line(code: int, runs: Iterable[Entry]) -> str:
     return OUTCOMES[code]
 
 
-def limits(workload: object, nemesis: object) -> dict[str, list[str]]:
-    """Return the names of the workloads and faults to which a hunt is limited. Raises UsageError."""
-    found = {}
-    for flag, given in (("workload", workload), ("nemesis", nemesis)):
-        texts = [] if given is None else given if isinstance(given, list | tuple) else [given]
-        names = [name.strip() for text in texts for name in str(text).split(",")]
-        if given is not None and not (names and all(names) and "none" not in names):
-            raise UsageError(f"hunt: --{flag}: expected one or more names, got {given!r}")
-        found[flag] = list(dict.fromkeys(names))
-    return found
+class _Printer(HuntObserver):
+    """Prints the steps of a hunt. ``command`` repeats it."""
+
+    def __init__(self, seed: int, command: str) -> None:
+        self.console = console()
+        self._seed = seed
+        self._command = command
+
+    def preparing(self) -> AbstractContextManager[Callable[[str], None]]:
+        return display.preparing(self.console)
+
+    def found(self, line: str) -> None:
+        say(line)
+
+    def searching(self, hunter: Hunter) -> None:
+        say(f"seed {self._seed}; again: {self._command}")
+        if hunter.drawing() is not None:
+            say(hunter.clusters.in_words())
+
+    def shrinking(self, time_s: float) -> None:
+        say_shrinking(time_s)
+
+    def shrinking_one(self) -> AbstractContextManager[OnProgress]:
+        return progress_reporter()
+
+    def shrunk(self, failure: Minimized) -> None:
+        say_shrunk(failure)
+
+    def not_shrunk(self, failure: Minimized) -> None:
+        say_failure(failure.run, failure.directory)
+
+
+def _say_result(result: HuntResult) -> None:
+    """Write the hunt's report, and print its totals and its last line."""
+    hunter = result.hunter
+    runs = hunter.state.runs
+    page = campaign_report(hunter.folder)
+    for line in display.lines(runs, hunter.tried()):
+        say(line)
+    say_known(hunter.state, hunter.folder)
+    outcome = outcome_line(result.judgement.code, runs)
+    if hunter.interrupted:
+        outcome = f"interrupted after {count(len(runs), 'run')}; {outcome}"
+    say(f"{outcome}; report: {page}", STYLES["valid" if result.judgement.passed else "invalid"])
 
 
 def hunt(
@@ -158,12 +196,8 @@ def hunt(
     upgrade_from: UpgradeFromOption = None,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
-    until = time.monotonic() + minutes * 60
-    from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
-    from harness.hunting.display import HuntProgress, lines, preparing  # noqa: PLC0415 (after the arguments)
-    from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
-    from harness.hunting.preparation import prepare  # noqa: PLC0415
-
+    began = time.monotonic()
+    seed = secrets.randbelow(1 << 32) if seed is None else seed
     stated: dict[str, object] = {
         "system": system,
         "bug": bug,
@@ -184,23 +218,25 @@ def hunt(
     }
     stated |= {field: value for field, value in fixed.items() if value is not None}
     name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
-    base = spec_of({**stated, "name": name}, "hunt")
+    base = spec_of({**stated, "name": name, "seed": seed}, "hunt")
     if runs == 0 and (short_runs == 0 or not base.simulated):
         raise UsageError(
             "hunt: --runs 0 leaves nothing to run. Increase --runs, or use --short-runs with --env sim."
         )
-    place = place_of(dask, jobs)
-    with preparing(console()) as on_step:
-        prepared = prepare(base, until, say, on_step, **limits(workload, nemesis))
-    space = prepared.space
-    first_seed = secrets.randbelow(1 << 32) if seed is None else seed
-    shrink_s = 0.0 if no_shrink else SHARE * minutes * 60
-    bounds = Bounds(until - time.monotonic(), runs, first, short_runs, shrink_s, clusters)
-    progress = HuntProgress(space, console(), bounds.seconds)
-    where = open_store(store)
-    known = of_systems(where, [space.base])
-    hunter = Hunter(space, first_seed, stated, bounds, where, progress, known, prepared)
-    hunter.open(resume=False)
+    seconds = minutes * 60
+    request = HuntRequest(
+        base=base,
+        stated=frozenset(stated),
+        bounds=Bounds(
+            seconds, runs, first, short_runs, 0.0 if no_shrink else SHRINK_SHARE * seconds, clusters
+        ),
+        began=began,
+        workloads=listed_names("--workload", workload),
+        nemesis=listed_names("--nemesis", nemesis),
+        jobs=jobs or os.cpu_count() or 1,
+        place=place_of(dask, jobs),
+        shrink=not no_shrink,
+    )
     tested = {"system": system} if binary is None else {"bin": binary}
     again = {
         **tested,
@@ -211,28 +247,12 @@ def hunt(
         "at": base.version,
         "upgrade_from": base.upgrade_from,
     }
+    limits = {"workload": request.workloads, "nemesis": request.nemesis}
     flags = [f"--{flag.replace('_', '-')}={value}" for flag, value in again.items() if value is not None]
-    flags += [f"--{flag}={','.join(names)}" for flag, names in limits(workload, nemesis).items() if names]
+    flags += [f"--{flag}={','.join(names)}" for flag, names in limits.items() if names]
     flags += [f"--option={given}" for given in option or []]
     flags += [f"--promise={given}" for given in promise or []]
-    say(f"seed {first_seed}; again: {shlex.join(['splitbrain', 'hunt', *flags, f'--seed={first_seed}'])}")
-    if not base.simulated:
-        say(hunter.clusters.in_words())
-    processes = jobs or os.cpu_count() or 1
-    judgement = hunter.run(place or processes)
-    left_s = min(max(0.0, until - time.monotonic()), max(CAMPAIGN_S, shrink_s))
-    is_late = not base.simulated and all(run.elapsed_s > left_s for run in hunter.state.runs if run.sign)
-    if no_shrink or hunter.interrupted or is_late:
-        say_failures(hunter.folder, hunter.state.runs)
-    else:
-        shrink_failures(hunter.folder, hunter.state.runs, processes, left_s, clusters=clusters)
-    remember(where, hunter.folder, hunter.state.runs, hunter.state.known, utc_now())
-    page = campaign_report(hunter.folder)
-    for line in lines(hunter.state.runs, hunter.tried()):
-        say(line)
-    say_known(hunter.state, hunter.folder)
-    word = outcome_line(judgement.code, hunter.state.runs)
-    if hunter.interrupted:
-        word = f"interrupted after {count(len(hunter.state.runs), 'run')}; {word}"
-    say(f"{word}; report: {page}", STYLES["valid" if judgement.passed else "invalid"])
-    return judgement.code
+    command = shlex.join(["splitbrain", "hunt", *flags, f"--seed={seed}"])
+    result = orchestration.hunt(request, open_store(store), _Printer(seed, command))
+    _say_result(result)
+    return result.judgement.code

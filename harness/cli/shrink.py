@@ -16,10 +16,11 @@ from harness.campaigns.cluster_pool import clusters_for
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import first_of_each_kind
 from harness.campaigns.runner import read_journal
+from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, minimized
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say, status_line
 from harness.cli.replay import in_original_directory, run_folder
 from harness.diagnosis.console import run_headline
-from harness.errors import VERDICT_CODES, HarnessError, UsageError
+from harness.errors import VERDICT_CODES, UsageError
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import load_spec
@@ -92,10 +93,6 @@ def shrink(
     return 0
 
 
-CAMPAIGN_S = 20.0
-"""the time limit for shrinking the failures of a campaign"""
-
-
 def shrink_failures(
     folder: Path, runs: Sequence[Entry], jobs: int, time_s: float = CAMPAIGN_S, *, clusters: int | None = 1
 ) -> None:
@@ -105,42 +102,40 @@ def shrink_failures(
     """
     kinds = first_of_each_kind(runs)
     if kinds:
-        say(f"shrinking failed runs for up to {time_s:.0f} s")
-    until = time.monotonic() + time_s
-    for number, run in enumerate(kinds):
-        now = time.monotonic()
-        one_s = 0.0 if run.env == "sim" else run.elapsed_s
-        share_s = max((until - now) / (len(kinds) - number), 2 * one_s)
-        smallest = None
-        # A run that cannot be shrunk must not make the campaign fail.
-        with (
-            suppress(UsageError, HarnessError),
-            progress_reporter() as on_progress,
-            clusters_for(load_spec(folder / run.folder)[0], clusters, run.use) as pool,
-        ):
-            smallest, outcome = make_small(
-                folder / run.folder, jobs, on_progress, until=min(until, now + share_s), clusters=pool
-            )
-        if smallest is None:
-            longer = f"splitbrain shrink {folder / run.folder}"
-            say(
-                f"{run.sign} (seed {run.seed}): found no smaller run within the time limit. To keep trying, "
-                f"run: {longer}"
-            )
-            _say_diagnosis(folder / run.folder)
-            continue
-        page = run_report(folder / run.folder)
-        spec, _ = load_spec(smallest)
-        say(f"{outcome.sign} (seed {run.seed}) still occurs with {size(spec)}: {page}")
-        _say_reruns(outcome)
-        _say_diagnosis(folder / run.folder)
+        say_shrinking(time_s)
+    for failure in minimized(folder, kinds, time_s, jobs=jobs, clusters=clusters, progress=progress_reporter):
+        say_shrunk(failure)
+
+
+def say_shrinking(time_s: float) -> None:
+    say(f"shrinking failed runs for up to {time_s:.0f} s")
+
+
+def say_shrunk(failure: Minimized) -> None:
+    """Print what shrinking made of a campaign's failure, and its diagnosis."""
+    run = failure.run
+    if failure.smallest is None or failure.outcome is None:
+        say(
+            f"{run.sign} (seed {run.seed}): found no smaller run within the time limit. To keep trying, "
+            f"run: splitbrain shrink {failure.directory}"
+        )
+    else:
+        page = run_report(failure.directory)
+        spec, _ = load_spec(failure.smallest)
+        say(f"{failure.outcome.sign} (seed {run.seed}) still occurs with {size(spec)}: {page}")
+        _say_reruns(failure.outcome)
+    _say_diagnosis(failure.directory)
 
 
 def say_failures(folder: Path, runs: Sequence[Entry]) -> None:
     """Print the diagnosis of the first failure of each kind in a campaign, without shrinking it."""
     for run in first_of_each_kind(runs):
-        say(f"{run.sign} (seed {run.seed}): {folder / run.folder / 'report.html'}")
-        _say_diagnosis(folder / run.folder)
+        say_failure(run, folder / run.folder)
+
+
+def say_failure(run: Entry, directory: Path) -> None:
+    say(f"{run.sign} (seed {run.seed}): {directory / 'report.html'}")
+    _say_diagnosis(directory)
 
 
 def _say_diagnosis(run: Path) -> None:

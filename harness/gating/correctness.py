@@ -23,8 +23,9 @@ from harness.gating.edits import Edit
 from harness.gating.origin import Origins
 from harness.hunting.display import HuntProgress
 from harness.hunting.execute_short_runs import ABORTED
-from harness.hunting.hunter import Bounds, Hunter
+from harness.hunting.hunter import Hunter
 from harness.hunting.preparation import prepare
+from harness.hunting.scheduler import Bounds
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import load_spec
@@ -83,7 +84,7 @@ class ChangeHunter(Hunter):
             self.aborted = f"{self.folder / result.folder}: {result.why}"
         if isinstance(result, Entry) and result.verdict == "invalid":
             if self.is_wanted(job.spec, result.sign):
-                self._failed = True
+                self.scheduler.has_failed = True
                 self.new = self.new or result
             else:
                 self.old.setdefault(result.sign, result)

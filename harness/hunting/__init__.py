@@ -17,7 +17,10 @@
 | `mutate_run` | derives a short run from an earlier one, by faults at one of its moments |
 | `execute_short_runs` | executes a batch of short runs in memory |
 | `code_coverage` | measures which lines and branches of the protocol the runs execute |
-| `hunter` | executes runs until a limit is reached |
+| `scheduler` | the limits of a hunt, and the interface of the two schedulers |
+| `simulated_scheduler`, `real_scheduler` | choose the next run in simulation; on real clusters |
+| `hunter` | executes the scheduler's runs until a limit is reached |
+| `orchestration` | the steps of a hunt, for the command and the Python API |
 | `display` | the progress of a hunt on a terminal |
 
 Short runs include membership changes, lagging nodes and unreliable links. If the protocol can increase its timeouts,

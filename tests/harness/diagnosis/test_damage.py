@@ -274,7 +274,7 @@ def test_the_size_of_a_failing_run_counts_the_faults_of_its_schedule(tmp_path):
     run = Run()
     run.write(tmp_path, invalid("mine", Anomaly("odd", run.does(1 * S, 2 * S, "n0", "read", None, 1))))
     (tmp_path / "schedule.yaml").write_text("faults: [{family: kill}, {family: pause}]")
-    assert mentions(_of_failure(tmp_path, until=0).diagnosis, "failing run", "2 faults")
+    assert mentions(_of_failure(tmp_path).diagnosis, "failing run", "2 faults")
 
 
 @pytest.mark.parametrize("others_serve", [True, False])

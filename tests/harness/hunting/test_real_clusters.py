@@ -176,7 +176,7 @@ def test_preparation_ends_with_the_time() -> None:
 
 def test_workloads_that_are_tried_later_join_the_hunt(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     found = Trials(pending=[], served=[*SPACE.workloads, "g-counter"])
-    monkeypatch.setattr("harness.hunting.hunter.try_pending", lambda *_: found)
+    monkeypatch.setattr("harness.hunting.real_scheduler.try_pending", lambda *_: found)
     side_by_side(monkeypatch)
     made = install(monkeypatch, lambda _: "valid")
     code, out = hunted(call, monkeypatch, "--runs", "30", "--clusters", "1", pending=("g-counter",))
@@ -197,7 +197,7 @@ def test_a_run_that_was_too_short_for_its_leases_is_followed_by_a_longer_one(
         Op(6, 9 * 10**10, 2, "fail", "grant", 1),
     ]
     monkeypatch.setattr(
-        "harness.hunting.hunter.read", lambda path: history if "-lease-" in str(path) else history[:0]
+        "harness.hunting.real_scheduler.read", lambda path: history if "-lease-" in str(path) else history[:0]
     )
     side_by_side(monkeypatch)
     made = install(monkeypatch, lambda _: "valid")
@@ -215,7 +215,7 @@ def test_the_first_failure_stops_the_other_clusters(call: Call, monkeypatch: pyt
         fields = {"nodes": 1, "workload": "g-set", "quiet": 0, "rate": 20}
         return msgspec.structs.replace(space.base, seed=seed, time_limit=1 if seed == 2 else 3000, **fields)
 
-    monkeypatch.setattr("harness.hunting.hunter.drawn", by_seed)
+    monkeypatch.setattr("harness.hunting.real_scheduler.drawn", by_seed)
     code, out = hunted(call, monkeypatch, "--first", "--clusters", "2", "--minutes", "100")
     assert code == 1, out
     assert [folder.name[-2:] for folder in Path("store/hunt-db/latest/runs").iterdir()] == ["-2"]

@@ -107,7 +107,8 @@ def few_terms(cores):
 def test_a_failed_short_run_is_printed_once_and_replays_and_shrinks(call: Call, monkeypatch):
     register(monkeypatch, invariants=(few_terms,))
     monkeypatch.setattr(
-        "harness.hunting.hunter.drawn", lambda space, *_: msgspec.structs.replace(space.base, time_limit=1.0)
+        "harness.hunting.simulated_scheduler.drawn",
+        lambda space, *_: msgspec.structs.replace(space.base, time_limit=1.0),
     )
     called = call(
         "hunt", "--system", "mine", "--runs", "1", "--short-runs", "20", "--seed", "1", "--jobs", "1"

@@ -1,0 +1,174 @@
+"""The steps of a hunt, for the command and the Python API: prepare, search, shrink, and remember the failures."""
+
+from __future__ import annotations
+
+import io
+import time
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from typing import Literal
+
+import msgspec
+from msgspec.structs import replace
+from rich.console import Console
+
+from harness.campaigns.gate import Judgement
+from harness.campaigns.jobs import Place
+from harness.campaigns.known_failures import first_of_each_kind, of_systems, remember
+from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, OnProgress, minimized, no_progress
+from harness.errors import UsageError
+from harness.hunting import preparation
+from harness.hunting.display import HuntProgress
+from harness.hunting.hunter import Hunter
+from harness.hunting.scheduler import Bounds
+from harness.planning.spec import RunSpec
+from harness.storage.store import Store, utc_now
+
+SHRINK_SHARE = 0.25
+"""shrinking the failures of a hunt may take this share of its time"""
+
+
+class HuntRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """What the user asks of a hunt."""
+
+    base: RunSpec
+    """the run from which all others are derived; its seed is that of the first one"""
+    stated: frozenset[str]
+    """the fields of ``base`` that the user has fixed"""
+    bounds: Bounds
+    """its ``seconds`` count from ``began``, and include preparation and shrinking"""
+    began: float
+    """the monotonic time at which the user started the hunt"""
+    workloads: list[str] = []
+    """the workloads to which the hunt is limited; empty: all"""
+    nemesis: list[str] = []
+    """the faults to which the hunt is limited; empty: all"""
+    jobs: int = 1
+    """the number of local workers for simulated runs"""
+    place: Place | None = None
+    """workers that search instead of the local ones"""
+    shrink: bool = True
+    failures: Literal["first", "each kind"] = "each kind"
+    """which failures are shrunk and returned"""
+    remembers: bool = True
+    """whether the store's known failures are retried first, and new ones are added to them"""
+    reports: bool = True
+    """whether shrinking writes HTML reports, which takes replays"""
+
+    def left_s(self) -> float:
+        """Return the seconds until the hunt's time limit."""
+        return self.began + self.bounds.seconds - time.monotonic()
+
+
+class HuntResult(msgspec.Struct, frozen=True):
+    """The result of a hunt. ``hunter`` has its directory, runs and coverage."""
+
+    hunter: Hunter
+    judgement: Judgement
+    failures: list[Minimized]
+
+
+class HuntObserver:
+    """Is told of each step of a hunt. This one shows nothing."""
+
+    def __init__(self) -> None:
+        self.console = Console(file=io.StringIO(), force_terminal=False)
+        """where the progress of the search is shown"""
+
+    def preparing(self) -> AbstractContextManager[Callable[[str], None]]:
+        """Return a context for the preparation, which yields a function that receives its steps."""
+        return nullcontext(lambda _: None)
+
+    def found(self, line: str) -> None:
+        """Take a finding of the preparation."""
+
+    def searching(self, hunter: Hunter) -> None:
+        """Note that the hunt has its directory, and that its first run is about to begin."""
+
+    def shrinking(self, time_s: float) -> None:
+        """Note that failures will be shrunk for up to ``time_s``."""
+
+    def shrinking_one(self) -> AbstractContextManager[OnProgress]:
+        """Return a context for shrinking one failure, which yields a function that receives the progress."""
+        return no_progress()
+
+    def shrunk(self, failure: Minimized) -> None:
+        """Take a failure after the attempt to shrink it."""
+
+    def not_shrunk(self, failure: Minimized) -> None:
+        """Take a failure that will not be shrunk."""
+
+
+def listed_names(flag: str, given: object) -> list[str]:
+    """Return the workloads or faults in a comma-separated text, or in a list of such texts. Raises UsageError."""
+    if given is None:
+        return []
+    texts = given if isinstance(given, list | tuple) else [given]
+    names = [name.strip() for text in texts for name in str(text).split(",")]
+    if not names or not all(names) or "none" in names:
+        raise UsageError(f"hunt: {flag}: expected one or more names, got {given!r}")
+    return list(dict.fromkeys(names))
+
+
+def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResult:
+    """Hunt for failures, and keep the runs in ``store``. Raises UsageError.
+
+    Ctrl-C during the search ends it and sets ``hunter.interrupted``; the failures so far are then not shrunk.
+    """
+    hunter = _prepared_hunter(request, store, observer)
+    hunter.open(resume=False)
+    observer.searching(hunter)
+    began = time.monotonic()
+    judgement = hunter.run(request.place or request.jobs)
+    failures = _failures(request, hunter, time.monotonic() - began, observer)
+    if request.remembers:
+        remember(store, hunter.folder, hunter.state.runs, hunter.state.known, utc_now())
+    return HuntResult(hunter, judgement, failures)
+
+
+def _prepared_hunter(request: HuntRequest, store: Store, observer: HuntObserver) -> Hunter:
+    with observer.preparing() as on_step:
+        prepared = preparation.prepare(
+            replace(request.base, seed=1),  # what the preparation finds must not depend on the hunt's seed
+            request.began + request.bounds.seconds,
+            observer.found,
+            on_step,
+            workload=request.workloads,
+            nemesis=request.nemesis,
+        )
+    space = prepared.space
+    bounds = replace(request.bounds, seconds=request.left_s())
+    progress = HuntProgress(space, observer.console, bounds.seconds)
+    known = of_systems(store, [space.base]) if request.remembers else []
+    return Hunter(space, request.base.seed, request.stated, bounds, store, progress, known, prepared)
+
+
+def _failures(
+    request: HuntRequest, hunter: Hunter, searched_s: float, observer: HuntObserver
+) -> list[Minimized]:
+    """Return the failures that the request asks for, shrunk if there is time."""
+    runs = first_of_each_kind(hunter.state.runs)
+    if request.failures == "first":
+        runs = runs[:1]
+    wanted_s = max(CAMPAIGN_S, request.bounds.shrink_s, SHRINK_SHARE * searched_s)
+    time_s = min(wanted_s, max(0.0, request.left_s()))
+    has_time = request.base.simulated or any(run.elapsed_s <= time_s for run in hunter.state.runs if run.sign)
+    if not (runs and request.shrink and has_time) or hunter.interrupted:
+        results = [Minimized(run, hunter.folder / run.folder) for run in runs]
+        for failure in results:
+            observer.not_shrunk(failure)
+        return results
+    observer.shrinking(time_s)
+    results = []
+    for failure in minimized(
+        hunter.folder,
+        runs,
+        time_s,
+        jobs=request.jobs,
+        clusters=request.bounds.clusters,
+        report=request.reports,
+        progress=observer.shrinking_one,
+    ):
+        observer.shrunk(failure)
+        results.append(failure)
+    return results

@@ -1,0 +1,272 @@
+"""Schedules a hunt on real clusters, where runs are few and slow, so their order and their length matter.
+
+On a busy machine, the hunt runs fewer clusters. With Dask, it multiplies its estimate for one machine by the number
+of machines.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from statistics import median
+
+from msgspec.structs import replace
+
+from checkers.history import read
+from harness.campaigns.campaign import Planned
+from harness.campaigns.hunt_coverage import Tried
+from harness.campaigns.jobs import Batch, Failure, Job
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.known_failures import families
+from harness.campaigns.side_by_side import RECENT, SideBySide, most_clusters
+from harness.hunting import sweeps
+from harness.hunting.display import HuntProgress
+from harness.hunting.first_runs import OPENING, overlooked
+from harness.hunting.generate_long_run import drawn
+from harness.hunting.preparation import Prepared, trial_lines
+from harness.hunting.run_length import Expiry, needed_s, with_granted_ttl
+from harness.hunting.scheduler import Bounds, Scheduler
+from harness.hunting.services import without_idle
+from harness.hunting.space import SearchSpace, tried
+from harness.hunting.trials import Trials, try_pending
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
+from workloads import registry as workloads
+
+AT_START = frozenset({"clock", "power-loss", "step"})
+"""Fault families that change how a third-party node starts: under libfaketime, on FUSE, or under a seccomp filter."""
+TOO_SHORT = 1.5
+"""a workload runs again soon if its run should have been this many times as long"""
+SKIPS_MAX = 1000
+"""how many seeds in a row may be skipped because their faults are not available"""
+
+
+class _RiskyFaults:
+    """The fault families under which the system may not start. Each is tried by one run at a time, on its own."""
+
+    def __init__(self, unproven: Iterable[str]) -> None:
+        self.unproven = set(unproven)
+        """the families under which the system has not started yet"""
+        self.dropped: dict[str, str] = {}
+        """family -> why it is no longer injected"""
+        self._on_trial: dict[int, set[str]] = {}
+        """number of a run in progress -> its unproven family"""
+        self._dropped_beside_others: set[str] = set()
+
+    def barred(self) -> set[str]:
+        """Return the families that no new run may have."""
+        return set(self.dropped).union(*self._on_trial.values())
+
+    def allow(self, spec: RunSpec) -> bool:
+        """Return whether a run with the faults of ``spec`` may begin."""
+        wanted = families(spec)
+        return wanted.isdisjoint(self.barred()) and len(wanted & self.unproven) <= 1
+
+    def begin(self, run: Planned) -> None:
+        if unproven := families(run.spec) & self.unproven:
+            self._on_trial[run.number] = unproven
+
+    def started(self, run: Planned) -> None:
+        """Note that the cluster of ``run`` has started."""
+        self.unproven -= self._on_trial.pop(run.number, set())
+
+    def drop(self, run: Planned, failure: Failure, *, shared: bool) -> str | None:
+        """Drop and return the family that was on trial in a run whose cluster did not start; None if there was none.
+
+        ``shared`` says whether other clusters were running.
+        """
+        for family in self._on_trial.pop(run.number, ()):
+            self.dropped[family] = f"the system does not start with these faults enabled: {failure.message}"
+            if shared:
+                self._dropped_beside_others.add(family)
+            return family
+        while shared and self._dropped_beside_others:  # it was the other clusters after all
+            del self.dropped[self._dropped_beside_others.pop()]
+        return None
+
+
+class RealScheduler(Scheduler):
+    """Chooses the runs of a hunt on real clusters, and tries the workloads for which the preparation had no time."""
+
+    def __init__(
+        self,
+        space: SearchSpace,
+        seed: int,
+        stated: Iterable[str],
+        bounds: Bounds,
+        progress: HuntProgress,
+        prepared: Prepared,
+    ) -> None:
+        super().__init__(space, seed, stated, bounds, progress)
+        self._first_space = self.space
+        self._trials = prepared.trials
+        self._untried = list(prepared.trials.pending)
+        self._expiries = dict(prepared.trials.expiries)
+        self._risky = _RiskyFaults(() if under_test(space.base).has_wal else AT_START)
+        self._next_offset = 0
+        """how far the next run's seed is from the first, unless its faults are not available"""
+        self._sweeps = 0
+        self._inserted = 0
+        """how many runs were sweeps or went to overlooked workloads, outside the usual order"""
+        self._overheads_s: deque[float] = deque(maxlen=RECENT)
+        """the time that recent runs spent outside their main phases"""
+        self.first = self._first_run(self._long_enough(drawn(space, seed, self._stated), bounds.seconds))
+        self._begun: Counter[str] = Counter()
+        """the number of runs of each workload"""
+        if self.begins_with_first:
+            self._next_offset = 1
+            self._begun[self.first.spec.workload] += 1
+            self._risky.begin(self.first)
+        self.clusters = SideBySide(
+            bounds.clusters,
+            prepared.use,
+            most_clusters(space.base),
+            self._trials.start_s,
+            self.first.spec.nodes,
+        )
+
+    def start(self, directory: Path) -> None:
+        if why := sweeps.obstacle(self.space):
+            self._progress.note(f"no sweeps over crash points: {why}")
+        super().start(directory)
+
+    def _new_work(self, search_s: float) -> Planned | Batch | None:
+        """Return the next run or the trials that must precede it; None if it would not end in time."""
+        if self._bounds.runs is not None and self._long_begun >= self._bounds.runs:
+            return None
+        room_s = search_s - self.clusters.wait_s()
+        for offset in range(self._next_offset, self._next_offset + SKIPS_MAX):
+            spec = self._sweep(offset, room_s) or self._usual_run(offset)
+            is_inserted = sweeps.is_sweep(spec)
+            if overlooked([*self.space.workloads, *self._untried], self._begun, spec.workload) is not None:
+                ready = overlooked(self.space.workloads, self._begun, spec.workload)
+                if ready is None:
+                    return self._remaining_trials(search_s)
+                spec = self._run_of(ready, offset)
+                is_inserted = True
+            if self._risky.allow(spec):
+                return self._begin(spec, offset, room_s, is_inserted=is_inserted)
+        return None
+
+    def _usual_run(self, offset: int) -> RunSpec:
+        # Workloads that are found later must not change the order of the first runs.
+        position = offset - self._inserted
+        space = self._first_space if position < len(OPENING) else self.space
+        return drawn(space, self._seed + offset, self._stated, position)
+
+    def _run_of(self, workload: str, offset: int) -> RunSpec:
+        """Return a run of a workload that the usual order has overlooked."""
+        space = replace(self.space, workloads=[workload])
+        position = self._inserted + offset - self._next_offset
+        return drawn(space, self._seed + offset, self._stated, position)
+
+    def _sweep(self, offset: int, room_s: float) -> RunSpec | None:
+        """Return a run that sweeps over crash points, if one is due. It is shortened to end in time."""
+        barred = self._risky.barred()
+        if "step" in barred or not sweeps.is_due(self.space, self._long_begun, self._sweeps):
+            return None
+        power = "power-loss" not in barred | self._risky.unproven
+        spec = sweeps.sweep_run(self.space, self._seed + offset, self._stated, self._sweeps, power=power)
+        spare_s = room_s - self.expected_s(spec) - 1
+        if spare_s >= 0:
+            return spec
+        is_worthwhile = "time_limit" not in self._stated and spec.time_limit + spare_s >= sweeps.LAST_S
+        return replace(spec, time_limit=round(spec.time_limit + spare_s)) if is_worthwhile else None
+
+    def _begin(self, spec: RunSpec, offset: int, room_s: float, *, is_inserted: bool) -> Planned | None:
+        """Plan and count a run, unless it would take longer than ``room_s``."""
+        if self.expected_s(spec) > room_s:
+            return None
+        run = self._planned(self._long_enough(spec, room_s))
+        self._begun[spec.workload] += 1
+        self._sweeps += sweeps.is_sweep(spec)
+        self._inserted += is_inserted
+        self._long_begun += 1
+        self._next_offset = offset + 1
+        self._risky.begin(run)
+        return run
+
+    def _remaining_trials(self, search_s: float) -> Batch | None:
+        """Return the job that tries the pending workloads, or None if it is under way."""
+        trials = self._trials
+        if not trials.pending:
+            return None
+        self._trials = replace(trials, pending=[])
+        trials.left_out = {}  # they have been reported
+        base = self.space.base
+        return Batch("trials", partial(try_pending, base, trials, search_s, self.clusters.wait_s()), base)
+
+    def _long_enough(self, spec: RunSpec, within_s: float) -> RunSpec:
+        """Extend a run until its locks and leases can expire, as far as ``within_s`` allows.
+
+        Extend its request timeout too, if the system was slow in the trials.
+        """
+        if "op_timeout" not in self._stated:
+            spec = replace(spec, op_timeout=max(spec.op_timeout, self._trials.patience_s))
+        expiry = self._expiries.get(spec.workload, Expiry())
+        spec = with_granted_ttl(spec, expiry)
+        if "time_limit" in self._stated:
+            return spec
+        room_s = round(spec.time_limit + within_s - self.expected_s(spec), 3)
+        return replace(spec, time_limit=max(spec.time_limit, min(needed_s(spec, expiry), room_s)))
+
+    def expected_s(self, spec: RunSpec) -> float:
+        guess_s = self._trials.start_s + max(spec.quiet, spec.recovery_s or 0.0)
+        return spec.time_limit + median(self._overheads_s or [guess_s])
+
+    def attempt_ended(self, job: Job, result: object) -> None:
+        super().attempt_ended(job, result)
+        if not (isinstance(result, Failure) and result.at_start):
+            self._risky.started(job.planned)
+        if isinstance(result, Entry) and not job.spec.simulated:  # a known failure may be simulated
+            self._overheads_s.append(max(0.0, result.elapsed_s - job.spec.time_limit))
+            self._learn_expiry(job)
+
+    def _set_recovery_s(self, recovery_s: float) -> None:
+        super()._set_recovery_s(recovery_s)
+        self._first_space = replace(self._first_space, base=self.space.base)
+
+    def _learn_expiry(self, job: Job) -> None:
+        """Note how long a run's locks and leases lasted. If the run was too short for them, it does not count."""
+        spec = job.spec
+        before = self._expiries.get(spec.workload, Expiry())
+        with suppress(OSError, ValueError):  # a run that ended with an error may have no history
+            now = before.updated(read(Path(job.folder) / "history.jsonl"))
+            self._expiries[spec.workload] = now
+            wanted_s = TOO_SHORT * max(spec.time_limit, needed_s(spec, before))
+            if "time_limit" not in self._stated and needed_s(spec, now) > wanted_s:
+                self._begun[spec.workload] = 0
+
+    def excuse(self, job: Job, failure: Failure, shared: bool) -> str:
+        family = self._risky.drop(job.planned, failure, shared=shared)
+        if family is None:
+            return ""
+        self._long_begun -= 1
+        return f"stopped injecting {family} faults because {self._risky.dropped[family]}"
+
+    def long_run_ended(self, entry: Entry) -> None:
+        super().long_run_ended(entry)
+        self.space = without_idle(self.space, entry)
+
+    def batch_ended(self, batch: Batch, result: object) -> None:
+        """Add the workloads that later trials have found to the search space."""
+        del batch
+        assert isinstance(result, Trials)
+        served = [name for name in workloads.names() if name in result.served]
+        self.space = replace(self.space, workloads=served)
+        self._untried = result.pending
+        self._trials.latency_s = result.latency_s
+        self._expiries = result.expiries | self._expiries
+        for line in trial_lines(replace(result, pending=[])):
+            self._progress.note(line)
+        self._follow(result.leads)
+
+    def coverage(self, runs: list[Entry]) -> Tried:
+        space = replace(self.space, workloads=[*self.space.workloads, *self._untried])
+        found = tried(space, runs, self.short)
+        found.dropped = dict(self._risky.dropped)
+        found.points = sweeps.coverage(space, self.directory)
+        return found

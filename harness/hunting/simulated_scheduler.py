@@ -1,0 +1,177 @@
+"""Schedules a simulated hunt: batches of short runs take most of the time, with long runs between them."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter, deque
+from collections.abc import Callable, Iterable
+from functools import partial
+
+from harness.campaigns.campaign import Planned
+from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Tried
+from harness.campaigns.jobs import Batch
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.side_by_side import SideBySide
+from harness.hunting import code_coverage, execute_short_runs
+from harness.hunting.display import HuntProgress
+from harness.hunting.frontier import Frontier
+from harness.hunting.generate_long_run import drawn
+from harness.hunting.scheduler import Bounds, Scheduler
+from harness.hunting.space import SearchSpace, tried
+from harness.planning.spec import RunSpec
+
+BATCH = 50
+"""short runs in one job for a worker"""
+SERIES = 100_000
+"""short runs in a series, whose batches follow one another and share a frontier"""
+SERIES_AT_ONCE = 8
+"""a stated number of short runs is divided into this many series, so that several workers can take part"""
+SERIES_MIN = 500
+"""the least length of such a series"""
+LONG_SHARE = 0.2
+"""the share of the time that goes into long runs"""
+SHORT_PER_LONG = 25
+"""short runs for each long one, if only the long runs are limited in number"""
+MEASURED = 20
+"""code coverage is measured in one of this many batches"""
+KEPT = 3
+"""how many failed short runs of each kind are repeated with files; the others are only counted"""
+UNLIMITED_JOBS = 1 << 30
+
+
+class SimulatedScheduler(Scheduler):
+    """Chooses the long and short runs of a simulated hunt.
+
+    ``is_wanted(spec, sign)`` says whether the hunt looks for a failure. With the version ``base``, the short runs are
+    directed at what has changed since then.
+    """
+
+    def __init__(
+        self,
+        space: SearchSpace,
+        seed: int,
+        stated: Iterable[str],
+        bounds: Bounds,
+        progress: HuntProgress,
+        is_wanted: Callable[[RunSpec, str], bool],
+        base: str | None,
+    ) -> None:
+        super().__init__(space, seed, stated, bounds, progress)
+        self._is_wanted = is_wanted
+        self._base = base
+        self.differing = 0
+        """how many short runs had a step at which ``base`` would have acted differently"""
+        self._long_s = 0.0
+        self._short_s = 0.0
+        self._short_max = bounds.short_runs
+        if self._short_max is None and bounds.runs:
+            self._short_max = SHORT_PER_LONG * bounds.runs
+        self._short_begun = 0
+        """how many short runs belong to the series that have begun"""
+        self._series: deque[tuple[range, Frontier | None]] = deque()
+        """the series that wait for a worker, as their remaining seeds and their frontier"""
+        self._continued: dict[str, range] = {}
+        """the name of a batch in progress -> the seeds of its series after it"""
+        self._batches = 0
+        self._repeats: deque[RunSpec] = deque()
+        """the failed short runs that wait to be repeated with files"""
+        self._kept: Counter[tuple[str, bool]] = Counter()
+        self._arcs: code_coverage.Arcs = {}
+        self._measured = 0
+        self._code: CodeCoverage | None = None
+        self.first = self._first_run(drawn(space, seed, self._stated))
+        self.clusters = SideBySide(1)
+
+    def simulated_jobs(self) -> int:
+        if not self._bounds.runs:
+            return UNLIMITED_JOBS
+        return self._bounds.runs + (self._short_max or 0) // BATCH
+
+    def next_repeat(self) -> Planned | None:
+        return self._planned(self._repeats.popleft(), SHORT) if self._repeats else None
+
+    def _new_work(self, search_s: float) -> Planned | Batch | None:
+        del search_s  # a simulated job takes too little time to matter
+        if self._long_is_due():
+            return self._long_run()
+        return self._batch() if self._has_short_runs_left() else None
+
+    def _has_short_runs_left(self) -> bool:
+        return bool(self._series) or self._short_max is None or self._short_begun < self._short_max
+
+    def _long_is_due(self) -> bool:
+        if self._bounds.runs is not None:
+            # A stated number of long runs comes first, so that short ones never take their time.
+            return self._long_begun < self._bounds.runs
+        if not self._has_short_runs_left():
+            return self._short_max == 0
+        spent_s = self._long_begun * self._long_s / self.long_ended if self.long_ended else math.inf
+        return spent_s * (1 - LONG_SHARE) < self._short_s * LONG_SHARE
+
+    def _long_run(self) -> Planned:
+        number = self._long_begun
+        self._long_begun += 1
+        return self._planned(drawn(self.space, self._seed + number, self._stated, number))
+
+    def _batch(self) -> Batch:
+        """Return the next batch of a series that waits, or the first of a new one."""
+        seeds, frontier = self._series.popleft() if self._series else (self._new_series(), None)
+        name = f"{SHORT} runs from seed {seeds[0]}"
+        self._continued[name] = seeds[BATCH:]
+        self._batches += 1
+        work = partial(
+            execute_short_runs.batch,
+            self.space,
+            self._stated,
+            seeds[:BATCH],
+            frontier,
+            first=self._bounds.first and not self._kept,  # after an unwanted failure, more will come
+            measure=self._base is None and self._batches % MEASURED == 1,
+            base=self._base,
+        )
+        return Batch(name, work, self.space.base)
+
+    def _new_series(self) -> range:
+        """Return the seeds of the next series. Its runs depend on them alone, not on the number of workers."""
+        length = SERIES
+        if self._short_max is not None:
+            share = max(SERIES_MIN, self._short_max // SERIES_AT_ONCE)
+            length = min(SERIES, share, self._short_max - self._short_begun)
+        first = self._seed + self._short_begun
+        self._short_begun += length
+        return range(first, first + length)
+
+    def long_run_ended(self, entry: Entry) -> None:
+        super().long_run_ended(entry)
+        self._long_s += entry.elapsed_s
+
+    def batch_ended(self, batch: Batch, result: object) -> None:
+        assert isinstance(result, execute_short_runs.Made)
+        self.short.add(result.totals)
+        self._short_s += result.elapsed_s
+        self._measured += result.measured
+        self.differing += result.differing
+        for name, arcs in result.arcs.items():
+            self._arcs.setdefault(name, set()).update(arcs)
+        for spec, sign in result.failed:
+            self._short_run_failed(spec, sign)
+        self._progress.counted(self.short)
+        if seeds := self._continued.pop(batch.name):
+            self._series.append((seeds, result.frontier))
+
+    def _short_run_failed(self, spec: RunSpec, sign: str) -> None:
+        is_wanted = self._is_wanted(spec, sign)
+        self.has_failed |= is_wanted
+        self._kept[sign, is_wanted] += 1
+        if self._kept[sign, is_wanted] <= (1 if self._bounds.first else KEPT):
+            self._repeats.append(spec)
+
+    def finish(self) -> None:
+        if self._arcs:
+            sources = code_coverage.sources(self.space.base)
+            self._code = code_coverage.analysed(sources, self._arcs, self._measured)
+
+    def coverage(self, runs: list[Entry]) -> Tried:
+        found = tried(self.space, runs, self.short)
+        found.code = self._code
+        return found
