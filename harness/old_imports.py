@@ -57,6 +57,8 @@ MOVED = {
     "harness.interpreter": "harness.running.client_threads",
     "harness.judgement": "harness.running.checking",
     "harness.leaders": "harness.diagnosis.leader_changes",
+    "harness.live.compose.agent": "harness.live.third_party.agent",
+    "harness.live.compose.pod": "harness.live.third_party.pod",
     "harness.live.foreign": "harness.live.third_party",
     "harness.live.hosts.fleet": "harness.live.hosts.host_group",
     "harness.live.members.clocks": "harness.live.members.clock_readings",

@@ -200,6 +200,6 @@ FAMILY = Family(
     details=(
         "For third-party systems. `lose-reply:SERVER/CLIENT` names the connections, and the client `clients` stands "
         "for Splitbrain's own. Rare kinds of reply are preferred. The option `reply_pattern` limits the fault to "
-        "requests or replies that match a regular expression. Outside Compose it needs root."
+        "requests or replies that match a regular expression. Outside containers it needs root."
     ),
 )

@@ -376,5 +376,5 @@ FAMILY = Family(
     words=Words(_phrase, counted("refused", "blocked"), "partitions", rank=40),
     shrinking=Shrinking(pinned=_pinned, parts=on_one_link),
     details="The targets form one side of the partition. A partition takes effect if it drops a message. For a "
-    "third-party system, partitions require root.",
+    "third-party system, partitions require root unless it runs in containers.",
 )

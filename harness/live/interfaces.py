@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-
 from harness.live.faults import faketime, lazyfs
 from harness.live.links import packets
 from harness.live.third_party import namespaces, points
@@ -60,6 +58,7 @@ def _no_clock_in_container(subject: Subject) -> str:
 
 ROOT = Condition("root", _no_namespaces)
 ROOT_AND_TUN = Condition("root", _no_packet_relay)
+TUN = Condition("TUN", lambda _: "" if packets.has_tun() else "carrying packets requires /dev/net/tun")
 LIBFAKETIME = Condition("libfaketime", _no_fake_clock, on_demand=True)
 FUSE = Condition("FUSE", lambda _: lazyfs.missing(), on_demand=True)
 SECCOMP = Condition("seccomp", lambda _: points.missing(), on_demand=True)
@@ -121,11 +120,8 @@ THIRD_PARTY_PROCESSES = Support(
 THIRD_PARTY_CONTAINERS = Support(
     {
         **_EVERYWHERE,
-        NetworkPort: Condition(
-            "root", lambda _: "" if os.geteuid() == 0 else "network namespaces require root"
-        ),
-        TrafficPort: ROOT_AND_TUN,
-        ReplyPort: ROOT_AND_TUN,
+        TrafficPort: TUN,
+        ReplyPort: TUN,
         ClockPort: Condition("libfaketime, `clock`", _no_clock_in_container, on_demand=True),
         DataPort: ALWAYS,
         MembershipPort: IF_DECLARED,

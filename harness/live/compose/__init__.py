@@ -1,7 +1,7 @@
 """Runs the services of a Compose file as the nodes of a cluster (docs/compose.md).
 
-Each replica runs in the network namespace of a *pod*: a container of Splitbrain's own image that owns the replica's
-addresses, names and packet filters. They survive restarts, and faults need nothing from the user's images or host.
+Each replica runs in the network namespace of a *pod* (harness/live/third_party/pod.py), which owns the replica's
+addresses, names and packet filters.
 
 | module | what |
 |---|---|
@@ -11,7 +11,6 @@ addresses, names and packet filters. They survive restarts, and faults need noth
 | `sharing` | finds a directory that the engine shares with this machine |
 | `stack` | starts that project with Docker Compose |
 | `cleanup` | removes it, even if the harness was killed |
-| `pod`, `agent` | a pod as the harness sees it, and the program that runs in it |
 | `service` | one replica of a service as a node |
 | `cluster` | a cluster of such nodes |
 """

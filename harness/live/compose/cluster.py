@@ -14,18 +14,17 @@ from typing import Any, cast
 
 from harness.errors import UsageError, one_line
 from harness.live.cluster import Hear
-from harness.live.compose.pod import PodPackets
 from harness.live.compose.service import ServiceMember
 from harness.live.compose.stack import LOG, Stack
 from harness.live.containers.container import Watch
 from harness.live.containers.engine import HERE, TROUBLE
 from harness.live.errors import StartError
-from harness.live.faults.firewall import Firewall
 from harness.live.links.client_proxies import Streams
 from harness.live.members.state import MemberState
 from harness.live.remote.port import RemoteError
 from harness.live.settings import latency
 from harness.live.third_party.cluster import Backend, ForeignCluster
+from harness.live.third_party.pod import PodPackets, firewall_of
 from harness.planning.subject import Subject
 from harness.systems.compose import advertised
 from harness.systems.compose.adapter import ComposeAdapter
@@ -42,14 +41,13 @@ BACK_OFF_S, BACK_OFF_MAX_S, STABLE_S = 0.1, 5.0, 10.0
 def _backend(subject: Subject, stack: Stack, watch: Watch) -> Backend:
     nodes = subject.spec.node_names()
     pods = {node: stack.pods[node] for node in nodes if node in stack.pods}
-    filtered = {node: ",".join(pod.addresses.values()) for node, pod in pods.items()}
     return Backend(
         {
             node: next(iter(pod.addresses.values())) if (pod := stack.pod_for(node)) else HERE
             for node in nodes
         },
         partial(ServiceMember, stack, watch),
-        Firewall({node: pod.remote for node, pod in pods.items()}, filtered),
+        firewall_of(pods),
         PodPackets(pods, subject.streams, latency(subject.spec)),
         dial=partial(_dial, stack),
     )

@@ -17,6 +17,7 @@ from harness.live.containers.environment import Exits
 from harness.live.drive import drive
 from harness.live.interfaces import COMPOSE
 from harness.live.settings import latency
+from harness.live.third_party.pod import needs_tun
 from harness.planning.environment import Environment
 from harness.planning.subject import Subject
 from harness.systems.compose import project, safety
@@ -46,9 +47,8 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     # Planning may have read the project long ago, before an `env_file` or an included file was edited.
     current = await asyncio.to_thread(project.read, adapter.project.files, adapter.project.settings)
     safety.check(current)
-    needs_tun = subject.may_have("link") or subject.may_have("lose-reply") or bool(latency(spec).mean_us)
     base, folder = spec.options.get("base_image"), await asyncio.to_thread(folder.absolute)
-    async with created(current, spec.groups, folder, base, needs_tun=needs_tun) as (stack, client):
+    async with created(current, spec.groups, folder, base, needs_tun=needs_tun(subject)) as (stack, client):
         with closing(Exits(client, asyncio.get_running_loop())) as exits:
             yield ComposeCluster(subject, folder, COMPOSE.prepared(subject), stack, exits.watch, hear)
 

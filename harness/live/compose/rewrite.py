@@ -13,10 +13,10 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
 from harness.errors import UsageError
-from harness.live.compose import agent
 from harness.live.compose.copies import copied, real_source
 from harness.live.compose.images import Images
-from harness.live.third_party import sdk_output
+from harness.live.third_party import agent, sdk_output
+from harness.live.third_party.pod import COPIES, ENTRYPOINT
 from harness.systems.compose import safety
 from harness.systems.compose.project import Project, replicas
 
@@ -34,10 +34,7 @@ DROPPED = (
     "develop",
     "scale",
 )
-AGENT = "/splitbrain-agent.py"
 ASSERTIONS = "/splitbrain-assertions.jsonl"
-COPIES = "/copies"
-"""A pod has each directory that it copies at ``COPIES/NAME/from``, and the volume for it at ``COPIES/NAME/to``."""
 ENGINE_NAME_SERVER = "127.0.0.11"
 HEALTH_S = 2.0
 """the longest interval between health checks; with the usual 10 to 30 s, runs would mostly wait"""
@@ -173,7 +170,7 @@ def _pod(project: Project, replica: Replica, service: dict[str, Any], run: Priva
     return pod | {
         "image": run.pod_image,
         "pull_policy": "never",
-        "entrypoint": ["python3", "-IS", AGENT],
+        "entrypoint": list(ENTRYPOINT),
         "environment": {agent.TOKEN: run.token},
         "labels": dict(run.labels),
         "networks": networks,

@@ -16,7 +16,6 @@ import msgspec
 
 from harness.live.compose import cleanup, rewrite, sharing
 from harness.live.compose.images import Images
-from harness.live.compose.pod import Pod, pod_image
 from harness.live.compose.rewrite import Private, Replica, pod_of
 from harness.live.containers import engine
 from harness.live.containers.engine import TROUBLE
@@ -24,6 +23,7 @@ from harness.live.errors import StartError
 from harness.live.leftovers import scratch
 from harness.live.members.member import last_error
 from harness.live.reaper import Reaper, kill_group
+from harness.live.third_party.pod import Pod, pod_image
 from harness.systems.compose.project import Project, complaint, program
 
 SERVICE = "com.docker.compose.service"

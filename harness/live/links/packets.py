@@ -14,6 +14,7 @@ import asyncio
 import os
 import struct
 import subprocess
+import sys
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
@@ -41,6 +42,11 @@ BURST = 64
 def able() -> bool:
     """Return whether this process may create network devices (TUN) whose packets it reads and writes itself."""
     return os.geteuid() == 0 and TUN.exists()
+
+
+def has_tun() -> bool:
+    """Return whether containers can have TUN devices. Outside Linux, the engine's virtual machine provides them."""
+    return sys.platform != "linux" or TUN.exists()
 
 
 class Packets(Wires):

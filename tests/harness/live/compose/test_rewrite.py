@@ -13,8 +13,9 @@ import pytest
 
 from harness.cli import init_compose
 from harness.errors import UsageError
-from harness.live.compose import agent, rewrite
+from harness.live.compose import rewrite
 from harness.live.compose.images import Images
+from harness.live.third_party import agent
 from harness.systems.compose import advertised, project, safety
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.compose.project import Project
