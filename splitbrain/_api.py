@@ -33,6 +33,7 @@ with own_packages():
     from checkers import scope
     from checkers.result import NOT_CHECKED, Anomaly, Result, Verdict, merge
     from harness.campaigns.html_report import campaign_report
+    from harness.campaigns.workload_totals import WorkloadTotals, overall
     from harness.cli import check as check_command
     from harness.cli import test as test_command
     from harness.cli.check_request import Request
@@ -110,12 +111,14 @@ class Outcome:
         """one for each checker"""
         self.directory = directory
         """the directory of the run; None if there is no single run"""
-        self.guarantees = scope.held(results)
-        """checker -> the guarantee that the responses satisfied, under the options in force"""
+        self.guarantees = list(scope.held(results).values())
+        """the guarantees that the responses satisfied, under the options in force"""
         self.tolerated = {result.checker: result.tolerated for result in results if result.tolerated}
         """checker -> what it saw and tolerated, with the options that would make that a failure"""
         self.not_checked = [result.checker for result in results if result.reason == NOT_CHECKED]
         """the checkers that found nothing to check"""
+        self.workloads: dict[str, WorkloadTotals] = {}
+        """for a hunt: each workload's ``runs``, ``operations`` and ``ok``, and its ``guarantees``"""
         self._is_run = is_run
         self._headline, self._report = headline, report
 
@@ -297,6 +300,7 @@ def _of_hunt(result: HuntResult) -> Outcome:
         is_minimal = failure.outcome is not None and failure.outcome.complete
         outcome = _of_failure(failure.directory, failure.smallest, is_minimal=is_minimal)
         outcome.runs = hunter.runs
+        outcome.workloads = hunter.tried().by_workload
         return outcome
     entries = hunter.state.runs
     code = result.judgement.code
@@ -308,7 +312,8 @@ def _of_hunt(result: HuntResult) -> Outcome:
     summary = lines(entries, hunter.tried())
     if (test := _test()) is not None:
         test.hunts.append(verdict_lines(entries, hunter.tried(), together=True))
-    return Outcome(verdict, [], None, lambda: summary, lambda: campaign_report(hunter.folder), hunter.runs)
+    outcome = Outcome(verdict, [], None, lambda: summary, lambda: campaign_report(hunter.folder), hunter.runs)
+    return _with_totals(outcome, hunter.tried().by_workload)
 
 
 @brief_errors
@@ -356,6 +361,17 @@ def check(
 
     directory = path.resolve() if (path / "run.yaml").is_file() else None
     return Outcome(merge(found.results), found.results, directory, headline, report, is_run=False)
+
+
+def _with_totals(outcome: Outcome, totals: dict[str, WorkloadTotals]) -> Outcome:
+    """Make the outcome of a hunt without a failure describe all its runs."""
+    total = overall(totals)
+    outcome.workloads = totals
+    outcome.guarantees = total.guarantees
+    outcome.not_checked = total.never_checked
+    for one in total.tolerated:
+        outcome.tolerated.setdefault(one.checker, []).append(one.tolerated)
+    return outcome
 
 
 def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: str = "test") -> RunSpec:

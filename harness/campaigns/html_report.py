@@ -15,8 +15,9 @@ import msgspec
 from harness.campaigns.failure_rate import said
 from harness.campaigns.fault_table import FaultTable, fault_table
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, CrashPoints, ShortRuns
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.journal_entry import Entry, by_workload
 from harness.campaigns.recurrence import Recurrence
+from harness.campaigns.workload_totals import WorkloadTotals, caveat_lines
 from harness.diagnosis import declared, prose
 from harness.diagnosis.severity import is_late
 from harness.errors import UsageError
@@ -83,6 +84,7 @@ def campaign_report(folder: Path) -> Path:
     passed = gate.get("passed") is True and state.get("state") != "running"
     short, code = _of_hunt(state, "short", ShortRuns), _of_hunt(state, "code", CodeCoverage)
     long = [run for run in runs if short is None or run.get("group") != SHORT]
+    workloads = _workloads(state, runs)
     text = assets.render(
         "campaign.html.j2",
         ("campaign.js",),
@@ -96,6 +98,8 @@ def campaign_report(folder: Path) -> Path:
         fault_table=_fault_table(runs),
         minimized=_minimized(runs, folder),
         short=short,
+        workloads=workloads,
+        caveats=list(caveat_lines(workloads)),
         code=code,
         failures=_failures(runs, folder, caught, short.failures if short is not None else {}),
         known=_tracked_failures(state.get("known"), folder),
@@ -121,6 +125,16 @@ def _fault_table(runs: Sequence[dict[str, Any]]) -> FaultTable | None:
         return fault_table(msgspec.convert([run for run in runs if run.get("rows")], list[Entry]))
     except msgspec.ValidationError:
         return None
+
+
+def _workloads(state: dict[str, Any], runs: Sequence[dict[str, Any]]) -> dict[str, WorkloadTotals]:
+    """Return the totals of each workload, with a hunt's short runs; none if they cannot be read."""
+    try:
+        if stored := mapping(state.get("tried")).get("by_workload"):
+            return msgspec.convert(stored, dict[str, WorkloadTotals])
+        return by_workload(msgspec.convert([run for run in runs if run.get("group") != SHORT], list[Entry]))
+    except msgspec.ValidationError:
+        return {}
 
 
 def _of_hunt(state: dict[str, Any], name: str, kind: type[T]) -> T | None:

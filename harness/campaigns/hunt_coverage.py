@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from harness.campaigns.workload_totals import WorkloadTotals, add_totals
 from nemeses.phrases import count
 
 SHORT = "short"
@@ -47,6 +48,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     messages: dict[str, int] = {}
     points: dict[str, int] = {}
     dense: int = 0
+    by_workload: dict[str, WorkloadTotals] = {}
 
     @property
     def invalid(self) -> int:
@@ -90,6 +92,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         for name in ("failures", "workloads", "shapes", "messages", "points"):
             add_counts(getattr(self, name), getattr(other, name))
+        add_totals(self.by_workload, other.by_workload)
         for checker, reason in other.unknowns.items():
             self.count_unknown(checker, reason)
 
@@ -148,6 +151,7 @@ class Tried(msgspec.Struct, kw_only=True):
     ``dropped`` has the reason for each fault family under which the system did not start.
     ``skipped`` has the reason for each workload that was left out because it could not be checked.
     ``unconfirmed`` describes the failures during preparation that no run confirmed or cleared.
+    ``by_workload`` has each workload's operations, the guarantees that held, and what was tolerated.
     """
 
     workloads: dict[str, int]
@@ -160,6 +164,7 @@ class Tried(msgspec.Struct, kw_only=True):
     dropped: dict[str, str] = {}
     skipped: dict[str, str] = {}
     unconfirmed: list[str] = []
+    by_workload: dict[str, WorkloadTotals] = {}
 
 
 def ranges(lines: list[int]) -> str:

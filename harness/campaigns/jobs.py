@@ -17,6 +17,7 @@ from checkers.runs import antithesis
 from harness.campaigns.campaign import Keep, Planned
 from harness.campaigns.journal_entry import Bite, Entry, convergence_s, recovery_s
 from harness.campaigns.limits import Limits, SpentError, repeating, within
+from harness.campaigns.workload_totals import Scope
 from harness.diagnosis.run_summary import starvation, warned, why
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
@@ -114,6 +115,7 @@ def make(job: Job, folder: Path) -> Entry:
         entry.caught = bool(entry.caught_by) or not entry.wanted
     elif entry.verdict == "unknown":
         entry.undecided = next((r.checker for r in outcome.results if r.verdict == "unknown"), "")
+    entry.scope = Scope.of(outcome.results)
     figures = outcome.summary
     entry.operations = int(figures.get("operations", 0))
     entry.ok = int(figures.get("ok", 0))

@@ -10,6 +10,7 @@ import msgspec
 
 from checkers.result import Result, Verdict
 from checkers.runs.antithesis import never_held
+from harness.campaigns.workload_totals import Scope, WorkloadTotals
 from harness.diagnosis.run_summary import MORE, convergence
 from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
 from harness.running.resource_use import Use
@@ -93,6 +94,8 @@ class Entry(msgspec.Struct, kw_only=True):
     """whether the checker ``convergence`` checked the staleness of reads"""
     held: dict[str, bool] = {}
     """for each assertion inside the nodes that should hold at least once, whether it did"""
+    scope: Scope = msgspec.field(default_factory=Scope)
+    """the guarantees that held, and what the checkers tolerated or could not check"""
     elapsed_s: float = 0.0
     use: Use | None = None
     """the CPU time and memory of a run on a real cluster"""
@@ -173,6 +176,16 @@ def figures(entries: Iterable[Entry], started: str = "") -> Figures:
     total.ok_fraction = round(total.ok / total.operations, 6) if total.operations else 0.0
     total.elapsed_s = round(total.elapsed_s, 3)
     return total
+
+
+def by_workload(entries: Iterable[Entry]) -> dict[str, WorkloadTotals]:
+    """Return the totals of each workload. What runs that were meant to fail have checked is left out."""
+    totals: dict[str, WorkloadTotals] = {}
+    for entry in entries:
+        covered = entry.scope if entry.expect == "valid" else Scope()
+        run = WorkloadTotals.of_run(entry.operations, entry.ok, covered, is_valid=entry.verdict == "valid")
+        totals.setdefault(entry.workload, WorkloadTotals()).add(run)
+    return totals
 
 
 def warnings(entries: Iterable[Entry]) -> list[str]:

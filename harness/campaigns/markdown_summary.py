@@ -9,8 +9,9 @@ from urllib.parse import quote
 from harness.campaigns.failure_rate import odds
 from harness.campaigns.fault_table import Cell, fault_table
 from harness.campaigns.gate import Judgement
-from harness.campaigns.journal_entry import Entry, Figures, figures, warnings
+from harness.campaigns.journal_entry import Entry, Figures, by_workload, figures, warnings
 from harness.campaigns.recurrence import Recurrence
+from harness.campaigns.workload_totals import caveat_lines, workload_lines
 from splitbrain_io.printable import printable
 
 FAILURES_MAX = 20
@@ -124,6 +125,17 @@ def trend_rows(trend: Sequence[Figures]) -> list[list[str]]:
     ]
 
 
+def _item(line: str) -> str:
+    """Format a line of the console's summary as an item of a list. An indented line is nested."""
+    return f"{'  ' if line.startswith(' ') else ''}- {escaped(line)}"
+
+
+def _scope(entries: Sequence[Entry]) -> list[str]:
+    """Return list items for what the runs checked, what they tolerated, and their warnings."""
+    totals = by_workload(entries)
+    return list(map(_item, (*workload_lines(totals), *caveat_lines(totals), *warnings(entries))))
+
+
 def summary(
     name: str,
     entries: Sequence[Entry],
@@ -141,7 +153,7 @@ def summary(
         *([f"{said}."] if (said := odds(entries)) else []),
     ]
     if overview:
-        totals = [f"{'  ' if line.startswith(' ') else ''}- {escaped(line)}" for line in overview]
+        totals = list(map(_item, overview))
     lines += [
         *_fault_table(entries),
         *totals,
@@ -156,7 +168,7 @@ def summary(
         "",
         *(["## Gate", ""] if overview else []),
         *(f"- {escaped(line)}" for line in judgement.lines),
-        *(f"- {escaped(line)}" for line in ([] if overview else warnings(entries))),
+        *([] if overview else _scope(entries)),
         "",
     ]
     if known:

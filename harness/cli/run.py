@@ -18,10 +18,11 @@ from harness.campaigns.failure_rate import odds
 from harness.campaigns.fault_table import fault_table
 from harness.campaigns.gate import LIMITS, Judgement
 from harness.campaigns.html_report import campaign_report
-from harness.campaigns.journal_entry import warnings
+from harness.campaigns.journal_entry import by_workload, warnings
 from harness.campaigns.known_failures import of_systems, remember, tries
 from harness.campaigns.markdown_summary import bite_text
 from harness.campaigns.runner import CampaignRunner, State
+from harness.campaigns.workload_totals import caveat_lines, workload_lines
 from harness.cli.common import (
     DEFAULT_STORE,
     STYLES,
@@ -156,7 +157,10 @@ def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
             f"last time ({last.started}): {count(last.runs, 'run')}, {last.invalid} invalid, "
             f"{last.unknown} unknown, {100 * last.ok_fraction:.1f} % ok"
         )
-    for line in warnings(state.runs):
+    totals = by_workload(state.runs)
+    for line in workload_lines(totals):
+        say(line)
+    for line in (*caveat_lines(totals), *warnings(state.runs)):
         say(line, "yellow")
     for line in judgement.lines:
         say(f"  {line}", "red" if line.startswith("NOT") else "green")

@@ -14,7 +14,7 @@ from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.run_summary import warned
 
-_RUN_QUALITY_CHECKERS = frozenset({"availability", "bite", "progress", "startup", "stats"})
+_RUN_QUALITY_CHECKERS = frozenset({"availability", "bite", "harness", "progress", "startup", "stats"})
 
 
 def sentence(case: Case, faults: Sequence[Fault]) -> str:

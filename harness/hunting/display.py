@@ -17,6 +17,7 @@ from rich.text import Text
 from harness.campaigns.display import COLOURS, run_line, surprising
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
 from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures, warnings
+from harness.campaigns.workload_totals import caveat_lines, overall, workload_lines
 from harness.diagnosis.run_summary import MORE
 from harness.diagnosis.severity import is_late
 from harness.hunting.space import SearchSpace, tried
@@ -42,13 +43,15 @@ def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -
         f"{workloads} of {len(reached.workloads)} workloads",
         f"{shapes} of {len(reached.shapes)} fault variants took effect",
         *([count(reached.leader_changes, "leader change")] if reached.leader_changes else []),
-        f"{total.operations + short.operations:,} operations",
+        f"{total.operations + short.operations:,} operations ({overall(reached.by_workload).ok:,} ok)",
     )
     summary = [
         *verdict_lines(entries, reached, together=together),
         f"coverage: {', '.join(counts)}",
         *([reached.points.summary] if reached.points else []),
         *([short.points_summary] if short.points_summary else []),
+        *workload_lines(reached.by_workload),
+        *caveat_lines(reached.by_workload),
         *warnings(long),
         *(f"stopped injecting {family} faults because {why}" for family, why in reached.dropped.items()),
     ]

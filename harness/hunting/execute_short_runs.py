@@ -14,6 +14,7 @@ from checkers.history import Op
 from checkers.result import Result
 from harness.campaigns.hunt_coverage import Reason, ShortRuns, add_counts
 from harness.campaigns.limits import Limits, SpentError, within
+from harness.campaigns.workload_totals import Scope, WorkloadTotals, add_totals
 from harness.diagnosis.severity import signs
 from harness.hunting import code_coverage
 from harness.hunting.focus import Watch, focused_run, is_watched
@@ -201,11 +202,15 @@ def _counted(planned: Plan, recording: Recording, situations: Situations, totals
     disturbed = any(not shape.startswith(f"{request.FAMILY.name}:") for shape in struck)
     wrote = any(op.type == "ok" and op.f not in reads for op in history)
     add_counts(totals.shapes, struck)
-    totals.operations += sum(op.type == "invoke" for op in history)
+    operations = sum(op.type == "invoke" for op in history)
+    totals.operations += operations
     totals.leader_changes += recording.leader_changes
     totals.telling += disturbed and wrote
     sign = next(iter(signs(results)), None)
     doubt = _doubt([r for r in results if r.checker in planned.checkers], disturbed=disturbed, wrote=wrote)
+    ok = sum(op.type == "ok" for op in history)
+    run = WorkloadTotals.of_run(operations, ok, Scope.of(results), is_valid=sign is None and doubt is None)
+    add_totals(totals.by_workload, {spec.workload: run})
     if sign is not None:
         add_counts(totals.failures, {sign: 1})
     elif doubt is not None:

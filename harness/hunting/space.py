@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.failover_trial import Recovery
 from harness.campaigns.hunt_coverage import POINT_FAULTS, SHORT, ShortRuns, Tried, add_counts
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.journal_entry import Entry, by_workload
 from harness.campaigns.leads import Lead
 from harness.campaigns.recovery_calibration import (
     NO_FAILOVER_S,
@@ -22,6 +22,7 @@ from harness.campaigns.recovery_calibration import (
     recovery_s,
     simulated,
 )
+from harness.campaigns.workload_totals import add_totals
 from harness.errors import UsageError
 from harness.planning.plan import checked, is_valid, looked_up
 from harness.planning.random_settings import NODES_MAX
@@ -44,7 +45,7 @@ UNCLAIMED = "the system does not claim to tolerate that"
 OF_SEVERAL = ("minority", "majority", "rolling")
 """the fault variants that mean nothing on a single node"""
 UNFIT_MAX = 8
-"""how many faults are named for each reason for which they were never generated"""
+"""how many fault variants are named for each reason for which they were never generated"""
 POINTS_TEXT_MAX = 300
 
 
@@ -200,15 +201,35 @@ def never_generated(space: SearchSpace) -> list[str]:
     """Name the faults that exist but do not apply to the system, in one line for each reason."""
     named = {*space.faults, *(shape for shapes in space.faults.values() for shape in shapes)}
     reasons: dict[str, list[str]] = {}
-    for name, why in space.unfit.items():
+    for name, why in (({} if space.turns else space.unfit) | _left_out(space)).items():
         if name not in named:
             reasons.setdefault(why, []).append(name)
-    return [
-        ", ".join(names[:UNFIT_MAX])
-        + (f" and {len(names) - UNFIT_MAX} more" if len(names) > UNFIT_MAX else "")
-        + f": never generated, because {why}"
-        for why, names in reasons.items()
-    ]
+    return [f"{_some(names)}: never generated, because {why}" for why, names in reasons.items()]
+
+
+def _left_out(space: SearchSpace) -> dict[str, str]:
+    """Return the fault types of which the hunt generates no variant, each with the reason."""
+    usual = "they are not available for this system in this environment"
+    if space.nemesis:
+        usual = "--nemesis does not name them"
+    elif space.turns:
+        usual = "the hunt of an application does not choose them"
+    left_out = {}
+    for name in (name for name in nemeses.names() if name not in space.faults):
+        variants = [f"{name}:{shape.name}" for shape in nemeses.get(name).shapes if shape.weight]
+        if variants and not space.unfit.keys() >= set(variants):
+            left_out[name] = space.unfit.get(
+                name, "--upgrade-from was not given" if is_upgrade(name) else usual
+            )
+    return left_out
+
+
+def _some(names: Sequence[str]) -> str:
+    """List all the fault types among ``names``, and the first few variants."""
+    types = [name for name in names if ":" not in name]
+    variants = [name for name in names if ":" in name]
+    listed = ", ".join([*types, *variants[:UNFIT_MAX]])
+    return f"{listed} and {len(variants) - UNFIT_MAX} more" if len(variants) > UNFIT_MAX else listed
 
 
 def measured(
@@ -312,7 +333,10 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
         add_counts(judged, short.workloads)
         add_counts(effective, {shape: faults for shape, faults in short.shapes.items() if shape in effective})
         changes += [short.leader_changes] if short.leader_changes else []
-    for entry in (entry for entry in entries if entry.group != SHORT):
+    long = [entry for entry in entries if entry.group != SHORT]
+    totals = by_workload(long)
+    add_totals(totals, (short or ShortRuns()).by_workload)
+    for entry in long:
         judged[entry.workload] = judged.get(entry.workload, 0) + (entry.verdict != "unknown")
         decided.update(entry.nemesis if entry.verdict != "unknown" else ())
         changes += [] if entry.leader_changes is None else [entry.leader_changes]
@@ -335,8 +359,13 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
     unreached += _messages_untested(short) if short is not None else []
     if changes and not any(changes):
         unreached.append("a leader change")
-    unreached += [] if space.turns else never_generated(space)
+    unreached += never_generated(space)
     short = short if short is not None and short.runs else None
     return Tried(
-        workloads=judged, shapes=effective, leader_changes=sum(changes), unreached=unreached, short=short
+        workloads=judged,
+        shapes=effective,
+        leader_changes=sum(changes),
+        unreached=unreached,
+        short=short,
+        by_workload=totals,
     )

@@ -37,6 +37,7 @@ from harness.planning.promises import with_assumptions
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.running import phases
 from harness.running.checking import Monitors, judge, own_histories
+from harness.running.dropped_output import dropped_output
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch, online_checkers
@@ -224,6 +225,7 @@ class Recording:
         raise_on(self._guard.discrepancy(results))
         if self._folder is not None:
             results += own_histories(planned.spec, self._folder) + antithesis.check_run(self._folder)
+            results += dropped_output(self._world.get("garbage", {}), self._folder)
         results = with_assumptions(results, self._options.get("assumed", ()))
         if self._cut_short:
             results = [Result("unknown", "run", why=self._cut_short), *results]

@@ -125,6 +125,8 @@ class Router:
         if interceptor is not None and service is None:
             interceptor.say(dest, body)
         elif service is None:
+            if not isinstance(body.get("in_reply_to"), int):  # neither for a node or a service, nor a reply
+                self._keep_dropped(node, data)
             self._replied(node, dest, body)
         else:
             self._serve(node, envelope, body)
@@ -138,13 +140,18 @@ class Router:
         else:  # even before init_ok: the node may need this reply to finish initialising
             self.hand(node, line(request.dest, node, reply))
 
-    def _on_garbage(self, node: str, data: bytes) -> None:
-        if not data.strip():
-            return
+    def _keep_dropped(self, node: str, data: bytes) -> None:
+        """Count a line that nobody receives, and save it if it is among the node's first."""
         state = self._states[node]
         state.garbage += 1
         if state.garbage <= GARBAGE_KEPT:
             with (state.member.folder / "garbage.log").open("ab") as file:
                 file.write(data[:1000] + b"\n")
+
+    def _on_garbage(self, node: str, data: bytes) -> None:
+        if not data.strip():
+            return
+        self._keep_dropped(node, data)
+        state = self._states[node]
         if state.first_garbage is not None and not state.first_garbage.done():
             state.first_garbage.set_result(data)

@@ -1,0 +1,30 @@
+"""Reports the lines of real nodes' output that the harness dropped (harness/live/members/router.py)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from checkers.result import Result, Tolerated
+
+NAME = "harness"
+QUOTED_MAX = 200
+"""how many bytes of a dropped line are quoted"""
+
+
+def dropped_output(counts: Mapping[str, int], directory: Path) -> list[Result]:
+    """Return a result that quotes a dropped line, if there were any. ``counts`` has their number for each node."""
+    if not counts:
+        return []
+    node = max(counts, key=counts.__getitem__)
+    log = Path("nodes", node, "garbage.log")
+    try:
+        with (directory / log).open("rb") as file:
+            line = file.readline(QUOTED_MAX).rstrip(b"\n").decode(errors="replace")
+    except OSError:
+        example = f"most came from {node}"
+    else:
+        example = f"{log} begins with {line!r}"
+    what = "a line of a node's output was dropped, because it was not a message that can be delivered"
+    found = Tolerated("dropped-output", sum(counts.values()), what, example=example)
+    return [Result("valid", NAME, tolerated=[found])]
