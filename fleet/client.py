@@ -32,7 +32,8 @@ from fleet.errors import (
     Unknown,
 )
 from fleet.folder import locate
-from fleet.session import Body, Sessions
+from fleet.session import Sessions
+from fleet.session_rules import Body
 from fleet.settings import (
     STUCK,
     Settings,

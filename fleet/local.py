@@ -24,28 +24,36 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 from msgspec.structs import replace
 
 from fleet import home
 from fleet.client import Fleet
-from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown
+from fleet.errors import MALFORMED, NOT_SUPPORTED, UNREACHABLE, Refused, Unknown
 from fleet.folder import FOLDER, FORMAT, OBSERVER
-from fleet.late_import import late_import
 from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free, listens
+from fleet.process import BFT, HYBRID, STRATEGIES, SYSTEMS, Process
 from nodes.daemon import POLL_S, Daemon, end, start, start_time
 from nodes.files import write_atomically
 from nodes.tcp.roster import Roster
 from nodes.tcp.settings import address
 from nodes.wal_files import SECTOR
 
+if TYPE_CHECKING:
+    from fleet.backup import Backup
+    from fleet.offline import Stored
+
 __all__ = [
+    "BFT",
+    "HYBRID",
     "LOOPBACK",
     "PORT",
+    "STRATEGIES",
     "Addresses",
     "Local",
+    "Process",
     "free_name",
     "free_port",
     "host_port",
@@ -61,9 +69,6 @@ SUCCESSOR_KEY = re.compile(r"([0-9a-f]{6})-[0-9a-f]{64}")
 READY_TIMEOUT_S = 30.0
 PROBE_TIMEOUT_S = 1.0
 LEADER_S = 3.0
-HYBRID, BFT = "fleet.hybrid", "fleet.bft"
-STRATEGIES = {"fleet": "raft", "notes": "gossip", HYBRID: "hybrid", BFT: "bft"}
-"""system that the nodes run -> the value of ``fleet up --strategy``"""
 
 
 S = TypeVar("S", bound=msgspec.Struct)
@@ -82,17 +87,6 @@ class Description(msgspec.Struct):
 
 class _Chain(msgspec.Struct):
     chain: str
-
-
-class Process(Daemon, kw_only=True):
-    """A member's process and the settings to restart it. ``first`` maps the initial members to their addresses."""
-
-    address: str
-    first: dict[str, str]
-    system: str = "fleet"
-    """which program the member runs: a key of ``STRATEGIES``"""
-    config: dict[str, Any] = msgspec.field(default_factory=dict)
-    """the system's parameters"""
 
 
 class Local:
@@ -270,7 +264,53 @@ class Local:
     def separate(self) -> None:
         """Turn a stopped copy into a fleet of its own, with the same data but a new key and new ports."""
         addresses = [host_port(LOOPBACK, free_port(LOOPBACK)) for _ in self.processes]
-        late_import("fleet.cli.copies").renew(self, addresses)
+        self.renew(addresses)
+
+    def renew(self, addresses: list[str], *, moved: bool = False) -> None:
+        """Replace a stopped copy by a new board with the same content, whose nodes have these addresses."""
+        from fleet import offline  # noqa: PLC0415  most commands do not need the protocols
+
+        backup = self.latest().backup
+        config = next(iter(self.processes.values())).config
+        revision = offline.first_revision(backup, None)
+        with self.replacement() as new:
+            new.create(successor=moved)  # new names keep the original's peers out, even if they get the key
+            nodes = {node_name(number, new.generation): where for number, where in enumerate(addresses, 1)}
+            new.create_board(backup, revision, nodes, config)
+
+    def latest(self) -> Stored:
+        """Read the most up-to-date node of this machine."""
+        from fleet import offline  # noqa: PLC0415
+
+        if self.strategy == "bft":
+            raise Refused(
+                NOT_SUPPORTED, "a bft fleet trusts no single validator's files; use `fleet export` instead"
+            )
+        found = [offline.read(self.root / name, process) for name, process in self.processes.items()]
+        if not found:
+            raise Refused(UNREACHABLE, f"{self.root} has no node")
+        return max(found, key=lambda stored: stored.position)
+
+    def create_board(
+        self,
+        backup: Backup,
+        revision: int,
+        nodes: dict[str, str],
+        config: Mapping[str, Any],
+        first: dict[str, str] | None = None,
+    ) -> None:
+        """Create the stopped ``nodes`` of a new board. ``first`` has all its founders, if some are elsewhere."""
+        from fleet import issuing, offline  # noqa: PLC0415
+
+        system = SYSTEMS[backup.strategy]
+        first = first or nodes
+        if backup.keys:
+            backup = issuing.with_new_operator(backup, (self.root / "key").read_bytes(), first.values())
+        for name, where in nodes.items():
+            offline.write(self.root / name, backup, revision, first)
+            process = Process(0, "", address=where, first=first, system=system, config=dict(config))
+            self.save_process(name, process)
+        self.save_members(first, system)
 
     @contextmanager
     def replacement(self) -> Iterator[Local]:

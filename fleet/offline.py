@@ -20,10 +20,10 @@ from fleet.changes import IMPORTED
 from fleet.errors import MALFORMED, Refused
 from fleet.hybrid.messages import HybridRecord
 from fleet.hybrid.parts import split
-from fleet.local import STRATEGIES, Process
 from fleet.member import Member
 from fleet.notes import NotesReplica
 from fleet.pages import Row
+from fleet.process import STRATEGIES, Process
 from fleet.records import Key
 from nodes.files import RealFiles, write_atomically
 from nodes.gossip.config import ADDRESS, GossipConfig

@@ -16,7 +16,7 @@ from fleet.client import LIVE, Fleet
 from fleet.errors import NOT_SUPPORTED, UNREACHABLE, Refused, Unknown
 from fleet.local import members
 from fleet.ports import Addresses
-from fleet.session import EVIDENCE
+from fleet.session_rules import EVIDENCE
 from fleet.stuck import blockers
 from nodes.tcp.settings import address
 from nodes.tcp.tls import REQUEST

@@ -20,7 +20,7 @@ import msgspec
 from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown
 from fleet.folder import Cluster, parse_address
 from fleet.requests import OUTDATED, READS
-from fleet.session import BACKOFF_MAX_S, EVIDENCE, NO_OP, REPLY_TIMEOUT_S, UNCERTAIN, Body
+from fleet.session_rules import BACKOFF_MAX_S, EVIDENCE, NO_OP, REPLY_TIMEOUT_S, UNCERTAIN, Body
 from fleet.wire import NonBlocking, Wire
 from nodes.bft.ed25519 import is_signed, public_key, sign
 from nodes.bft.messages import command_bytes, reply_bytes

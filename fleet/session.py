@@ -11,11 +11,11 @@ import os
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from fleet.errors import MALFORMED, NOT_ALLOWED, NOT_SUPPORTED, UNREACHABLE, Refused, Unknown
 from fleet.folder import IDENTITY_VARIABLE, Cluster
-from fleet.late_import import late_import
+from fleet.session_rules import BACKOFF_MAX_S, BACKOFF_S, EVIDENCE, NO_OP, REPLY_TIMEOUT_S, UNCERTAIN, Body
 from fleet.wire import Blocking, Transport, Wire
 
 if TYPE_CHECKING:
@@ -23,17 +23,6 @@ if TYPE_CHECKING:
 
 REQUEST_MAX = 8 << 20
 """the longest request that a member reads, in bytes"""
-REPLY_TIMEOUT_S = 2.0
-"""Time to wait for a reply before trying the next member. It doubles with each attempt."""
-BACKOFF_S = 0.01
-BACKOFF_MAX_S = 0.5
-UNCERTAIN = (0, 13)
-"""errors after which a request may still be carried out (Maelstrom's timeout and crash)"""
-
-Body = dict[str, Any]
-EVIDENCE = "evidence"
-"""under ``bft``: the request that each validator answers for itself. The result has all replies, in ``validators``"""
-NO_OP = {"type": "release", "name": "-", "token": 0}
 
 
 class Session:
@@ -240,11 +229,11 @@ class Sessions:
         self._cluster.addresses()  # rejects a copy of the fleet's directory
         try:
             # Other strategies need only the standard library.
-            session_type: type[QuorumSession] = late_import("fleet.quorum").QuorumSession
+            from fleet.quorum import QuorumSession  # noqa: PLC0415
         except ImportError as e:
             text = f"a bft fleet's clients need two packages ({e}); run: pip install cryptography msgspec"
             raise Refused(NOT_SUPPORTED, text) from e
-        return session_type(
+        return QuorumSession(
             self._cluster, self._cluster.identity.seed, self, blocking=self._connect is Blocking
         )
 

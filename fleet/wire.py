@@ -19,7 +19,6 @@ from hmac import compare_digest
 from typing import TYPE_CHECKING, Protocol
 
 from fleet.errors import NOT_ALLOWED, Refused
-from fleet.late_import import late_import
 
 if TYPE_CHECKING:
     from fleet.keyfile import Identity
@@ -178,7 +177,9 @@ class Wire:
 
     async def _start_tls(self) -> Tls | None:
         """Run the TLS handshake. Return None if the member responds in JSON, as those without TLS do."""
-        tls: Tls = late_import("fleet.tls").Tls()  # slow to import, and `splitbrain-mcp` starts without it
+        from fleet.tls import Tls  # noqa: PLC0415  slow to import, and `splitbrain-mcp` starts without it
+
+        tls = Tls()
         await self._transport.write(tls.handshake(b""))
         data = await self._read_handshake()
         if data.startswith(b"{"):

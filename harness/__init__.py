@@ -23,6 +23,8 @@ Each entry may import only from those below it; import-linter checks this (``pyp
 """
 
 from harness import compiled, old_imports
+from splitbrain_loader import installations
 
+__path__ = installations.search_path(__name__, __path__)
 compiled.install()
 old_imports.install()

@@ -24,6 +24,7 @@
 | ``draws`` | the interface of the random stream that faults draw from |
 """
 
-from splitbrain_loader import old_imports
+from splitbrain_loader import installations, old_imports
 
+__path__ = installations.search_path(__name__, __path__)
 old_imports.install()

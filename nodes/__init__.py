@@ -32,11 +32,7 @@ host performs the effects, in the order given.
 | `tracing`, `sampling` | the trace of state transitions; a profile of processor time |
 """
 
-from pkgutil import extend_path
+from splitbrain_loader import installations, old_imports
 
-from splitbrain_loader import old_imports
-
-# A user's directory of this name without an __init__.py would be hidden by this package, so it is searched too.
-__path__ = extend_path(__path__, __name__)
-
+__path__ = installations.search_path(__name__, __path__)
 old_imports.install()

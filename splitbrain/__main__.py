@@ -5,6 +5,8 @@ import gc
 import os
 import sys
 
+from splitbrain_io.errors import USAGE
+from splitbrain_loader.installations import OverwrittenError, reject_overwritten
 from splitbrain_loader.names import own_packages
 
 
@@ -15,7 +17,16 @@ def _tune_for_check() -> None:
     atexit.register(gc.freeze)  # no last collection
 
 
+def _exit_if_overwritten() -> None:
+    try:
+        reject_overwritten()
+    except OverwrittenError as e:
+        sys.stderr.write(f"splitbrain: {e}\n")
+        sys.exit(USAGE)
+
+
 def main() -> int:
+    _exit_if_overwritten()
     if sys.argv[1:2] == ["check"]:
         _tune_for_check()
     with own_packages():
@@ -25,6 +36,7 @@ def main() -> int:
 
 
 def mcp() -> None:
+    _exit_if_overwritten()
     with own_packages():
         from fleet.mcp import main  # noqa: PLC0415
 

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from harness.errors import as_usage_error
 from splitbrain._arguments import (
     BOOLEAN,
     NAME,
@@ -25,9 +24,8 @@ from splitbrain._arguments import (
     brief_errors,
     expect,
 )
-from splitbrain_loader import UserFileError, check_late_imports
 from splitbrain_loader.names import own_packages
-from splitbrain_loader.references import is_file, is_local, is_test, reference_of, split
+from splitbrain_loader.references import is_local, reference_of
 
 with own_packages():
     from checkers import scope
@@ -378,7 +376,7 @@ def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: st
     """Turn the arguments of a call into the specification that the command would make."""
     if isinstance(system, System):
         shown = system.name
-        system = shown if SYSTEMS.get(shown) is system else _protocol_reference(system)
+        system = shown if SYSTEMS.get(shown) is system else reference_of(system, system.name)
     elif isinstance(system, str | os.PathLike):
         shown = system = os.fspath(system)
     else:
@@ -419,15 +417,6 @@ def _reference(field: str, function: object) -> str:
     if not callable(function):
         raise UsageError(one_line(f"{field}: expected a function, got {function!r}"))
     return reference_of(function, getattr(function, "__name__", "object"))
-
-
-def _protocol_reference(system: System) -> str:
-    reference = reference_of(system, system.name)
-    file = split(reference)[0]
-    if is_file(reference) and not is_test(file):  # tests run outside of runs
-        with as_usage_error(UserFileError, "system: "):
-            check_late_imports(file)
-    return reference
 
 
 def _is_named(spec: RunSpec) -> bool:

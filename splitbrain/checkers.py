@@ -26,11 +26,6 @@ with own_packages():
     from checkers.scope import tolerating
     from checkers.stepwise import SECOND, Stepwise, number
 
-# These import modules when they are called.
-check = own_packages()(check)
-describe = own_packages()(describe)
-online = own_packages()(online)
-
 __all__ = [
     "AMOUNT",
     "ANYTHING",

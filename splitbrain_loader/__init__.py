@@ -15,13 +15,14 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import cache
-from inspect import CO_OPTIMIZED
 from pathlib import Path
 from traceback import extract_tb
 from types import CodeType, ModuleType
 from typing import Any
 
-from splitbrain_loader.names import importing_from, namesakes
+from splitbrain_loader import routing
+from splitbrain_loader.names import importing_from, namesakes, own_packages
+from splitbrain_loader.names import package_of as package_of
 
 PREFIX = "splitbrain_own_"
 """how the module names of loaded files begin"""
@@ -82,7 +83,6 @@ def _run(name: str, path: Path, version: int) -> UserFile:
     module = ModuleType(f"{PREFIX}{path.stem}_{version}")
     module.__file__, module.__package__ = str(path), ".".join(package)
     sys.modules[module.__name__] = module  # dataclasses look it up there
-    check_late_imports(name)
     try:
         _execute(module, path)
     except (Exception, SystemExit) as e:
@@ -91,12 +91,6 @@ def _run(name: str, path: Path, version: int) -> UserFile:
     bare = {key: value for key, value in vars(module).items() if key in BARE_NAMES and key not in declared}
     given = {key: value for key, value in declared.items() if value is not None}
     return UserFile(path, bare | given, frozenset(declared), module)
-
-
-def package_of(path: Path) -> tuple[Path, tuple[str, ...]]:
-    """Return the directory from which a file is imported, and the packages between that and the file."""
-    root = next((parent for parent in path.parents if not (parent / "__init__.py").is_file()), path.parent)
-    return root, path.parent.relative_to(root).parts
 
 
 def _execute(module: ModuleType, path: Path) -> None:
@@ -110,32 +104,14 @@ def _execute(module: ModuleType, path: Path) -> None:
         if name not in theirs:
             raise
         try:
-            exec(code, vars(module))  # noqa: S102
+            with own_packages(), routing.suspended():
+                exec(code, vars(module))  # noqa: S102
         except ImportError:
             remedy = (
                 f"{theirs[name]} has the same name as one of Splitbrain's packages: rename it, or import "
                 "only `splitbrain`"
             )
             raise ImportError(f"{e}; {remedy}").with_traceback(e.__traceback__) from e
-
-
-def check_late_imports(name: str) -> None:
-    """Raise UserFileError if a function in the file, or in a module beside it, imports a user's module that has the
-    name of one of Splitbrain's packages. During a run it would get Splitbrain's.
-    """
-    path = Path(name).absolute()
-    theirs = namesakes(path)
-    for file in (path, *modules_beside(path)) if theirs else ():
-        for code in _codes(file):
-            for step in dis.get_instructions(code) if code.co_flags & CO_OPTIMIZED else ():
-                top, _, rest = step.argval.partition(".") if step.opname == "IMPORT_NAME" else ("", "", "")
-                if top in theirs and not (rest and theirs[top].is_file()):
-                    line = step.positions.lineno if step.positions else code.co_firstlineno
-                    raise UserFileError(
-                        f"{file}:{line}: imports {top} inside a function, where that name refers to "
-                        "Splitbrain's own package; import it at the top of the file, or rename "
-                        f"{theirs[top]}"
-                    )
 
 
 def _declared(name: str, given: Any) -> Mapping[str, Any]:

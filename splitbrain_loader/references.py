@@ -17,7 +17,9 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from splitbrain_loader import PREFIX, UserFileError, load, package_of
+from splitbrain_loader import PREFIX, UserFileError, failure, load, package_of, routing
+from splitbrain_loader.installations import is_splitbrain
+from splitbrain_loader.names import PACKAGES, importing_from
 
 _given: dict[str, Any] = {}
 """``<name>``, or a reference with an absolute path -> the object that a program passed"""
@@ -88,17 +90,49 @@ def module_of(file: str) -> ModuleType:
         return _imported[path]
     root, package = package_of(path)
     name = ".".join((*package, path.stem))
+    top = name.partition(".")[0]
+    if top in PACKAGES and not is_splitbrain(root):
+        return _namesake_module(file, name, root)
     if not _is_imported(name, path):
         module = load(file).module
         if not _is_imported(name, path):  # its package may have imported it meanwhile
-            spec = PathFinder.find_spec(name.partition(".")[0])
-            top = root / package[0] / "__init__.py" if package else path
-            found = spec is not None and Path(spec.origin or "").resolve() == top
-            if found and getattr(sys.modules.get(name), "__name__", PREFIX).startswith(PREFIX):
-                sys.modules[name] = module
+            spec = PathFinder.find_spec(top)
+            first = root / top / "__init__.py" if package else path
+            if spec is not None and Path(spec.origin or "").resolve() == first:
+                _register(name, module)
             _loaded[version] = module, name, sys.modules.get(name)
             return module
     return _imported.setdefault(path, sys.modules[name])
+
+
+def _register(name: str, module: ModuleType) -> None:
+    """Make a loaded file importable, unless another file has its name."""
+    if getattr(sys.modules.get(name), "__name__", PREFIX).startswith(PREFIX):
+        sys.modules[name] = module
+
+
+def _namesake_module(file: str, name: str, root: Path) -> ModuleType:
+    """Do what ``module_of`` does, for a file whose module ``name`` begins like one of Splitbrain's packages."""
+    path = Path(file).resolve()
+    package, _, last = name.rpartition(".")
+    name = package if last == "__init__" else name
+    top = name.partition(".")[0]
+    with importing_from({top: root}):
+        if _is_imported(name, path):
+            return _imported.setdefault(path, sys.modules[name])
+    module = load(file).module
+    with importing_from({top: root}):
+        try:
+            parent = routing.import_active(package) if package else None
+        except (Exception, SystemExit) as e:
+            raise UserFileError(f"{file}: its package does not load: {failure('__init__.py', e)}") from e
+        if _is_imported(name, path):  # its package has imported it
+            return _imported.setdefault(path, sys.modules[name])
+        _register(name, module)
+        if parent is not None:
+            setattr(parent, last, module)
+    _loaded[_version(file)] = module, name, sys.modules.get(name)
+    return module
 
 
 def _version(file: str) -> tuple[object, ...]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from importlib import import_module
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -15,7 +16,6 @@ from checkers.linearizability.objects import CRASHED, Objects, grouped
 from checkers.models import Model
 from checkers.operations import pair
 from checkers.result import Result
-from splitbrain_loader.names import own_module
 
 NAME = "linearizability"
 EXPLAINED_KEYS_MAX = 20
@@ -114,7 +114,7 @@ def _result(
     coverage["keys_decided"] = coverage["keys"] - open_keys
     coverage["engines"] = decided.counts()
     if statuses[INVALID]:
-        explaining = own_module("checkers.linearizability.explain")  # only violations need it
+        explaining = import_module("checkers.linearizability.explain")  # only violations need it
         anomalies = []
         invalid = np.flatnonzero(status == INVALID)
         first = invalid[np.argsort(decided.position[invalid], kind="stable")].tolist()
@@ -129,7 +129,7 @@ def _result(
         anomalies.sort(key=lambda anomaly: anomaly.op_indexes[-1])
         return Result("invalid", NAME, anomalies, coverage=coverage)
     if open_keys:
-        value = own_module("checkers.linearizability.descriptions").value
+        value = import_module("checkers.linearizability.descriptions").value
         unknown = np.flatnonzero((status == UNKNOWN) | (status == DECLINED))
         key = int(unknown[np.argmin(decided.position[unknown])])
         more = f" (and {open_keys - 1} more)" if open_keys > 1 else ""

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from difflib import get_close_matches
+from importlib import import_module
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -19,7 +20,6 @@ from checkers.linearizability.budget import Budget
 from checkers.linearizability.objects import CRASHED, NONE, Objects
 from checkers.models import Model, ModelError
 from checkers.result import Anomaly
-from splitbrain_loader.names import own_module
 
 __all__ = [
     "CRASHED",
@@ -140,7 +140,7 @@ def engine_named(name: str) -> Engine:
         hint = f"; did you mean {near[0]!r}?" if near else ""
         raise ModelError(f"unknown engine {name!r} (available: {', '.join(ENGINES)}){hint}")
     module, attribute = place.split(":")
-    engine: Engine = getattr(own_module(module), attribute)
+    engine: Engine = getattr(import_module(module), attribute)
     return engine
 
 

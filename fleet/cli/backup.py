@@ -5,10 +5,9 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 import typer
@@ -17,13 +16,13 @@ from msgspec.structs import replace
 from fleet import backup as backups
 from fleet import peers
 from fleet.backup import REVISION_MAX, Backup, Strategy
-from fleet.cli import agents, copies, hybrid, up
+from fleet.cli import copies, hybrid, up
 from fleet.cli.status import join_names, usage_errors
 from fleet.cli.tasks import names
 from fleet.client import Fleet
-from fleet.errors import NOT_SUPPORTED, UNREACHABLE, Refused
+from fleet.errors import UNREACHABLE, Refused
 from fleet.folder import find_project_dir
-from fleet.local import EARLIER, STRATEGIES, Local, Process, node_name
+from fleet.local import EARLIER, Local, node_name
 from fleet.overview import fetch_health
 from fleet.ports import LOOPBACK, PORT, Addresses
 from nodes.daemon import end
@@ -35,7 +34,6 @@ from splitbrain_io.errors import OK, UsageError, refused_file
 if TYPE_CHECKING:
     from fleet.offline import Stored
 
-SYSTEMS = {strategy: system for system, strategy in STRATEGIES.items()}
 ENVELOPE_BYTES = 1000
 """room for a request's session name, key and signature"""
 
@@ -61,7 +59,7 @@ def export(
     with usage_errors("export"):
         if local:
             here = Local(Path(find_project_dir()))
-            stored = latest(here)
+            stored = here.latest()
             backup = stored.backup
             if backup.strategy != "gossip" and not _has_tasks(here, stored):
                 say_error(
@@ -134,11 +132,11 @@ def import_(
                 local.create(successor=True)
                 if machines:
                     own, first = up.gossip_nodes(machines, port or PORT, local.generation)
-                    found(local, backup, revision, {own: first[own]}, {}, first)
+                    local.create_board(backup, revision, {own: first[own]}, {}, first)
                 else:
                     config = hybrid.config({**backup.settings, **given}) if strategy == "hybrid" else {}
                     where = hybrid.listening_address(host or LOOPBACK, port)
-                    found(local, backup, revision, {_first_name(local, strategy): where}, config)
+                    local.create_board(backup, revision, {_first_name(local, strategy): where}, config)
                 up.start(local)
             say(
                 f"imported {backup.summary()}; changes after {backup.exported_at:%Y-%m-%d %H:%M:%S %Z} are missing"
@@ -187,7 +185,7 @@ def recover(
     with usage_errors("recover"), (local := Local(Path(find_project_dir()))).locked():
         if local.strategy == "gossip":
             raise UsageError("fleet recover: a gossip fleet needs no majority; run `splitbrain fleet up`")
-        stored, process = latest(local), next(iter(local.processes.values()))
+        stored, process = local.latest(), next(iter(local.processes.values()))
         lost = _lost_voters(local, stored, names(compare), force=force)
         saved = backups.converted(_load(file), stored.backup.strategy) if file else None
         if saved is None and stored.position == (0, 0):
@@ -205,52 +203,16 @@ def recover(
             return OK
         end(local.workers)
         local.stop()
-        backup = _newer(latest(local).backup, saved)  # with the notes that arrived meanwhile
+        backup = _newer(local.latest().backup, saved)  # with the notes that arrived meanwhile
         revision = offline.first_revision(backup, tokens_above)
         with local.replacement() as new:
             new.create(successor=True)
             nodes = {_first_name(new, backup.strategy): where or process.address}
-            found(new, backup, revision, nodes, process.config)
+            new.create_board(backup, revision, nodes, process.config)
         say(f"the old board's files are kept in {local.root / EARLIER}")
         up.start(local)
         _report(local, backup, revision, "", 0)
     return OK
-
-
-def latest(local: Local) -> Stored:
-    """Read the most up-to-date node of this machine."""
-    from fleet import offline
-
-    if local.strategy == "bft":
-        raise Refused(
-            NOT_SUPPORTED, "a bft fleet trusts no single validator's files; use `fleet export` instead"
-        )
-    found = [offline.read(local.root / name, process) for name, process in local.processes.items()]
-    if not found:
-        raise Refused(UNREACHABLE, f"{local.root} has no node")
-    return max(found, key=lambda stored: stored.position)
-
-
-def found(
-    local: Local,
-    backup: Backup,
-    revision: int,
-    nodes: dict[str, str],
-    config: Mapping[str, Any],
-    first: dict[str, str] | None = None,
-) -> None:
-    """Create the stopped ``nodes`` of a new board. ``first`` has all its founders, if some are elsewhere."""
-    from fleet import offline
-
-    system, first = SYSTEMS[backup.strategy], first or nodes
-    if backup.keys:
-        backup = agents.with_new_operator(backup, (local.root / "key").read_bytes(), first.values())
-    for name, where in nodes.items():
-        offline.write(local.root / name, backup, revision, first)
-        local.save_process(
-            name, Process(0, "", address=where, first=first, system=system, config=dict(config))
-        )
-    local.save_members(first, system)
 
 
 def _load(file: str) -> Backup:

@@ -17,7 +17,7 @@ from typing import Annotated, Literal, TypeVar
 
 import msgspec
 
-from fleet.cli import agents
+from fleet import issuing
 from fleet.cli.hybrid import listening_address
 from fleet.folder import ANONYMOUS, OBSERVER, read_identity
 from fleet.keyfile import OPERATOR, Identity, operator_path
@@ -66,7 +66,7 @@ class Genesis(msgspec.Struct, forbid_unknown_fields=True):
         clients = {n: Addresses.of(peer).client for n, peer in self.listed(1).items()}
         validators = {n: {"key": key, "client": clients[n]} for n, key in self.listed(0).items()}
         identity = Identity(name, bytes.fromhex(private), b"", (*clients.values(),), self.chain, validators)
-        agents.save(identity, self.secret.encode(), path)
+        issuing.save(identity, self.secret.encode(), path)
 
 
 def set_up(local: Local, size: int, host: str, port: int, cards: list[str], file: Path | None) -> bool:

@@ -9,7 +9,7 @@ from select import select
 
 from fleet.errors import Refused
 from fleet.home import HOME
-from fleet.local import STAMP, Local, node_name
+from fleet.local import STAMP, Local
 from fleet.ports import is_free
 from nodes.tcp.roster import ROSTER, Entry
 from nodes.tcp.settings import address
@@ -78,7 +78,7 @@ def _move(local: Local) -> None:
     processes, known = local.processes, _peers(local)
     if known.keys() <= processes.keys():
         # Machines may have joined since the copy was made, and they would not know this board's successor.
-        renew(local, [process.address for process in processes.values()], moved=True)
+        local.renew([process.address for process in processes.values()], moved=True)
         say(
             "no other machine can confirm that this copy is current, so it continues as a new board: it has a new "
             "key and higher fencing tokens, and all leases have ended. If other machines joined after the copy was "
@@ -93,19 +93,6 @@ def _move(local: Local) -> None:
         roster.unconfirmed = True
         roster.nodes = {peer: Entry(0, where) for peer, where in known.items() if where} | roster.nodes
         roster.save(local.root / name)
-
-
-def renew(local: Local, addresses: list[str], *, moved: bool = False) -> None:
-    """Replace the copy by a new board with the same content, whose nodes have these addresses."""
-    from fleet import offline  # noqa: PLC0415
-    from fleet.cli.backup import found, latest  # noqa: PLC0415
-
-    backup, config = latest(local).backup, next(iter(local.processes.values())).config
-    revision = offline.first_revision(backup, None)
-    with local.replacement() as new:
-        new.create(successor=moved)  # new names keep the original's peers out, even if they get the key
-        nodes = {node_name(number, new.generation): where for number, where in enumerate(addresses, 1)}
-        found(new, backup, revision, nodes, config)
 
 
 def _has_drained(local: Local, name: str) -> bool:

@@ -121,5 +121,5 @@ def test_the_client_needs_the_standard_library_alone_and_no_event_loop():
     code = "import sys, fleet.client; print(*sorted(m for m in sys.modules if '.' not in m))"
     done = subprocess.run([sys.executable, "-S", "-c", code], capture_output=True, text=True, check=True)
     loaded = set(done.stdout.split())
-    assert loaded <= sys.stdlib_module_names | {"fleet", "__main__"}
+    assert loaded <= sys.stdlib_module_names | {"fleet", "splitbrain_loader", "__main__"}
     assert "asyncio" not in loaded
