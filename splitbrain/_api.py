@@ -32,11 +32,10 @@ with own_packages():
     from checkers.result import NOT_CHECKED, Anomaly, Result, Verdict, merge
     from harness.campaigns.html_report import campaign_report
     from harness.campaigns.workload_totals import WorkloadTotals, overall
-    from harness.cli import check as check_command
+    from harness.checking.check import checked
+    from harness.checking.request import Request
+    from harness.checking.verdicts import result_lines
     from harness.cli import test as test_command
-    from harness.cli.check_request import Request
-    from harness.cli.common import DEFAULT_STORE, open_store, result_lines
-    from harness.cli.replay import in_original_directory
     from harness.diagnosis.case import of_run
     from harness.diagnosis.console import history_headline, run_headline
     from harness.diagnosis.severity import signs, worst_first
@@ -44,13 +43,14 @@ with own_packages():
     from harness.planning.functions import PARAMETERS
     from harness.planning.spec import RunSpec
     from harness.report import run_report
-    from harness.running.replay import load_spec
+    from harness.running.replay import in_original_directory, load_spec
     from harness.running.run import execute
     from harness.shrinking import inspection
     from harness.shrinking.search import report_with_messages
     from harness.storage import node_data, run_reader
     from harness.storage.messages_file import MESSAGE, MESSAGES_FILE, Activity
-    from harness.storage.store import Store, slug
+    from harness.storage.opening import open_store
+    from harness.storage.store import DEFAULT_STORE, Store, slug
     from nodes.description import Invariant, System
     from nodes.systems import SYSTEMS
 
@@ -347,11 +347,11 @@ def check(
         path, model, checker, format, Path(trace) if trace else None, engine, budget_s, budget_mb, given
     )
     with own_packages():
-        found = check_command.checked(request)
+        found = checked(request)
 
     def report() -> Path:
         page = Path(tempfile.mkdtemp(prefix="splitbrain-check-")) / "report.html"
-        check_command.checked(request._replace(report=page))
+        checked(request._replace(report=page))
         return page
 
     def headline() -> list[str]:

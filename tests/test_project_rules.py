@@ -70,7 +70,7 @@ BANS: dict[str, tuple[str, ...]] = {
         *FLEET_CLIENTS,
     ),
     "time.monotonic_ns": ("harness/live", "checkers", "nodes/clock.py"),
-    "time.perf_counter": ("harness/running/run.py", "harness/cli", "checkers"),
+    "time.perf_counter": ("harness/running/run.py", "harness/checking", "harness/cli", "checkers"),
     "time.sleep": (
         "harness/live",
         "nodes/replica.py",

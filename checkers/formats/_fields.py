@@ -23,7 +23,7 @@ Record = dict[str, Any]
 
 OPTION = "fields"
 FINAL = "final?"
-"""Maelstrom's mark of the last reads, which harness/cli/inference.py finds in the file's text"""
+"""Maelstrom's mark of the last reads, which harness/checking/inference.py finds in the file's text"""
 STATED = {
     **dict.fromkeys(("initial", "init", "initialvalue", "initialstate"), "initial"),
     **dict.fromkeys(("model", "type", "datatype"), "model"),

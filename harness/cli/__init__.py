@@ -10,13 +10,9 @@
 | `board` | the commands `fleet` and `advise`, whose code is in the package `fleet` |
 | `catalogue`, `reference` | the command `list`, and its explanations |
 | `fault_support` | the table of faults by environment |
-| `check_options`, `check_request` | the options of `check`, for typer and as a value |
-| `checker_choice` | selects and runs the checkers for `check` |
-| `inference`, `guesses` | infers the workload or model of a history; says what was guessed, and what else fits |
-| `aliases` | names of models and workloads in other tools |
-| `histories` | reads the history of a file or a run's folder |
+| `check_options`, `check_request` | parse the options of `check`, with typer and without |
 | `init_templates` | the files that `init` writes |
-| `app`, `common`, `verdicts` | the parser and its help; shared options; how a verdict is printed |
+| `app`, `common` | the parser and its help; shared options |
 
 | code | means |
 |---|---|

@@ -16,10 +16,10 @@ from harness.campaigns.display import progress
 from harness.campaigns.expected_bugs import Hunt, hunts
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.runner import CampaignRunner
+from harness.checking.checker_choice import checkers_of
+from harness.checking.histories import load as load_history
 from harness.cli.catalogue import columns
-from harness.cli.checker_choice import checkers_of
 from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, say
-from harness.cli.histories import load as load_history
 from harness.cli.run import check_plan
 from harness.errors import UsageError, nearest
 from nemeses.phrases import count

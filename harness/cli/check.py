@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -13,15 +12,13 @@ from checkers import scope
 from checkers.kernels import COMPILED
 from checkers.memory import peak_mb
 from checkers.result import Result, merge
-from harness.cli.aliases import checker_of_model, named
-from harness.cli.check_request import Found, Request
-from harness.cli.histories import FORMATS
-from harness.cli.verdicts import say_results
-from harness.errors import VERDICT_CODES, UsageError, nearest
+from harness.checking.check import checked
+from harness.checking.request import Found, Request
+from harness.checking.verdicts import say_results
+from harness.errors import VERDICT_CODES
 from harness.old_imports import attributes_of
 from nemeses.phrases import count
 from splitbrain_io.console import say
-from splitbrain_io.errors import check_output
 from splitbrain_io.printable import printable
 
 __getattr__ = attributes_of(__name__)
@@ -35,35 +32,6 @@ def run(request: Request) -> int:
     else:
         say_found(found, request.report, verbose=request.verbose)
     return VERDICT_CODES[merge(found.results)]
-
-
-def checked(request: Request) -> Found:
-    """Validate the arguments, and check the history. Raises UsageError."""
-    form, model, workload = request.form, request.model, request.workload
-    if form not in FORMATS:
-        raise UsageError(f"check: --format: unknown format {form!r}{nearest(form, FORMATS)}")
-    if model is not None and workload is not None:
-        raise UsageError("check: --model and --workload are mutually exclusive")
-    for flag, value in (("--budget-s", request.budget_s), ("--budget-mb", request.budget_mb)):
-        if value is not None and not value > 0:
-            raise UsageError(f"check: {flag}: expected a number greater than 0, got {value:g}")
-    model, workload = named(model, workload)
-    if model is not None:
-        checker_of_model(model, "")
-    if request.trace is not None and not os.path.isfile(request.trace):  # noqa: PTH113 (it never raises)
-        raise UsageError(
-            f"check: --trace: {request.trace}: no such file; expected a trace in JSON Lines format"
-        )
-    if request.report is not None:
-        check_report_path(request.report)
-    from harness.cli.checker_choice import judge  # noqa: PLC0415 (it needs numpy, which the other commands do not)
-
-    return judge(request._replace(model=model, workload=workload))
-
-
-def check_report_path(path: Path) -> None:
-    """Raise UsageError if the HTML report cannot be written to ``path``."""
-    check_output(path, "check: --report")
 
 
 def say_found(found: Found, report: Path | None, *, verbose: bool = False) -> None:

@@ -8,10 +8,10 @@ from typing import Annotated
 import typer
 
 from checkers.formats import AUTO
+from harness.checking.histories import FORMATS
+from harness.checking.request import Request
 from harness.cli.check import run
-from harness.cli.check_request import Request
 from harness.cli.common import VerboseOption
-from harness.cli.histories import FORMATS
 
 
 def register(app: typer.Typer) -> None:

@@ -10,10 +10,9 @@ from typing import Annotated
 
 import typer
 
-from harness.cli.verdicts import STYLES, checker_lines, result_lines, say_results
-from harness.errors import UsageError
-from harness.storage import node_data
-from harness.storage.store import DEFAULT_STORE, Store
+from harness.checking.verdicts import STYLES, checker_lines, result_lines, say_results
+from harness.storage.opening import open_store
+from harness.storage.store import DEFAULT_STORE
 from splitbrain_io.console import console, say, say_error
 
 __all__ = [
@@ -71,13 +70,6 @@ PromiseOption = Annotated[
     ),
 ]
 VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Print the result of every checker.")]
-
-
-def open_store(path: Path) -> Store:
-    if path.exists() and not path.is_dir():
-        raise UsageError(f"--store: {path} is a file; expected a directory")
-    node_data.limit_bytes()  # a wrong value is reported before anything runs
-    return Store(path)
 
 
 @contextmanager

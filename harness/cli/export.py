@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from checkers import formats
-from harness.cli import histories
+from harness.checking import histories
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say, say_error
 from harness.errors import UsageError, nearest, refused_file
 from harness.storage.store import Store, write_atomic
@@ -91,9 +91,9 @@ def export(
 
 def _export_issue(run: str, store: Store, output: Path | None) -> int:
     """Write the Markdown and the archive for a failed run, or for its minimized version if it has one."""
-    from harness.cli.replay import in_original_directory, run_folder  # noqa: PLC0415 (only --issue needs them)
+    from harness.cli.replay import run_folder  # noqa: PLC0415 (only --issue needs them)
     from harness.report import issue  # noqa: PLC0415
-    from harness.running.replay import load_spec  # noqa: PLC0415
+    from harness.running.replay import in_original_directory, load_spec  # noqa: PLC0415
     from harness.storage.archive import ARCHIVE, MARKDOWN, Archive  # noqa: PLC0415
 
     folder = run_folder(store.find(run), store)

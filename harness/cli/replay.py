@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import AbstractContextManager, chdir, nullcontext
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
@@ -28,7 +27,7 @@ from harness.diagnosis.findings import findings
 from harness.errors import FAILED, VERDICT_CODES, UsageError
 from harness.planning.spec import SECOND, EnvName
 from harness.report import run_report
-from harness.running.replay import Difference, Replayed, changed_files, load_spec
+from harness.running.replay import Difference, Replayed, changed_files, in_original_directory, load_spec
 from harness.running.replay import replay as again
 from harness.storage import run_reader
 from harness.storage.messages_file import REPLY, REQUEST
@@ -141,12 +140,6 @@ def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool, ve
     _say_checkers(case.results, verbose=verbose)
     say(f"report: {run_report(folder)}")
     return VERDICT_CODES[case.verdict]
-
-
-def in_original_directory(made_by: dict[str, Any]) -> AbstractContextManager[None]:
-    """Temporarily change to the original run's working directory, so that its relative paths resolve."""
-    folder = made_by.get("folder")
-    return chdir(folder) if isinstance(folder, str) and Path(folder).is_dir() else nullcontext()
 
 
 def _count_verdicts(folder: Path, store: Store, env: EnvName | None, times: int, *, verbose: bool) -> int:

@@ -18,12 +18,12 @@ from harness.campaigns.known_failures import first_of_each_kind
 from harness.campaigns.runner import read_journal
 from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, minimized
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say, status_line
-from harness.cli.replay import in_original_directory, run_folder
+from harness.cli.replay import run_folder
 from harness.diagnosis.console import run_headline
 from harness.errors import VERDICT_CODES, UsageError
 from harness.planning.spec import RunSpec
 from harness.report import run_report
-from harness.running.replay import load_spec
+from harness.running.replay import in_original_directory, load_spec
 from harness.shrinking.regression import FILE
 from harness.shrinking.search import as_played
 from harness.shrinking.search import shrink as make_small

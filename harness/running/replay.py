@@ -9,6 +9,7 @@ from __future__ import annotations
 import shutil
 import tempfile
 from collections.abc import Iterator
+from contextlib import AbstractContextManager, chdir, nullcontext
 from itertools import zip_longest
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -85,6 +86,12 @@ def load_spec(folder: Path) -> tuple[RunSpec, dict[str, Any]]:
     made_by = data.pop("made_by", None)
     spec = decode(data, RunSpec, str(path), known)
     return spec, made_by if isinstance(made_by, dict) else {}
+
+
+def in_original_directory(made_by: dict[str, Any]) -> AbstractContextManager[None]:
+    """Temporarily change to the original run's working directory, so that its relative paths resolve."""
+    folder = made_by.get("folder")
+    return chdir(folder) if isinstance(folder, str) and Path(folder).is_dir() else nullcontext()
 
 
 def changed_files(made_by: dict[str, Any]) -> list[str]:

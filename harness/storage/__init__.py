@@ -3,6 +3,7 @@
 | module | purpose |
 |---|---|
 | `store` | creates and finds the directories of runs and campaigns |
+| `opening` | opens the store that a user has named |
 | `node_data` | bounds the data directories of real clusters that a store keeps |
 | `provenance` | identifies the build that produced a run |
 | `run_reader` | reads a run directory, even an incomplete one |

@@ -14,9 +14,9 @@ from checkers.columns import History
 from checkers.history import MalformedHistoryError
 from checkers.record import Record
 from checkers.result import merge
-from harness.cli.aliases import checker_of_model
-from harness.cli.checker_choice import checkers_of, workload_of
-from harness.cli.inference import model_of, writes
+from harness.checking.aliases import checker_of_model
+from harness.checking.checker_choice import checkers_of, workload_of
+from harness.checking.inference import model_of, writes
 from harness.errors import UsageError
 from tests.checkers.formats.samples import Mutator, samples
 from tests.sample_size import sized

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from checkers.options import READ
-from harness.cli.aliases import MEASURES
+from harness.checking.aliases import MEASURES
 from harness.storage.provenance import options_entry, recorded_options
 from tests.command_line import refused
 from tests.text import mentions

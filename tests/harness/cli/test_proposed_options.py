@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from harness.cli.checker_choice import PROPOSED
+from harness.checking.checker_choice import PROPOSED
 from tests.command_line import Call
 
 

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from harness.cli.check_request import Found, Request
-from harness.cli.checker_choice import judge
+from harness.checking.checker_choice import judge
+from harness.checking.request import Found, Request
 from harness.errors import UsageError
 from tests.command_line import Call
 from tests.sample_size import sized

@@ -16,7 +16,7 @@ from checkers.models import MODELS, thaw
 from checkers.rechecks import Checked
 from checkers.result import UNUSED
 from checkers.unused import INVALID, VALID, Options, Then, Unused, flags, merged
-from harness.cli.check_request import Request
+from harness.checking.request import Request
 
 _REPLICAS: list[Options] = [{"workload": "causal"}, {"workload": "sessions"}]
 _COUNTERS: list[Options] = [{"workload": "pn-counter", "quiet": True}]

@@ -25,10 +25,10 @@ from checkers.result import UNUSED, Result
 from checkers.runs import antithesis
 from checkers.stepwise import Stepwise
 from checkers.unused import Options, flags, merged
-from harness.cli import guesses, inference, run_folder
-from harness.cli.aliases import MEASURES, checker_of_model
-from harness.cli.check_request import Found, Request
-from harness.cli.histories import opened
+from harness.checking import guesses, inference, run_folder
+from harness.checking.aliases import MEASURES, checker_of_model
+from harness.checking.histories import opened
+from harness.checking.request import Found, Request
 from harness.errors import UsageError, refused_file
 
 RUN_CHECKERS = MEASURES | {"progress"}

@@ -1,0 +1,41 @@
+"""Validates the arguments of a check, and makes it."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from harness.checking.aliases import checker_of_model, named
+from harness.checking.histories import FORMATS
+from harness.checking.request import Found, Request
+from harness.errors import UsageError, nearest
+from splitbrain_io.errors import check_output
+
+
+def checked(request: Request) -> Found:
+    """Validate the arguments, and check the history. Raises UsageError."""
+    form, model, workload = request.form, request.model, request.workload
+    if form not in FORMATS:
+        raise UsageError(f"check: --format: unknown format {form!r}{nearest(form, FORMATS)}")
+    if model is not None and workload is not None:
+        raise UsageError("check: --model and --workload are mutually exclusive")
+    for flag, value in (("--budget-s", request.budget_s), ("--budget-mb", request.budget_mb)):
+        if value is not None and not value > 0:
+            raise UsageError(f"check: {flag}: expected a number greater than 0, got {value:g}")
+    model, workload = named(model, workload)
+    if model is not None:
+        checker_of_model(model, "")
+    if request.trace is not None and not os.path.isfile(request.trace):  # noqa: PTH113 (it never raises)
+        raise UsageError(
+            f"check: --trace: {request.trace}: no such file; expected a trace in JSON Lines format"
+        )
+    if request.report is not None:
+        check_report_path(request.report)
+    from harness.checking.checker_choice import judge  # noqa: PLC0415 (it needs numpy, which the other commands do not)
+
+    return judge(request._replace(model=model, workload=workload))
+
+
+def check_report_path(path: Path) -> None:
+    """Raise UsageError if the HTML report cannot be written to ``path``."""
+    check_output(path, "check: --report")
