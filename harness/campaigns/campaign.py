@@ -34,7 +34,7 @@ Keep = Literal["failing", "all"]
 RUNS_MAX = 100_000
 """the most runs that one campaign may have"""
 
-READY = Path(__file__).parent
+READY = Path(__file__).with_name("built_in")
 """campaigns that come with the package; they are named without a path"""
 
 FIXED = ("format", "name", "seed")
