@@ -43,7 +43,7 @@ def _check_platform(context: typer.Context) -> None:
 
 
 def register(app: typer.Typer) -> None:
-    group = typer.Typer(help="Share notes, locks and tasks among agents.", rich_markup_mode=None)
+    group = typer.Typer(rich_markup_mode=None)
     group.callback()(_check_platform)
     group.command("up", help="Create, restart or join a fleet.")(up)
     group.command("down", help="Stop this directory's nodes and keep their data.")(down)

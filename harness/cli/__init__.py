@@ -39,13 +39,37 @@ from harness.storage.store import DEFAULT_STORE, utc_now, write_atomic
 from splitbrain_io.console import escape_unencodable, say_error
 
 GROUPS = {
-    "Test a system": ("test", "hunt", "run", "gate", "init"),
-    "Investigate a failure": ("replay", "shrink", "report", "serve", "compare", "known"),
-    "Work with histories": ("check", "export", "evidence"),
-    "Explore Splitbrain": ("list", "cluster", "bugs"),
-    "Task board for coding agents": ("fleet", "advise"),
+    "Test a system": {
+        "test": "Run one test and check its history.",
+        "hunt": "Search for failures with random workloads, faults and settings.",
+        "run": "Run a campaign: a set of test runs with pass criteria.",
+        "gate": "Decide whether a change to a protocol can be merged.",
+        "init": "Create a test for your Compose file, or else an example service with its test.",
+    },
+    "Investigate a failure": {
+        "replay": "Repeat a run and compare the results (byte for byte in simulation).",
+        "shrink": "Find the smallest run that still fails in the same way.",
+        "report": "Regenerate the report.html of a run or a campaign.",
+        "serve": "Browse the stored runs with a local web server.",
+        "compare": "Compare two campaigns and report regressions in the second.",
+        "known": "List or forget known failures. Campaigns retry these failures first.",
+    },
+    "Work with histories": {
+        "check": "Check a recorded history of operations for violations.",
+        "export": "Write a bug report, or convert a history for Jepsen, Elle or Porcupine.",
+        "evidence": "Verify signed evidence of Byzantine behaviour.",
+    },
+    "Explore Splitbrain": {
+        "list": "List systems, workloads, nemeses (faults), checkers, models, bugs or campaigns, or explain one.",
+        "cluster": "Start and manage a local cluster for manual experiments.",
+        "bugs": "Test the harness: try to catch each bug planted in the built-in systems.",
+    },
+    "Task board for coding agents": {
+        "fleet": "Share notes, locks and tasks among agents.",
+        "advise": "Recommend a strategy and size for a fleet of agents.",
+    },
 }
-"""the headings and the order of the commands in ``--help``"""
+"""heading -> command -> its summary. They are here so that ``--help`` need not import the commands"""
 _MODULES = {"check": "check_options", "list": "catalogue", "fleet": "board", "advise": "board"}
 COMMANDS = {name: _MODULES.get(name, name) for names in GROUPS.values() for name in names}
 """command -> the module that registers it"""

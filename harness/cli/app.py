@@ -13,6 +13,8 @@ from harness.cli import COMMANDS, GROUPS
 from harness.errors import INTERRUPTED, UsageError, one_line
 from splitbrain_io.console import say
 
+HELP = ("-h", "--help")
+
 
 def invoke(argv: list[str]) -> int:
     """Run the command that ``argv`` names and return its exit code. Raises UsageError for invalid arguments."""
@@ -32,13 +34,13 @@ class _Grouped(TyperGroup):
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:  # noqa: ARG002
         width = max(map(len, COMMANDS))
-        for heading, names in GROUPS.items():
+        for heading, summaries in GROUPS.items():
             with formatter.section(heading):
-                formatter.write_dl([(name.ljust(width), self.commands[name].short_help) for name in names])
+                formatter.write_dl([(name.ljust(width), summary) for name, summary in summaries.items()])
 
 
 def app_of(argv: Sequence[str]) -> typer.Typer:
-    """Build the typer application. If ``argv`` names a command, only that command's module is imported."""
+    """Build the typer application, importing only the commands that ``argv`` can run."""
     app = typer.Typer(
         name="splitbrain",
         cls=_Grouped,
@@ -46,17 +48,36 @@ def app_of(argv: Sequence[str]) -> typer.Typer:
         add_completion=False,
         pretty_exceptions_enable=False,
         rich_markup_mode=None,
-        context_settings={"help_option_names": ["-h", "--help"]},
+        context_settings={"help_option_names": list(HELP)},
         epilog="Exit codes: 0 valid, 1 invalid, 2 unknown, 130 interrupted, 254 invalid arguments or input, "
         "255 internal error.",
     )
     # Without a callback, typer would run a lone subcommand directly and reject its name as an argument.
     app.callback()(_options)
-    asked = COMMANDS.get(argv[0]) if argv else None
-    for module in dict.fromkeys(COMMANDS.values()) if asked is None else (asked,):
+    for module in _modules_for(argv):
         import_module(f"harness.cli.{module}").register(app)
+    _add_summaries(app)
     _list_help_in_full(app)
     return app
+
+
+def _modules_for(argv: Sequence[str]) -> list[str]:
+    first = argv[0] if argv else ""
+    if first in COMMANDS:
+        return [COMMANDS[first]]
+    if first in (*HELP, "--version"):
+        return []
+    return list(dict.fromkeys(COMMANDS.values()))
+
+
+def _add_summaries(app: typer.Typer) -> None:
+    """Make each command's summary in ``GROUPS`` the start of its own help."""
+    summaries = {name: summary for group in GROUPS.values() for name, summary in group.items()}
+    for command in app.registered_commands:
+        command.help = summaries[str(command.name)]
+    for group in app.registered_groups:
+        if group.typer_instance is not None:
+            group.typer_instance.info.help = summaries[str(group.name)]
 
 
 def _list_help_in_full(app: typer.Typer) -> None:

@@ -18,7 +18,7 @@ from harness.storage.store import write_atomic
 
 def register(app: typer.Typer) -> None:
     commands.register(app)
-    app.command("advise", help="Recommend a strategy and size for a fleet of agents.")(advise)
+    app.command("advise")(advise)
 
 
 def advise(

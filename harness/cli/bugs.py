@@ -34,7 +34,7 @@ HEAD = ("bug", "no", "defect", "caught by", "fault", "seeds", "history alone", "
 
 
 def register(app: typer.Typer) -> None:
-    app.command("bugs", help="Test the harness: try to catch each bug planted in the built-in systems.")(bugs)
+    app.command("bugs")(bugs)
 
 
 def bugs(

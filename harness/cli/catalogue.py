@@ -20,10 +20,7 @@ Rows = list[tuple[str, ...]]
 
 
 def register(app: typer.Typer) -> None:
-    app.command(
-        "list",
-        help="List systems, workloads, nemeses (faults), checkers, models, bugs or campaigns, or explain one.",
-    )(catalogue)
+    app.command("list")(catalogue)
 
 
 def _systems() -> Rows:

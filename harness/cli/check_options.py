@@ -15,7 +15,7 @@ from harness.cli.common import VerboseOption
 
 
 def register(app: typer.Typer) -> None:
-    app.command("check", help="Check a recorded history of operations for violations.")(check)
+    app.command("check")(check)
 
 
 def check(

@@ -34,9 +34,7 @@ BaseImageOption = Annotated[
 
 
 def register(app: typer.Typer) -> None:
-    group = typer.Typer(
-        help="Start and manage a local cluster for manual experiments.", rich_markup_mode=None
-    )
+    group = typer.Typer(rich_markup_mode=None)
     group.callback()(lambda: require_linux("cluster"))
     group.command("up", help="Start a cluster.")(up)
     group.command("add", help="Start a new node and add it to the cluster.")(add)

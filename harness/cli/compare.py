@@ -16,7 +16,7 @@ COLOURS = {"worse": "red", "better": "green", "unsure": "yellow", "same": ""}
 
 
 def register(app: typer.Typer) -> None:
-    app.command("compare", help="Compare two campaigns and report regressions in the second.")(compare)
+    app.command("compare")(compare)
 
 
 def compare(

@@ -15,7 +15,7 @@ BYTES_MAX = 10_000_000
 
 
 def register(app: typer.Typer) -> None:
-    group = typer.Typer(help="Verify signed evidence of Byzantine behaviour.", rich_markup_mode=None)
+    group = typer.Typer(rich_markup_mode=None)
     # Without a callback, typer would run a lone subcommand directly and reject its name as an argument.
     group.callback()(lambda: None)
     group.command(

@@ -23,9 +23,7 @@ _MODULES = {"porcupine": "porcupine-kv"}
 
 
 def register(app: typer.Typer) -> None:
-    app.command("export", help="Write a bug report, or convert a history for Jepsen, Elle or Porcupine.")(
-        export
-    )
+    app.command("export")(export)
 
 
 def export(

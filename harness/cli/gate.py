@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def register(app: typer.Typer) -> None:
-    app.command("gate", help="Decide whether a change to a protocol can be merged.")(gate)
+    app.command("gate")(gate)
 
 
 def gate(

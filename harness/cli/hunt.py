@@ -62,7 +62,7 @@ OUTCOMES = {
 
 
 def register(app: typer.Typer) -> None:
-    app.command("hunt", help="Search for failures with random workloads, faults and settings.")(hunt)
+    app.command("hunt")(hunt)
 
 
 def outcome_line(code: int, runs: Iterable[Entry]) -> str:

@@ -14,9 +14,7 @@ from harness.errors import UsageError, refused_file
 
 
 def register(app: typer.Typer) -> None:
-    app.command(
-        "init", help="Create a test for your Compose file, or else an example service with its test."
-    )(init)
+    app.command("init")(init)
 
 
 def init(

@@ -12,7 +12,7 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 
 
 def register(app: typer.Typer) -> None:
-    app.command("known", help="List or forget known failures. Campaigns retry these failures first.")(known)
+    app.command("known")(known)
 
 
 def known(

@@ -37,7 +37,7 @@ TIMES_MAX = 1000
 
 
 def register(app: typer.Typer) -> None:
-    app.command("replay", help="Repeat a run and compare the results (byte for byte in simulation).")(replay)
+    app.command("replay")(replay)
 
 
 def replay(

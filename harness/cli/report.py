@@ -13,7 +13,7 @@ from harness.storage.store import RUN_FILE
 
 
 def register(app: typer.Typer) -> None:
-    app.command("report", help="Regenerate the report.html of a run or a campaign.")(report)
+    app.command("report")(report)
 
 
 def report(

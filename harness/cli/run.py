@@ -47,7 +47,7 @@ from splitbrain_io.errors import check_output
 
 
 def register(app: typer.Typer) -> None:
-    app.command("run", help="Run a campaign: a set of test runs with pass criteria.")(run)
+    app.command("run")(run)
 
 
 def run(

@@ -11,7 +11,7 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 
 
 def register(app: typer.Typer) -> None:
-    app.command("serve", help="Browse the stored runs with a local web server.")(serve)
+    app.command("serve")(serve)
 
 
 def serve(

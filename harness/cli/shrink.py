@@ -36,7 +36,7 @@ CLOSING_S = 8.0
 
 
 def register(app: typer.Typer) -> None:
-    app.command("shrink", help="Find the smallest run that still fails in the same way.")(shrink)
+    app.command("shrink")(shrink)
 
 
 def shrink(

@@ -89,7 +89,7 @@ UpgradeFromOption = Annotated[
 
 
 def register(app: typer.Typer) -> None:
-    app.command("test", help="Run one test and check its history.")(one_run)
+    app.command("test")(one_run)
 
 
 def one_run(

@@ -1,4 +1,4 @@
-"""``check`` starts quickly: it parses its usual arguments itself, and imports only what it needs."""
+"""``check`` and ``--help`` start quickly: they import only what they need, and ``check`` parses its own arguments."""
 
 import json
 import subprocess
@@ -7,7 +7,7 @@ import sys
 import pytest
 from typer.main import get_command
 
-from harness.cli import check_options, check_request
+from harness.cli import COMMANDS, check_options, check_request
 from harness.cli.app import app_of, invoke
 
 SLOW = ("typer", "rich", "yaml", "fleet", "harness.sim", "harness.live", "harness.running", "harness.report")
@@ -32,6 +32,16 @@ def test_a_check_imports_no_protocol_simulator_or_parser(tmp_path, read, code, u
     modules = done.stdout.splitlines()[-1].split()
     assert "checkers.linearizability" in modules
     assert [name for name in modules if name.startswith(SLOW + unwanted)] == []
+
+
+@pytest.mark.parametrize("flag", ["--help", "-h"])
+def test_the_help_lists_all_commands_and_imports_none(flag):
+    done = subprocess.run([sys.executable, "-c", PROGRAM, flag], capture_output=True, text=True, check=True)
+    *text, modules = done.stdout.splitlines()
+    assert {line.split()[0] for line in text if line.strip()} >= COMMANDS.keys()
+    commands = tuple(f"harness.cli.{module}" for module in COMMANDS.values())
+    unwanted = ("checkers", "nemeses", "nodes", "workloads", "numpy", *SLOW[1:], *commands)
+    assert [name for name in modules.split() if name.startswith(unwanted)] == []
 
 
 def test_both_parsers_know_the_same_flags():
