@@ -7,19 +7,16 @@ stopped much earlier, and deterministically, by harness/sim/storm_limit.py.
 from __future__ import annotations
 
 import _thread
-import mmap
 import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from types import FrameType
 from typing import Annotated
 
 import msgspec
-
-from checkers.memory import peak_mb
+import psutil
 
 Positive = Annotated[int, msgspec.Meta(gt=0)]
 LOOK_S = 1.0
@@ -112,8 +109,6 @@ def repeating(seconds: float, call: Callable[[], None]) -> Iterator[None]:
 
 
 def resident_mb() -> int:
-    """Return this process's resident memory in MB. Outside Linux, return its peak."""
-    try:
-        return int(Path("/proc/self/statm").read_bytes().split()[1]) * mmap.PAGESIZE >> 20
-    except OSError:
-        return int(peak_mb())
+    """Return this process's resident memory in MB."""
+    resident: int = psutil.Process().memory_info().rss
+    return resident >> 20

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import mmap
 import os
 import time
 from contextlib import suppress
@@ -13,6 +12,7 @@ from types import TracebackType
 from typing import NamedTuple, Self
 
 import msgspec
+import psutil
 
 from splitbrain_io.platforms import is_linux
 
@@ -23,8 +23,6 @@ STARVED_MIN_S, STARVED_MIN_SHARE = 3.0, 0.25
 """for how long, and for which share of its time, a run must have been starved for its summary to say so"""
 PROC = Path("/proc")
 CGROUP = Path("/sys/fs/cgroup")
-PARENT, USER_TICKS, SYSTEM_TICKS = 1, 11, 12
-"""fields of /proc/PID/stat, counted from the one after the program's name"""
 
 
 class Use(msgspec.Struct, frozen=True):
@@ -51,8 +49,8 @@ class Use(msgspec.Struct, frozen=True):
 class _Reading(NamedTuple):
     cpu_s: float
     waited_s: float
-    private_pages: int
-    shared_pages: int
+    private_bytes: int
+    shared_bytes: int
 
 
 class Meter:
@@ -69,7 +67,7 @@ class Meter:
         self._last: dict[int, _Reading] = {}
         self._cpu_s = self._starved = 0.0
         self._starved_s = 0.0
-        self._pages = 0
+        self._peak_bytes = 0
         self._over = Event()
         self._thread = Thread(target=self._watch, daemon=True, name="splitbrain-meter")
 
@@ -88,7 +86,7 @@ class Meter:
         self._thread.join()
         # Samples miss short-lived processes, and the kernel's account misses those that others wait for.
         cpu_s = max(self._cpu_s, _reaped_cpu_s() - self._reaped_s)
-        elapsed_s, memory_mb = time.monotonic() - self._began, self._pages * mmap.PAGESIZE >> 20
+        elapsed_s, memory_mb = time.monotonic() - self._began, self._peak_bytes >> 20
         ran_s, waited_s = map(sub, _scheduled_s("thread-self"), self._scheduled)
         starved, contention = round(min(1.0, self._starved), 3), round(waited_s / max(ran_s, 0.001), 3)
         idle = round((_idle_s() - self._idle_s) / max(elapsed_s, 0.001), 3) if self._idle_s else None
@@ -111,15 +109,15 @@ class Meter:
                 waited_s = max(waited_s, reading.waited_s - last.waited_s)
             self._starved = max(self._starved, waited_s / (now - sampled))
             self._starved_s += now - sampled if waited_s >= STARVED * (now - sampled) else 0.0
-            shared = max((reading.shared_pages for reading in readings.values()), default=0)
-            self._pages = max(self._pages, shared + sum(r.private_pages for r in readings.values()))
+            shared = max((reading.shared_bytes for reading in readings.values()), default=0)
+            self._peak_bytes = max(self._peak_bytes, shared + sum(r.private_bytes for r in readings.values()))
             self._last, sampled = readings, now
 
     def _readings(self) -> dict[int, _Reading]:
-        pids = [int(path.name) for path in PROC.glob("[0-9]*")] if is_linux() else []
+        pids = psutil.pids() if is_linux() else []
         found = {}
         for pid in pids:
-            with suppress(OSError, IndexError, ValueError):  # the process has just exited
+            with suppress(psutil.Error, OSError, ValueError):  # the process has just exited
                 if self._belongs(pid):
                     found[pid] = _read(pid)
         self._is_ours = {pid: self._is_ours[pid] for pid in pids if pid in self._is_ours}
@@ -127,7 +125,7 @@ class Meter:
 
     def _belongs(self, pid: int) -> bool:
         if pid not in self._is_ours:
-            parent = int(_stat(pid)[PARENT])
+            parent = psutil.Process(pid).ppid()
             self._is_ours[pid] = (parent > 1 and self._belongs(parent)) or self._is_marked(pid)
         return self._is_ours[pid]
 
@@ -147,19 +145,17 @@ def mark_of(folder: Path) -> str:
     return "/".join(folder.absolute().parts[1:][-3:])
 
 
-def _stat(pid: int) -> list[bytes]:
-    return (PROC / f"{pid}/stat").read_bytes().rpartition(b")")[2].split()
-
-
 def _read(pid: int) -> _Reading:
-    stat = _stat(pid)
-    resident, shared = map(int, (PROC / f"{pid}/statm").read_bytes().split()[1:3])
-    ticks = int(stat[USER_TICKS]) + int(stat[SYSTEM_TICKS])
-    return _Reading(ticks / os.sysconf("SC_CLK_TCK"), _scheduled_s(pid)[1], resident - shared, shared)
+    process = psutil.Process(pid)
+    times = process.cpu_times()
+    memory = process.memory_info()
+    _, waited_s = _scheduled_s(pid)
+    return _Reading(times.user + times.system, waited_s, memory.rss - memory.shared, memory.shared)
 
 
 def _scheduled_s(task: int | str) -> tuple[float, float]:
     """Return how long a thread has run, and how long it has waited for a CPU. Not every kernel counts that."""
+    # psutil does not report the time spent waiting.
     with suppress(FileNotFoundError):
         ran_ns, waited_ns, _ = map(int, (PROC / f"{task}/schedstat").read_bytes().split())
         return ran_ns / 1e9, waited_ns / 1e9
@@ -170,13 +166,11 @@ def _idle_s() -> float:
     """Return how long this process's CPUs have been idle; 0 if that is unknown."""
     if not is_linux():
         return 0.0
-    ours, ticks = {f"cpu{number}" for number in os.sched_getaffinity(0)}, 0
+    ours = os.sched_getaffinity(0)
     with suppress(OSError, ValueError):
-        for name, _user, _nice, _system, idle, iowait, *_ in (
-            line.split() for line in (PROC / "stat").read_text().splitlines() if line.startswith("cpu")
-        ):
-            ticks += int(idle) + int(iowait) if name in ours else 0
-    return ticks / os.sysconf("SC_CLK_TCK")
+        cpus = enumerate(psutil.cpu_times(percpu=True))
+        return float(sum(times.idle + times.iowait for number, times in cpus if number in ours))
+    return 0.0
 
 
 def _reaped_cpu_s() -> float:
@@ -194,11 +188,8 @@ def cores() -> float:
 
 
 def free_memory_mb() -> int:
-    """Return the memory that is available, within this process's container's limit; 0 if unknown."""
-    if not is_linux():
-        return 0
-    rows = dict(line.split()[:2] for line in (PROC / "meminfo").read_text().splitlines())
-    found = int(rows.get("MemAvailable:", rows["MemFree:"])) >> 10
+    """Return the memory that is available, within this process's container's limit."""
+    found: int = psutil.virtual_memory().available >> 20
     with suppress(OSError, ValueError):
         found = min(found, int((CGROUP / "memory.max").read_text()) >> 20)
     return found

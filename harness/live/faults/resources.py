@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import os
-from pathlib import Path
+import psutil
 
 from harness.live.remote.port import Remote, checked
 
@@ -27,13 +26,12 @@ def limit_own_memory(pid: int, headroom_kb: int | None) -> None:
     limit = resource.RLIM_INFINITY
     try:
         if headroom_kb is not None:
-            pages = int(Path(f"/proc/{pid}/statm").read_text().split()[0])
-            limit = pages * os.sysconf("SC_PAGE_SIZE") + (headroom_kb << 10)
+            limit = psutil.Process(pid).memory_info().vms + (headroom_kb << 10)
         hard = resource.prlimit(pid, resource.RLIMIT_AS)[1]
         resource.prlimit(
             pid,
             resource.RLIMIT_AS,
             (limit if hard == -1 else min(limit, hard) if limit != -1 else hard, hard),
         )
-    except (ProcessLookupError, FileNotFoundError):
+    except (ProcessLookupError, psutil.NoSuchProcess):
         return

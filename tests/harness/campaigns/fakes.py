@@ -13,6 +13,7 @@ from typing import Any, Self
 import msgspec
 import pytest
 
+import harness.cli.test  # or it could keep the fake `execute` for good
 import harness.running.run
 from checkers.result import Anomaly, Result, Verdict
 from harness.campaigns.jobs import Batch, Job, attempt

@@ -204,7 +204,7 @@ def test_the_meter_counts_a_daemon_that_names_the_runs_folder(
         process.stdout.readline()
         process.wait()
         with Meter(str(tmp_path)) as marked, Meter(f"{tmp_path}-other") as other:
-            while not (marked._pages and other._pages):
+            while not (marked._peak_bytes and other._peak_bytes):
                 time.sleep(0.01)
     assert marked.use.memory_mb - other.use.memory_mb >= 70
 

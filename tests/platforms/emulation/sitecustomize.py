@@ -24,6 +24,8 @@ import urllib.request  # noqa: F401
 from contextlib import suppress
 from pathlib import Path
 
+import psutil  # noqa: F401 (it has its own code for each platform)
+
 IS_WINDOWS = os.environ["EMULATED_PLATFORM"] == "windows"
 LINUX = {
     os: "waitid pidfd_open sched_getaffinity sched_setaffinity memfd_create fdatasync pipe2 posix_fadvise "
@@ -72,6 +74,8 @@ def audit(event, arguments):
     if event == "os.symlink" and IS_WINDOWS:
         raise OSError(errno.EINVAL, "A required privilege is not held by the client")
     if event not in {"open", "os.listdir", "os.scandir", "os.mkdir", "os.rename", "os.remove"}:
+        return
+    if sys._getframe(1).f_globals.get("__name__", "").startswith("psutil"):
         return
     for path in arguments[: 2 if event == "os.rename" else 1]:
         name = "" if path is None or isinstance(path, int) else os.fsdecode(path)
