@@ -4,20 +4,24 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from checkers.history import Op, encode
+from checkers.history import NEMESIS, Op, encode
+
+FLUSH_GAP_NS = 2_000_000
+"""Under load, the least time between two flushes. A flush of every line would slow the clients down."""
 
 
 class Recorder:
     """A writer that gives each op its index and appends it to the history.
 
-    If ``unbuffered``, every line is flushed. Real-time runs use this so that a killed harness leaves a valid
-    prefix. Without a ``path`` the history stays in memory.
+    If ``unbuffered``, lines are flushed as they come, or a few at a time under load. Real-time runs use this so that
+    a killed harness leaves a valid prefix. Without a ``path`` the history stays in memory.
     """
 
     def __init__(self, path: Path | None, *, unbuffered: bool) -> None:
         self.path = path
         self.ops: list[Op] = []
         self._unbuffered = unbuffered
+        self._flush_at = 0
         self._file = path.open("wb") if path is not None else None
 
     def record(self, op: Op) -> Op:
@@ -25,7 +29,8 @@ class Recorder:
         self.ops.append(op)
         if self._file is not None:
             self._file.write(encode(op))
-            if self._unbuffered:
+            if self._unbuffered and (op.time >= self._flush_at or op.process == NEMESIS):
+                self._flush_at = op.time + FLUSH_GAP_NS
                 self._file.flush()
         return op
 

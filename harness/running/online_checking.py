@@ -6,10 +6,10 @@ usual. Checkers run synchronously in simulation, and in a background thread in r
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from queue import SimpleQueue
-from threading import Thread
+from threading import Event, Thread
 from typing import Any
 
 import msgspec
@@ -22,6 +22,9 @@ from harness.errors import HarnessError, one_line
 from harness.running.self_checks.ledger import Sink
 from harness.runtime import Mailbox, Runtime
 from workloads.generators import Context, Gen
+
+BATCH_S = 0.01
+"""The pause between two batches of the background thread. Waking it for each op would slow the clients down."""
 
 
 class Stop(msgspec.Struct, frozen=True):
@@ -58,30 +61,29 @@ class BackgroundWorker:
 
     def __init__(self, work: Callable[[Op], None]) -> None:
         self._work = work
-        self._ops: SimpleQueue[Op | None] = SimpleQueue()
+        self._ops: deque[Op] = deque()
         self._error: Exception | None = None
-        self._over = False
+        self._over = Event()
         self._thread = Thread(target=self._run, daemon=True, name="splitbrain-judges")
         self._thread.start()
 
     def __call__(self, op: Op) -> None:
         if self._error is not None:
             raise self._error
-        self._ops.put(op)
+        self._ops.append(op)
 
     def close(self) -> None:
         """Stop the thread after the current op, discarding any that are still queued."""
-        self._over = True
-        self._ops.put(None)
+        self._over.set()
         self._thread.join()
 
     def _run(self) -> None:
-        while (op := self._ops.get()) is not None and not self._over:
-            try:
-                self._work(op)
-            except Exception as e:  # noqa: BLE001 (it is raised where the ops come from)
-                self._error = e
-                return
+        try:
+            while not self._over.wait(BATCH_S):
+                while self._ops and not self._over.is_set():
+                    self._work(self._ops.popleft())
+        except Exception as e:  # noqa: BLE001 (it is raised where the ops come from)
+            self._error = e
 
 
 class Watch:

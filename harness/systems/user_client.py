@@ -1,4 +1,4 @@
-"""Runs a user's blocking ``Client`` class. Each concurrent request gets its own thread and connection.
+"""Runs a user's blocking ``Client`` class. Each concurrent request gets its own instance, with its own thread.
 
 ``Client.invoke`` receives a Maelstrom request body, such as ``{"type": "read", "key": 3}``. It returns False if the
 request had no effect, a dict to use as the reply body, or a plain result such as the value read.
@@ -10,10 +10,14 @@ unless it raises RefusedError; the client is then closed, and another one opened
 from __future__ import annotations
 
 import asyncio
+import os
 import threading
+import time
+from collections import defaultdict, deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
+from queue import SimpleQueue
 from typing import Any, TypeVar
 
 from harness.systems.optional_names import is_placeholder
@@ -32,6 +36,9 @@ T = TypeVar("T")
 
 THREADS = 64
 """The maximum number of concurrent requests to one member."""
+BUSY_REQUESTS = 50
+BUSY_S = 0.5
+"""A thread is busy if it serves ``BUSY_REQUESTS`` within this time."""
 REPLY_FIELDS = {
     "read": "value",
     "dequeue": "value",
@@ -55,22 +62,29 @@ async def run_in_thread(call: Callable[[], T]) -> T:
     loop = asyncio.get_running_loop()
     done: asyncio.Future[T] = loop.create_future()
 
-    def deliver(put: Callable[[], None]) -> None:
-        if not done.cancelled():
-            put()
-
     def work() -> None:
-        try:
-            put = partial(done.set_result, call())
-        except Exception as e:  # noqa: BLE001  the caller that waits raises it
-            put = partial(done.set_exception, e)
-        except SystemExit as e:
-            put = partial(done.set_exception, RuntimeError(f"it called exit({e.code!r})"))
+        settle = _outcome(call, done)
         with suppress(RuntimeError):  # the event loop is already closed
-            loop.call_soon_threadsafe(deliver, put)
+            loop.call_soon_threadsafe(settle)
 
     threading.Thread(target=work, daemon=True).start()
     return await done
+
+
+def _outcome(call: Callable[[], T], done: asyncio.Future[T]) -> Callable[[], None]:
+    """Run ``call``, and return the function with which the event loop passes its result or exception to ``done``."""
+    try:
+        put = partial(done.set_result, call())
+    except Exception as e:  # noqa: BLE001  the caller that waits raises it
+        put = partial(done.set_exception, e)
+    except SystemExit as e:
+        put = partial(done.set_exception, RuntimeError(f"it called exit({e.code!r})"))
+
+    def settle() -> None:
+        if not done.cancelled():
+            put()
+
+    return settle
 
 
 class NoClient:
@@ -83,8 +97,94 @@ class NoClient:
         pass
 
 
+class _Worker:
+    """A thread with one of the user's ``Client`` objects, which it opens when a request needs it."""
+
+    def __init__(self, open_client: Callable[[], Any], unknown_errors: tuple[type[Exception], ...]) -> None:
+        self._open_client = open_client
+        self._unknown_errors = unknown_errors
+        self._client: Any = None
+        self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        threading.Thread(target=self._work, daemon=True).start()
+
+    def submit(self, job: Callable[[], None]) -> None:
+        self._jobs.put(job)
+
+    def stop(self) -> None:
+        """End the thread after its remaining jobs."""
+        self._jobs.put(None)
+
+    def _work(self) -> None:
+        since = time.monotonic()
+        for served, job in enumerate(iter(self._jobs.get, None), 1):
+            job()
+            if served % BUSY_REQUESTS == 0:
+                now = time.monotonic()
+                _share_one_cpu(is_busy=now - since < BUSY_S)
+                since = now
+
+    @property
+    def is_open(self) -> bool:
+        return self._client is not None
+
+    def invoke(self, body: dict[str, Any]) -> dict[str, Any]:
+        if self._client is None:
+            self._client = self._open_client()
+        try:
+            result = self._client.invoke(dict(body))
+        except RefusedError:
+            raise
+        except BaseException as e:
+            self.close()
+            if isinstance(e, self._unknown_errors):
+                raise UnknownError(f"{type(e).__name__}: {e}") from e
+            raise
+        return reply(body["type"], result)
+
+    def close(self) -> None:
+        client = self._client
+        self._client = None
+        if client is not None:
+            with suppress(Exception):
+                client.close()
+
+
+def _share_one_cpu(*, is_busy: bool) -> None:
+    """Confine the calling thread, while it is busy, to the CPU that all busy threads of this process share.
+
+    Only one of them holds Python's interpreter lock at a time, and passing that between CPUs costs more than a fast
+    request does. Other threads stay free, because they may start programs, which would inherit the limit.
+    """
+    if not hasattr(os, "sched_setaffinity"):
+        return
+    process = os.getpid()
+    with suppress(OSError):
+        cpus = sorted(os.sched_getaffinity(process))
+        os.sched_setaffinity(0, [cpus[process % len(cpus)]] if is_busy else cpus)
+
+
+class _Completions:
+    """Passes results from threads to the event loop. One wake-up of the loop serves all results that are waiting."""
+
+    def __init__(self) -> None:
+        self._waiting: deque[Callable[[], None]] = deque()
+        self._is_announced = False
+
+    def put(self, loop: asyncio.AbstractEventLoop, deliver: Callable[[], None]) -> None:
+        self._waiting.append(deliver)
+        if not self._is_announced:
+            self._is_announced = True
+            with suppress(RuntimeError):  # the event loop is already closed
+                loop.call_soon_threadsafe(self._deliver)
+
+    def _deliver(self) -> None:
+        self._is_announced = False  # first, so that a result that arrives meanwhile is announced again
+        while self._waiting:
+            self._waiting.popleft()()
+
+
 class ThreadedClient:
-    """An asynchronous client backed by a pool of the user's blocking ``Client`` objects.
+    """An asynchronous client backed by a pool of the user's blocking ``Client`` objects, each with its own thread.
 
     Each object is created by ``make``, given the ``attributes``, and connected to the (host, port) pair ``endpoint``.
     The exception types in ``unsure`` mean that the outcome of a request is unknown.
@@ -105,47 +205,38 @@ class ThreadedClient:
         self._attributes = attributes or {}
         self._unknown_errors = unsure
         self._open_errors: tuple[type[Exception], ...] = (*FAILURES, *unsure)
-        self._idle: list[Any] = []
-        self._owned: dict[str, Any] = {}
+        self._idle: defaultdict[str | None, list[_Worker]] = defaultdict(list)
+        """owner -> its idle workers. Those under None serve the requests without an owner"""
         self._slots = asyncio.Semaphore(THREADS)
+        self._completions = _Completions()
+        self._is_closed = False
 
     async def request(self, body: dict[str, Any]) -> dict[str, Any]:
         await self._slots.acquire()
         owner = ASKING.get() if getattr(self._make, "alone", False) else body.get("owner")
-
-        def ask() -> dict[str, Any]:
-            try:
-                return self._invoke(body, owner)
-            finally:
-                with suppress(RuntimeError):  # the event loop is already closed
-                    loop.call_soon_threadsafe(self._slots.release)
-
+        idle = self._idle[owner]
+        worker = idle.pop() if idle else _Worker(self._open_client, self._unknown_errors)
         loop = asyncio.get_running_loop()
-        return await run_in_thread(ask)
+        done: asyncio.Future[dict[str, Any]] = loop.create_future()
 
-    def _invoke(self, body: dict[str, Any], owner: str | None) -> dict[str, Any]:
-        client = self._owned.pop(owner, None) if owner is not None else None
-        if client is None:
-            client = self._idle.pop() if self._idle and owner is None else self._open_client()
-        try:
-            result = client.invoke(dict(body))
-        except RefusedError:
-            self._return_to_pool(client, owner)
-            raise
-        except BaseException as e:
-            with suppress(Exception):
-                client.close()
-            if isinstance(e, self._unknown_errors):
-                raise UnknownError(f"{type(e).__name__}: {e}") from e
-            raise
-        self._return_to_pool(client, owner)
-        return reply(body["type"], result)
+        def finish(settle: Callable[[], None]) -> None:
+            self._slots.release()
+            self._return_to_pool(worker, owner)
+            settle()
 
-    def _return_to_pool(self, client: Any, owner: str | None) -> None:
-        if owner is None:
-            self._idle.append(client)
+        def ask() -> None:
+            settle = _outcome(partial(worker.invoke, body), done)
+            self._completions.put(loop, partial(finish, settle))
+
+        worker.submit(ask)
+        return await done
+
+    def _return_to_pool(self, worker: _Worker, owner: str | None) -> None:
+        if worker.is_open and not self._is_closed:
+            self._idle[owner].append(worker)
         else:
-            self._owned[owner] = client
+            worker.submit(worker.close)
+            worker.stop()
 
     def _open_client(self) -> Any:
         client = self._make()
@@ -159,11 +250,18 @@ class ThreadedClient:
         return client
 
     async def close(self) -> None:
-        """Close all idle clients at once, each in a thread, because a driver may wait for its dead server."""
-        clients = (*self._idle, *self._owned.values())
+        """Close all idle clients at once, because a driver may wait for its dead server. Busy ones close later."""
+        self._is_closed = True
+        workers = [worker for idle in self._idle.values() for worker in idle]
         self._idle.clear()
-        self._owned.clear()
-        await asyncio.gather(*(run_in_thread(client.close) for client in clients), return_exceptions=True)
+        await asyncio.gather(*map(self._close, workers), return_exceptions=True)
+
+    async def _close(self, worker: _Worker) -> None:
+        loop = asyncio.get_running_loop()
+        done: asyncio.Future[None] = loop.create_future()
+        worker.submit(lambda: self._completions.put(loop, _outcome(worker.close, done)))
+        worker.stop()
+        await done
 
 
 def _is_own(client: Any, name: str) -> bool:

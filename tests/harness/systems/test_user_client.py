@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
-from threading import Barrier, Event
+from threading import Barrier, Event, current_thread
 from typing import Any
 
 import pytest
@@ -44,3 +44,50 @@ def test_a_run_ends_although_its_clients_never_close(call: Call, monkeypatch: py
         assert "verdict: " in call("test", "--system", str(client), *flags).out
     finally:
         released.set()
+
+
+def test_a_client_stays_in_its_own_thread_until_it_is_closed() -> None:
+    threads = []
+
+    class Client:
+        def note(self, *_: Any) -> None:
+            threads.append(current_thread())
+
+        open = invoke = close = note
+
+    async def main() -> None:
+        client = ThreadedClient(Client, ("", 0))
+        for _ in range(120):
+            await client.request({"type": "write"})
+        await client.close()
+
+    asyncio.run(main())
+    [thread] = set(threads)
+    assert len(threads) == 122
+    thread.join(10)
+    assert not thread.is_alive()
+
+
+def test_a_client_that_is_busy_at_the_end_closes_after_its_request() -> None:
+    began, released, closed = Event(), Event(), Event()
+
+    class Client:
+        def open(self, *_: Any) -> None: ...
+        def invoke(self, _: Any) -> None:
+            began.set()
+            released.wait(10)
+
+        def close(self) -> None:
+            closed.set()
+
+    async def main() -> None:
+        client = ThreadedClient(Client, ("", 0))
+        request = asyncio.ensure_future(client.request({"type": "write"}))
+        await asyncio.to_thread(began.wait, 10)
+        await client.close()
+        assert not closed.is_set()
+        released.set()
+        assert await request == {}
+
+    asyncio.run(main())
+    assert closed.wait(10)
