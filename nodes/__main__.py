@@ -12,6 +12,7 @@ import asyncio
 import gc
 import importlib
 import os
+import signal
 import socket
 import sys
 import traceback
@@ -170,6 +171,7 @@ async def serve(settings: Settings, address: tuple[str, int] | None) -> int:
     loop.set_exception_handler(defect)
     channels: list[Channel] = []
     node = MaelstromNode(settings, channels, log, exit_with)
+    loop.add_signal_handler(signal.SIGTERM, node.drain)
     if address is None:
         channels.append(Channel(0, 1, node.line, lambda: exit_with(0), node.tracer.flush))
         return await _until(done, channels)

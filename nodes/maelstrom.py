@@ -6,7 +6,7 @@ requests ``splitbrain_clock``, ``splitbrain_disk`` and ``splitbrain_lie`` inject
 
 | exit status | when |
 |---|---|
-| 0 | end of input |
+| 0 | end of input, or SIGTERM |
 | 70 | corrupt log, disk error or internal error; the last line on stderr gives the reason |
 """
 
@@ -30,6 +30,9 @@ from nodes.tracing import Tracer
 
 FAILED = 70
 """the exit status of a node that cannot go on (EX_SOFTWARE)"""
+DRAIN_S = 2.0
+"""how long a node may take after SIGTERM to hand over its duties and finish its writes"""
+POLL_S = 0.005
 MESSAGE_NESTED_MAX = 4 * NESTED_MAX
 """leaves room for a protocol's own levels, and is below the depth at which the log cannot be read"""
 
@@ -93,6 +96,22 @@ class MaelstromNode:
             self._malformed(line, e)
             return
         self._client(envelope.src, body, envelope.body)
+
+    def drain(self) -> None:
+        """Handle SIGTERM: hand over duties, finish writes, and exit with 0."""
+        if self.host is not None:
+            self.host.retire()
+        self._exit_when_drained(asyncio.get_running_loop().time() + DRAIN_S)
+
+    def _exit_when_drained(self, deadline: float) -> None:
+        loop = asyncio.get_running_loop()
+        host = self.host
+        is_drained = host is None or (host.retired and host.stored == host.issued)
+        if is_drained or loop.time() >= deadline:
+            self.tracer.flush()
+            self._exit_with(0)
+        else:
+            loop.call_later(POLL_S, self._exit_when_drained, deadline)
 
     def _read_message(self, raw: msgspec.Raw) -> Any:
         """Decode a peer's message, and check that the log could hold it: JSON allows more than msgpack."""
