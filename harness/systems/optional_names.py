@@ -24,6 +24,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from nodes.description import Membership
 from nodes.promises import Promises
 from splitbrain_loader import BARE_NAMES, DECLARATIONS, SETTINGS, UserFile, instructions
 
@@ -132,6 +133,7 @@ FORMS = {
     "groups": Form(2, "a list of splitbrain.Group", lambda value: isinstance(value, list | tuple)),
     "needs": Form(2, "a function needs(request)", callable),
     "promises": Form(2, "a splitbrain.Promises", lambda value: isinstance(value, Promises)),
+    "membership": Form(2, "a splitbrain.Membership", lambda value: isinstance(value, Membership)),
     "may_fail": Form(
         2,
         "a number of nodes, or a function of the cluster's size",
@@ -197,7 +199,7 @@ def _warn_of_typos(file: UserFile, uses: Uses) -> None:
     for name, value in vars(file.module).items():
         if name in uses.names or name in BARE_NAMES or name in file.declared or name.startswith("_"):
             continue
-        if name in SETTINGS and name != "version":
+        if name in SETTINGS and name != "version" and (name != "membership" or FORMS[name].fits(value)):
             _warn(file, f'{name} is ignored; to make it a setting, add {DECLARATIONS} = {{"{name}": {name}}}')
         else:
             for close in get_close_matches(name, missing, n=1, cutoff=0.8):

@@ -109,6 +109,7 @@ class ClientFileAdapter(Adapter):
         )
         self.settings = namespace.get("settings", {})
         self.promises = namespace.get("promises", Promises())
+        self.membership = namespace.get("membership")
         self.tolerates = frozenset(namespace.get("tolerates", ()))
         self.recovery_s = namespace.get("recovery_s", self.recovery_s)
         self.may_fail = namespace.get("may_fail", type(self).may_fail)
@@ -178,6 +179,8 @@ class ClientFileAdapter(Adapter):
         values: dict[str, Any] = {"config": place.config} if self.settings else {}
         values["workload"] = place.workload
         values["members"] = self._endpoints(dict.fromkeys(place.addresses, place))
+        if self.membership is not None:
+            values["addresses"] = dict(place.addresses)
         if place.histories is not None:
             values["histories"] = place.histories
         endpoint = values["members"].get(place.name, (place.address, 0))
