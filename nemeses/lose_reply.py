@@ -74,6 +74,8 @@ class ReplyLoss:
         self.links = frozenset(links)
         self.pattern: re.Pattern[bytes] | None = None
         """if set, only a reply that matches, or whose request matches, is dropped"""
+        self.resets = True
+        """whether a dropped reply's connection is reset; if not, its request times out"""
         self.lost: Counter[str] = Counter()
         """``server>client`` -> dropped replies"""
         self.commands: Counter[str] = Counter()
@@ -139,6 +141,7 @@ async def applied(fault: Fault, port: ReplyPort, stream: Draws) -> AsyncIterator
             "lost": dict(loss.lost),
             "commands": dict(loss.commands.most_common(10)),
             "bit": bool(loss.lost),
+            **({} if loss.resets else {"unit": "message"}),
             **({} if loss.lost else {"idle": IDLE}),
         }
     finally:
@@ -155,6 +158,8 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
 
 def _observed(evidence: dict[str, Any]) -> str:
     commands = [f"{command} ({n})" for command, n in mapping(evidence.get("commands")).items()]
+    if "unit" in evidence:
+        return counted("lost", "dropped")(evidence)
     lost = counted("lost", "reset")({**evidence, "unit": "connection"})
     return lost + (f", losing replies to {listing(commands)}" if commands else "")
 
@@ -171,7 +176,7 @@ _LONG = (70, 120)
 
 FAMILY = Family(
     NAME,
-    "a request is delivered, but its reply is dropped and the connection is reset",
+    "a request is delivered, but its reply is dropped",
     (
         Shape("all", "replies are lost on all connections", 9, _ALL, (_SHARE,), percent=_LONG),
         Shape("one", "replies of one node are lost", 1, parameters=(_SHARE,), percent=_LONG),
@@ -198,8 +203,10 @@ FAMILY = Family(
     uses=(ReplyPort,),
     words=Words(_phrase, _observed, rank=70),
     details=(
-        "For third-party systems. `lose-reply:SERVER/CLIENT` names the connections, and the client `clients` stands "
+        "With a third-party system the connection is reset. With a protocol or a Maelstrom node the request times "
+        "out, and a reply is a message with `in_reply_to`, which protocols send only to clients. "
+        "`lose-reply:SERVER/CLIENT` names the connections, and the client `clients` stands "
         "for Splitbrain's own. Rare kinds of reply are preferred. The option `reply_pattern` limits the fault to "
-        "requests or replies that match a regular expression. Outside containers it needs root."
+        "requests or replies that match a regular expression."
     ),
 )

@@ -312,10 +312,13 @@ def check_supported(planned: Plan, place: str, family: Family, shape: Shape | No
         return
     drawn = (one for one in family.shapes if one.weight)
     variants = [f"{family.name}:{one.name}" for one in drawn if not support.obstacle(planned, family, one)]
-    name = f"{family.name}:{shape.name}" if shape and variants else nemeses.listed_name(family, shape)
+    where = f"is not supported in environment {planned.spec.env!r}"
+    if variants:
+        name = f"{family.name}:{shape.name}" if shape else family.name
+        raise UsageError(f"{place}: {name!r} {where} ({why}); use one of {', '.join(variants)}")
+    others = ", ".join(sorted(support.faults(planned)))
     raise UsageError(
-        f"{place}: {name!r} is not supported in environment {planned.spec.env!r}, which supports "
-        f"{', '.join(variants or sorted(support.faults(planned)))} ({why})"
+        f"{place}: {nemeses.listed_name(family, shape)!r} {where}, which supports {others} ({why})"
     )
 
 

@@ -1,17 +1,25 @@
-"""CONTRIBUTING.md: the checker and the fault variant that it adds."""
+"""CONTRIBUTING.md: the checker and the fault that it adds."""
 
 from __future__ import annotations
 
 import runpy
+import subprocess
+import sys
 from pathlib import Path
 
-import pytest
-
 from checkers.record import Record
-from nemeses import registry
 from tests.checkers.histories import History
 from tests.docs import pages
-from tests.nemeses.test_families import cut_of
+
+WITH_FAULT = """
+import pathlib, sys, nemeses.types
+nemeses.types.__path__.append(sys.argv[1])
+from harness.planning.spec import RunSpec
+from harness.running.run import execute
+spec = RunSpec(nemesis=["watchdog"], nodes=3, rate=30, time_limit=4, interval=1)
+outcome = execute(spec, pathlib.Path(sys.argv[2]), report=False)
+print(outcome.verdict, outcome.summary["bite"]["watchdog"]["bit"] > 0)
+"""
 
 
 def test_the_checker_reads_its_option(tmp_path: Path) -> None:
@@ -24,10 +32,8 @@ def test_the_checker_reads_its_option(tmp_path: Path) -> None:
     assert history.judge(latency(), max_latency_ms=0).verdict == "invalid"
 
 
-def test_the_variant_cuts_one_link(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_fault_registers_itself_and_takes_effect(tmp_path: Path) -> None:
     pages.write("../CONTRIBUTING.md", tmp_path)
-    variant = runpy.run_path(str(tmp_path / "nemeses/variants/partition_one_link.py"))["VARIANT"]
-    monkeypatch.setitem(registry.FAMILIES, "partition", variant.added_to(registry.get("partition")))
-    cut, effect = cut_of("one-link", "leader")
-    [leader], [other] = effect.detail["groups"]
-    assert cut == {(leader, other), (other, leader)}
+    command = [sys.executable, "-c", WITH_FAULT, str(tmp_path / "nemeses/types"), str(tmp_path / "run")]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.stdout.split() == ["valid", "True"], done.stderr

@@ -8,7 +8,11 @@ import shutil
 import socket
 import subprocess
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+
+import yaml
 
 from harness.live.ports import free_ports
 
@@ -68,3 +72,21 @@ class Sshd:
             for child in children:
                 subprocess.run(["kill", "-9", child], check=False, stderr=subprocess.DEVNULL)
             self._process = None
+
+
+@contextmanager
+def loopback_hosts(folder: Path, count: int) -> Iterator[Path]:
+    """Yield a hosts file whose hosts are all this machine."""
+    daemon = Sshd(folder)
+    daemon.start()
+    access = {"user": daemon.user, "key": str(daemon.key), "known_hosts": str(daemon.known_hosts)}
+    listed = [
+        {"name": f"me{i}", "host": "127.0.0.1", "folder": str(folder / f"host{i}"), "peer_port": port}
+        for i, port in enumerate(free_ports(count))
+    ]
+    path = folder / "hosts.yaml"
+    path.write_text(yaml.safe_dump({"hosts": listed, "defaults": {"port": daemon.port, **access}}))
+    try:
+        yield path
+    finally:
+        daemon.stop()

@@ -33,7 +33,7 @@ from nemeses.schedule import Schedule
 from tests.harness.live.clusters import Client, run, until
 from tests.harness.live.played import bites, fault, has_secret_keys, proved
 from tests.harness.live.ssh_hosts import Hosts
-from tests.harness.live.sshd import Sshd
+from tests.harness.live.sshd import loopback_hosts
 from tests.text import mentions
 
 
@@ -259,18 +259,8 @@ def test_what_is_left_of_another_machine_s_harness_is_removed_when_asked(hosts: 
 @pytest.fixture(scope="module")
 def loopback(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Write a hosts file with three "hosts" that are this machine."""
-    folder = tmp_path_factory.mktemp("loopback")
-    daemon = Sshd(folder)
-    daemon.start()
-    access = {"user": daemon.user, "key": str(daemon.key), "known_hosts": str(daemon.known_hosts)}
-    listed = [
-        {"name": f"me{i}", "host": "127.0.0.1", "folder": str(folder / f"host{i}"), "peer_port": 17100 + i}
-        for i in range(3)
-    ]
-    path = folder / "hosts.yaml"
-    path.write_text(yaml.safe_dump({"hosts": listed, "defaults": {"port": daemon.port, **access}}))
-    yield path
-    daemon.stop()
+    with loopback_hosts(tmp_path_factory.mktemp("loopback"), 3) as path:
+        yield path
 
 
 @pytest.mark.nightly
