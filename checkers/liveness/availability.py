@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
+from itertools import pairwise
+from statistics import median_low
 from typing import Any
 
 import msgspec
@@ -16,14 +18,19 @@ import msgspec
 from checkers.declarations import Anomalies
 from checkers.faults import FINAL, MAIN, Fault, faults, phase_position
 from checkers.history import NEMESIS, Op
-from checkers.operations import operations
+from checkers.operations import Operation, operations
 from checkers.record import Record
 from checkers.result import Result
-from checkers.runs.stats import answered
+from checkers.runs.stats import PPM, answered
 from checkers.stepwise import SECOND, joined, span
 
 WINDOW_NS = 500_000_000
 """service counts as restored in the first window of this length with at least half the fault-free throughput"""
+
+OUTAGE_NS, OUTAGE_LATENCIES = 500_000_000, 4
+"""An outage lasts at least this long, and at least this many median latencies, from its first request."""
+WARNING_PPM, MOSTLY_DOWN = 800_000, "mostly-unavailable"
+"""a run gets a warning with this reason if outages took this share of its main phase"""
 
 Interval = tuple[int, int]
 
@@ -85,6 +92,11 @@ class Availability:
             "longest_gap_ms": (gap[1] - gap[0]) / 1_000_000,
             "longest_gap_ns": list(gap),
         }
+        if run.end > run.begin:
+            coverage["outage_ppm"] = share = _outage_ns(run, found) * PPM // (run.end - run.begin)
+            if share >= WARNING_PPM:
+                why = f"no request was served for {share * 100 // PPM} % of the main phase, so little was tested"
+                return Result("valid", self.name, why=why, coverage=coverage, reason=MOSTLY_DOWN)
         why = "" if applied else "no faults were injected"
         return Result("valid", self.name, why=why, coverage=coverage)
 
@@ -145,9 +157,36 @@ def _half_rate(run: _Run, heal: int, calm: int | None) -> int | None:
     return None
 
 
+def _outage_ns(run: _Run, found: Sequence[Operation]) -> int:
+    """Return for how much of the main phase requests were waiting or failing while none was answered.
+
+    Time without demand does not count: an outage begins with the first request that is pending in a gap.
+    """
+    latencies = [o.completion.time - o.invoke.time for o in found if o.completion and answered(o)]
+    least = max(OUTAGE_NS, OUTAGE_LATENCIES * median_low(latencies or [0]))
+    gaps = [(begin, end) for begin, end in pairwise(_marks(run)) if end - begin >= least]
+    if not gaps:
+        return 0
+    sent = sorted(o.invoke.time for o in found)
+    ended = sorted(o.completion.time for o in found if o.completion)
+    total = 0
+    for begin, end in gaps:
+        before = bisect_right(sent, begin)
+        is_pending = before > bisect_right(ended, begin)
+        first = begin if is_pending else sent[before] if before < len(sent) else end
+        if end - first >= least:
+            total += end - first
+    return total
+
+
+def _marks(run: _Run) -> list[int]:
+    """Return the times of the main phase's start, its answered operations and its end."""
+    inside = run.done[bisect_left(run.done, run.begin) : bisect_right(run.done, run.end)]
+    return [run.begin, *inside, max(run.end, run.begin)]
+
+
 def _longest_gap(run: _Run) -> Interval:
     """Return the longest interval of the main phase in which no operation was answered."""
-    inside = run.done[bisect_left(run.done, run.begin) : bisect_right(run.done, run.end)]
-    marks = [run.begin, *inside, max(run.end, run.begin)]
+    marks = _marks(run)
     at = max(range(len(marks) - 1), key=lambda i: marks[i + 1] - marks[i])
     return marks[at], marks[at + 1]

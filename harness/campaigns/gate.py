@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from statistics import fmean
 from typing import Annotated, ClassVar
 
 import msgspec
@@ -20,12 +21,16 @@ Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
 _Demand = Callable[[bool, str, str, int], None]
 LIMITS = ("max_convergence_s", "max_recovery_s", "min_ok_fraction")
 """Gate thresholds that are also passed to the checkers of every run that is expected to be valid."""
+COUNTS = ("invalid", "unknown")
+"""the criteria that need no measurement"""
 
 
 class Gate(msgspec.Struct, metaclass=RenamedKeywords, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The pass criteria of a campaign.
 
-    - ``min_ok_fraction``: fraction of client operations that must succeed.
+    - ``min_ok_fraction``: fraction of client operations that must succeed. Without ``max_outage_fraction``, the runs
+      must also have service for this fraction of the time, because blocked clients send few requests.
+    - ``max_outage_fraction``: fraction of any run's main phase in which no request may be served.
     - ``min_effective``: fraction of injected faults that must have an observable effect; may be set per fault family.
     - ``max_recovery_s``: time allowed from the end of a fault to the next successful operation.
     - ``max_convergence_s``: replication lag allowed while no fault is active.
@@ -43,6 +48,7 @@ class Gate(msgspec.Struct, metaclass=RenamedKeywords, frozen=True, forbid_unknow
     min_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
     max_leader_changes: Annotated[int, msgspec.Meta(ge=0)] | None = None
     identify_byzantine: bool = False
+    max_outage_fraction: Share | None = None
 
     min_bite = property(lambda self: self.min_effective)  # released name
     _released_keywords: ClassVar = {"min_bite": "min_effective"}
@@ -66,12 +72,15 @@ def judge(
     known: Sequence[Recurrence] = (),
     short: ShortRuns | None = None,
     unconfirmed: Sequence[str] = (),
+    *,
+    is_partial: bool = False,
 ) -> Judgement:
     """Evaluate the pass criteria in ``gate`` against the campaign's finished runs.
 
     ``missing`` is the number of planned runs that were not executed. ``known`` gives the status of previously
     known failures; at most ``gate.invalid`` of those that this campaign covers may recur. ``short`` adds a
     hunt's short runs, and ``unconfirmed`` the failures of its preparation that no run confirmed or cleared.
+    ``is_partial`` says that only some of the campaign's groups were selected.
 
     The exit code is 1 if the system failed a criterion, 2 if the runs were inconclusive, 254 if a run could not
     start, and 255 after an internal error.
@@ -116,11 +125,15 @@ def judge(
         ):
             demand(count <= most, name, f"{name}: {count} (maximum {most})", code)
     if sound:
-        _check_totals(gate, total, demand)
-        _check_convergence(gate, total, sound, demand)
-        _check_leader_changes(gate, [entry.leader_changes or 0 for entry in sound], demand)
-    if gate.identify_byzantine:
-        _check_identified(sound, demand)
+        _check_limits(gate, total, sound, demand)
+    unmeasured = _unmeasured(gate, total, sound, is_partial=is_partial) if entries else {}
+    for key, why in unmeasured.items():
+        demand(
+            False,
+            f"{key} measured",
+            f"no run measured {key}: {why}; remove `{key}` from the gate if that is intended",
+            UNKNOWN,
+        )
     counted = [one for one in known if one.counts and one.state != "new"]
     if counted:
         again = sum(one.state == "again" for one in counted)
@@ -137,6 +150,76 @@ def judge(
     return Judgement(not codes, lines, code, names)
 
 
+def _check_limits(gate: Gate, total: Figures, entries: Sequence[Entry], demand: _Demand) -> None:
+    """Check the limits that the runs have measured."""
+    _check_totals(gate, total, demand)
+    _check_outages(gate, entries, demand)
+    _check_convergence(gate, total, entries, demand)
+    if all(entry.leader_changes is None for entry in entries):
+        gate = msgspec.structs.replace(gate, max_leader_changes=None)
+    _check_leader_changes(gate, [entry.leader_changes or 0 for entry in entries], demand)
+    if gate.identify_byzantine:
+        _check_identified(entries, demand)
+
+
+def _unmeasured(gate: Gate, total: Figures, entries: Sequence[Entry], *, is_partial: bool) -> dict[str, str]:
+    """Return the limits that none of the runs measured, each with the reason.
+
+    If only some groups were selected, limits on other kinds of runs or faults are meant for the groups left out.
+    """
+    usual = Gate()
+    given = [
+        key
+        for key in Gate.__struct_fields__
+        if key not in COUNTS
+        if getattr(gate, key) != getattr(usual, key)
+    ]
+    if not entries:
+        return (
+            {}
+            if is_partial
+            else dict.fromkeys(given, "it applies only to runs that are expected to be valid")
+        )
+    reasons = {}
+    if total.max_recovery_s is None:
+        reasons["max_recovery_s"] = "no healed fault was followed by a success before the next fault"
+    if total.max_convergence_s is None and not any(entry.compared for entry in entries):
+        reasons["max_convergence_s"] = "these workloads do not compare replicas"
+    if all(entry.outage_fraction is None for entry in entries):
+        reasons["max_outage_fraction"] = "no requests were sent"
+    if all(entry.leader_changes is None for entry in entries):
+        reasons["max_leader_changes"] = "no node reported that it leads"
+    if not (is_partial or total.bite or isinstance(gate.min_effective, dict)) and gate.min_effective:
+        reasons["min_effective"] = "no faults were injected"
+    if not (is_partial or _byzantine_runs(entries)):
+        reasons["identify_byzantine"] = "no Byzantine faults were injected"
+    return {key: reasons[key] for key in given if key in reasons}
+
+
+def _check_outages(gate: Gate, entries: Sequence[Entry], demand: _Demand) -> None:
+    """Check the time without service against its own limit, or else against ``gate.min_ok_fraction``."""
+    shares = [entry.outage_fraction for entry in entries if entry.outage_fraction is not None]
+    if not shares:
+        return
+    if (most := gate.max_outage_fraction) is not None:
+        name = "largest fraction of a run without service"
+        demand(max(shares) <= most, name, f"{name}: {max(shares):.3f} (maximum {most:g})", INVALID)
+    elif (least := gate.min_ok_fraction) is not None:
+        name = "fraction of the time with service"
+        served = 1 - fmean(shares)
+        hint = "" if served >= least else "; set `max_outage_fraction: 1` in the gate to allow any outage"
+        demand(
+            served >= least,
+            name,
+            f"{name}: {served:.3f} (minimum {least:g}, from min_ok_fraction){hint}",
+            UNKNOWN,
+        )
+
+
+def _byzantine_runs(entries: Sequence[Entry]) -> list[Entry]:
+    return [entry for entry in entries if any(name.startswith("byzantine:") for name in entry.shapes)]
+
+
 def _check_leader_changes(gate: Gate, changes: Sequence[int], demand: _Demand) -> None:
     """Check that the number of leader changes in each run is within the bounds set in ``gate``."""
     least, most = gate.min_leader_changes, gate.max_leader_changes
@@ -150,8 +233,7 @@ def _check_leader_changes(gate: Gate, changes: Sequence[int], demand: _Demand) -
 
 def _check_identified(entries: Sequence[Entry], demand: _Demand) -> None:
     """Check that each run with Byzantine faults has proof against all of its Byzantine nodes, and no others."""
-    runs = [e for e in entries if any(name.startswith("byzantine:") for name in e.shapes)]
-    if runs:
+    if runs := _byzantine_runs(entries):
         proved = sum(bool(e.identified) and e.identified == e.byzantine for e in runs)
         name = "runs that identified every Byzantine node"
         demand(proved == len(runs), name, f"{name}: {proved} of {len(runs)}", UNKNOWN)

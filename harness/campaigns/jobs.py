@@ -15,7 +15,7 @@ import msgspec
 
 from checkers.runs import antithesis
 from harness.campaigns.campaign import Keep, Planned
-from harness.campaigns.journal_entry import Bite, Entry, convergence_s, recovery_s
+from harness.campaigns.journal_entry import Bite, Entry, convergence_s, outage_fraction, recovery_s
 from harness.campaigns.limits import Limits, SpentError, repeating, within
 from harness.campaigns.workload_totals import Scope
 from harness.diagnosis.run_summary import starvation, warned, why
@@ -128,6 +128,7 @@ def make(job: Job, folder: Path) -> Entry:
     entry.leader_changes = figures.get("leader_changes") if figures.get("leaders") else None
     entry.max_recovery_s = recovery_s(outcome.results)
     entry.max_convergence_s = convergence_s(outcome.results)
+    entry.outage_fraction = outage_fraction(outcome.results)
     entry.compared = any(r.checker == "convergence" for r in outcome.results)
     entry.held = next(
         (r.coverage.get("held", {}) for r in outcome.results if r.checker == antithesis.NAME), {}

@@ -90,6 +90,8 @@ class Entry(msgspec.Struct, kw_only=True):
     """how late the faults began at worst, against their planned times; None if the delay is too short to matter"""
     max_recovery_s: float | None = None
     max_convergence_s: float | None = None
+    outage_fraction: float | None = None
+    """the share of the main phase in which no request was served"""
     compared: bool = False
     """whether the checker ``convergence`` checked the staleness of reads"""
     held: dict[str, bool] = {}
@@ -206,6 +208,12 @@ def convergence_s(results: Sequence[Result]) -> float | None:
     """Return the maximum replication lag, in seconds, while no fault was active."""
     lags = convergence(results).get("lag_without_faults_ms")
     return lags["max"] / 1000 if lags else None
+
+
+def outage_fraction(results: Sequence[Result]) -> float | None:
+    """Return the share of the main phase without service; None if the run sent no requests."""
+    ppm = next((r.coverage.get("outage_ppm") for r in results if r.checker == "availability"), None)
+    return None if ppm is None else float(ppm) / 1e6
 
 
 def recovery_s(results: Sequence[Result]) -> float | None:

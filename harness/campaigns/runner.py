@@ -174,6 +174,9 @@ class CampaignRunner:
         if not campaign.baseline:
             self.baseline_runs = []
         self._known = known
+        self._is_partial = len({run.group for run in planned}) < len(
+            {group.name for group in campaign.runs or ()}
+        )
         everything = [*tries(known), *self.baseline_runs, *planned]
         self._recoveries = Recoveries()
         self._lanes = _lanes(everything)
@@ -493,7 +496,16 @@ class CampaignRunner:
         tried = self.tried()
         short = tried.short if tried else None
         unconfirmed = tried.unconfirmed if tried else ()
-        judgement = judge(self.gate(), runs, baseline, self._remaining(), known, short, unconfirmed)
+        judgement = judge(
+            self.gate(),
+            runs,
+            baseline,
+            self._remaining(),
+            known,
+            short,
+            unconfirmed,
+            is_partial=self._is_partial,
+        )
         total = figures(runs, self.started)
         trend_file = self.folder.parent / TREND_FILE
         trend = [*read_trend(trend_file), total]

@@ -12,11 +12,27 @@ FILE = "test_stack.py"
 NOT_HTTP = frozenset({1025, 1433, 2181, 3306, 4222, 5432, 5672, 6379, 9042, 9092, 11211, 27017})
 """the usual ports of databases and brokers"""
 
+HTTP = (
+    "from http.client import HTTPConnection",
+    """api = HTTPConnection({address}, timeout=2)
+    api.request("GET", "/")  # choose a path that your application serves
+    response = api.getresponse()
+    response.read()
+    assert response.status < 400, f"GET returned {{response.status}} {{response.reason}}\"""",
+)
+TCP = (
+    "from select import select\nfrom socket import create_connection",
+    """with create_connection({address}.split(":"), 2) as server:
+        is_readable = select([server], [], [], 0.1)[0]
+        assert not is_readable or server.recv(1), "the server closed the connection\"""",
+)
+"""the imports and the request of a starter, which fails unless the service works"""
+
 STARTER = '''\
 """Fault injection for {name}. Replace the two functions by what your application does and promises."""
 
 from pathlib import Path
-from {module}
+{module}
 
 import splitbrain
 
@@ -56,22 +72,12 @@ def starter(file: Path) -> tuple[dict[str, str], str]:
     ports = [(name, port) for name in names for port in project.tcp_ports(found.services[name])]
     service, port = next((pair for pair in ports if pair[1] not in NOT_HTTP), (*ports, (names[0], 80))[0])
     address = f'stack["{service}"].address({port})'
-    if port in NOT_HTTP:
-        module, request = (
-            "socket import create_connection",
-            f'create_connection({address}.split(":"), 2).close()',
-        )
-    else:
-        module = "http.client import HTTPConnection"
-        lines = (
-            f"api = HTTPConnection({address}, timeout=2)",
-            'api.request("GET", "/")',
-            "api.getresponse().read()",
-        )
-        request = "\n    ".join(lines)
+    module, request = TCP if port in NOT_HTTP else HTTP
     is_isolated = any(danger.permission in safety.ISOLATED for danger in safety.dangers(found))
     options = ', options={"compose": {"isolate": True}}' if is_isolated else ""
-    text = STARTER.format(name=file.name, module=module, request=request, options=options)
+    text = STARTER.format(
+        name=file.name, module=module, request=request.format(address=address), options=options
+    )
     try:
         safety.check(project.Project(found.files, project.Settings(isolate=True), found.model))
     except UsageError as e:

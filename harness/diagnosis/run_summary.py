@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from textwrap import shorten
 from typing import Any
 
+from checkers.liveness.availability import MOSTLY_DOWN
 from checkers.result import Result, Verdict
 from harness.diagnosis import declared
 from harness.diagnosis.severity import worst_first
@@ -18,7 +19,7 @@ MORE = " \u2026"
 def why(results: Sequence[Result], verdict: Verdict) -> str:
     """Explain a run's verdict briefly: by its worst anomaly, or else by the reason that a checker gave.
 
-    For a valid run, return either "" or a warning that the run tested no leader change.
+    For a valid run, return either "" or a warning that the run tested too little.
     """
     if verdict == "invalid" and (found := worst_first(results)):
         result, worst = found[0]
@@ -32,11 +33,13 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
 
 
 def warned(results: Sequence[Result]) -> list[Result]:
-    """Return the results that warn that the run did not test a change of leaders."""
+    """Return the results that warn that the run did not test a change of leaders, or hardly had service."""
     return [
         result
         for result in results
-        if result.checker == "takeover" and result.why and result.verdict != "invalid"
+        if (result.checker == "takeover" or result.reason == MOSTLY_DOWN)
+        and result.why
+        and result.verdict != "invalid"
     ]
 
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from pathlib import Path
+from textwrap import indent
 from typing import Any
 
 import msgspec
 
 from harness.planning.spec import RunSpec
+from workloads import registry as workloads
 
 FILE = "test_shrunk.py"
 
@@ -16,17 +18,32 @@ _TEMPLATE = '''"""Regression test for {sign} in {what}. It fails until the bug i
 import splitbrain
 
 RUN = {run}
+WITHOUT_FAULTS = {control}
 
 
 def test_{name}() -> None:
-{loop}    assert "{sign}" not in splitbrain.run(**RUN).signs
+{body}
+    # The anomaly is also absent if nothing works, so the whole workload must pass without faults.
+    splitbrain.run(**RUN | WITHOUT_FAULTS).assert_valid()
 '''
+
+_BODY = """\
+    outcome = splitbrain.run(**RUN)
+    assert "{sign}" not in outcome.signs, outcome.diagnosis
+    outcome.assert_valid(allow_unknown=True)  # a minimized run may give some checkers too little to check"""
+CONTROL_S, DAY_S = 5.0, 86_400.0
+"""the shortest and the longest run without faults"""
+CONTROL_OPERATIONS = 100
+"""It has at least this many operations, so that each kind succeeds. Drivers keep their pace."""
+_DISTURBING = ("nemesis", "faults", "heal", "swarm", "liars", "operations", "overrides", "upgrade_from")
+"""the fields that it resets"""
 
 
 def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
     """Return the source of a pytest module that runs ``spec`` and asserts that the anomaly ``sign`` does not occur.
 
-    The test runs it ``repeats`` times, because a real cluster may not fail every time.
+    The test runs it ``repeats`` times, because a real cluster may not fail every time. It also requires a working
+    system: that run must show no other anomaly, and the workload must be valid without faults.
     """
     defaults = msgspec.to_builtins(RunSpec())
     given = {name: value for name, value in msgspec.to_builtins(spec).items() if value != defaults[name]}
@@ -35,13 +52,37 @@ def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
     what = f"{spec.system} with {spec.bug}" if spec.bug else spec.bin or spec.system
     called = spec.bug or Path(spec.bin or spec.system).stem
     name = "".join(c if c.isalnum() else "_" for c in f"{called}_{sign.partition(':')[2]}")
+    body = _BODY.format(sign=sign)
+    if repeats > 1:
+        body = f"    for _ in range({repeats}):\n{indent(body, '    ')}"
     return _TEMPLATE.format(
         what=what.replace("\\", "/").replace('"', "'"),
         sign=sign,
         run=_format_dict(given),
         name=name.lower(),
-        loop=f"    for _ in range({repeats}):\n    " if repeats > 1 else "",
+        control=_format_dict(_control(spec, given)),
+        body=body,
     )
+
+
+def _control(spec: RunSpec, given: dict[str, Any]) -> dict[str, Any]:
+    """Return the fields that turn the minimized run into one of its whole workload, without faults."""
+    time_limit = (
+        max(CONTROL_S, min(DAY_S, round(CONTROL_OPERATIONS / spec.rate, 3))) if spec.simulated else CONTROL_S
+    )
+    usual = RunSpec()
+    changed = {name: getattr(usual, name) for name in _DISTURBING if name in given}
+    changed["time_limit"] = time_limit
+    if spec.rate * time_limit < CONTROL_OPERATIONS and not spec.simulated and not spec.functions:
+        changed["rate"] = CONTROL_OPERATIONS / time_limit
+    is_compared = (
+        spec.workload in workloads.names() and "convergence" in workloads.get(spec.workload).checkers
+    )
+    if is_compared and spec.nodes == 1 and not spec.groups:
+        changed["nodes"] = 3  # one replica has no other to agree with
+    if "short" in spec.options:
+        changed["options"] = {name: value for name, value in given["options"].items() if name != "short"}
+    return changed
 
 
 def _format_dict(given: dict[str, Any]) -> str:

@@ -46,6 +46,22 @@ def test_half_of_the_rate_comes_later_than_the_first_ok() -> None:
     assert row["half_rate_ms"] > 300.0
 
 
+def test_an_outage_lasts_from_its_first_request_to_the_next_success() -> None:
+    h = History()
+    h.phase("main", at_ms=0)
+    for at in (10, 4000):  # nothing is asked between these
+        h.invoke(0, "write", 1, at_ms=at - 1)
+        h.ok(0, "write", 1, at_ms=at)
+    h.invoke(0, "write", 2, at_ms=5000)
+    h.op(0, "info", "write", 2, at_ms=6000)
+    for at in (8000, 9600):
+        h.invoke(1, "write", 3, at_ms=at - 1)
+        h.ok(1, "write", 3, at_ms=at)
+    h.invoke(1, "write", 4, at_ms=9999)
+    h.ok(1, "write", 4, at_ms=10_000)
+    assert h.judge(Availability()).coverage["outage_ppm"] == 300_000
+
+
 def test_no_faults_and_nothing_invoked() -> None:
     result = run(STEADY, None, None).judge(Availability())
     assert (result.verdict, result.why) == ("valid", "no faults were injected")

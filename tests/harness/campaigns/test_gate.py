@@ -15,7 +15,9 @@ from harness.campaigns.expected_bugs import hunts
 from harness.campaigns.gate import Gate, judge
 from harness.campaigns.journal_entry import Entry
 from harness.errors import UsageError
+from tests.command_line import Call
 from tests.harness.campaigns.entries import entry
+from tests.text import mentions
 
 NO_ORDER = "linearizability:nonlinearizable"
 NOT_DURABLE = "raft-invariants:CommittedIsDurable"
@@ -36,6 +38,21 @@ DEMANDS: list[tuple[dict[str, Any], list[dict[str, Any]], list[dict[str, Any]], 
     ({"min_leader_changes": 1}, [{"leader_changes": 1}], [{"leader_changes": 5}, {"leader_changes": 0}], 2),
     ({"min_leader_changes": 1}, [{"leader_changes": 1}], [{"leader_changes": None}], 2),
     ({"max_leader_changes": 2}, [{"leader_changes": 2}], [{"leader_changes": 0}, {"leader_changes": 3}], 1),
+    ({"max_outage_fraction": 0.5}, [{"outage_fraction": 0.5}], [{}, {"outage_fraction": 0.51}], 1),
+    ({"min_ok_fraction": 0.6}, [{"outage_fraction": 0.4}], [{"outage_fraction": 0.41}], 2),
+    ({"min_ok_fraction": 0.6, "max_outage_fraction": 1}, [{"outage_fraction": 0.95}], [{}], 2),
+    # limits that no run measured
+    ({"max_recovery_s": 9}, [{}, {"max_recovery_s": None}], [{"max_recovery_s": None}], 2),
+    ({"max_convergence_s": 9}, [{"compared": True}], [{}], 2),
+    ({"max_leader_changes": 0}, [{"leader_changes": 0}], [{"leader_changes": None}], 2),
+    ({"min_effective": 0.5}, [{}], [{"bite": {}}], 2),
+    ({"max_recovery_s": 9}, [{}], [{"expect": "invalid", "verdict": "invalid", "caught": True}], 2),
+    (
+        {"identify_byzantine": True},
+        [{"shapes": {"byzantine:mute": {}}, "byzantine": ["n1"], "identified": ["n1"]}],
+        [{}],
+        2,
+    ),
     ({"min_effective": 0.75}, [{}], [{}, {"bite": {"kill": {"bit": 0, "did_not_bite": 1}}}], 2),
     ({"min_effective": {"kill": 0.75}}, [{}], [{"bite": {}}], 2),
     (
@@ -83,6 +100,45 @@ def test_the_console_names_all_checkers_that_found_something() -> None:
         "         set-full: gone",
         "         also: set-full:stale, fresh:too-old",
     ]
+
+
+PAUSED = """
+name: paused
+baseline: false
+defaults:
+  nodes: 3
+  time_limit: 12
+  rate: 30
+  op_timeout: {timeout}
+  faults: [{{start_ms: 800, stop_ms: 12000, family: pause, shape: explicit, target: [n0, n1, n2]}}]
+gate: {gate}
+"""
+
+
+@pytest.mark.parametrize(
+    ("gate", "timeout", "code"),
+    [("{min_ok_fraction: 0.6}", 60, 2), ("{max_outage_fraction: 0.5}", 1, 1), ("{}", 1, 0)],
+)
+def test_a_cluster_that_is_mostly_paused_is_remarked(call: Call, gate: str, timeout: int, code: int) -> None:
+    Path("c.yaml").write_text(PAUSED.format(gate=gate, timeout=timeout))
+    called = call("run", "c.yaml", "--jobs", "1", "--seeds", "1", "--no-shrink")
+    assert called.code == code, called
+    assert mentions(called.out, "warning", "no request was served")
+
+
+def test_limits_that_nothing_measured_are_named(call: Call) -> None:
+    gate = "gate: {max_convergence_s: 5, max_recovery_s: 5}"
+    Path("c.yaml").write_text(f"name: c\nbaseline: false\ndefaults: {{time_limit: 1, nodes: 1}}\n{gate}\n")
+    called = call("run", "c.yaml", "--jobs", "1", "--seeds", "1")
+    assert called.code == 2, called
+    assert mentions(called.out, "remove `max_convergence_s`", "remove `max_recovery_s`")
+
+
+def test_limits_for_groups_that_were_left_out_do_not_apply(call: Call) -> None:
+    groups = "runs: [{name: calm}, {name: kills, defaults: {nemesis: [kill]}}]\ngate: {min_effective: 0.5}"
+    Path("c.yaml").write_text(f"name: c\nbaseline: false\ndefaults: {{time_limit: 1, nodes: 1}}\n{groups}\n")
+    called = call("run", "c.yaml", "--jobs", "1", "--seeds", "1", "--group", "calm")
+    assert called.code == 0, called
 
 
 def test_a_missing_run_is_never_green() -> None:

@@ -104,7 +104,7 @@ def test_a_failure_that_stays_open_does_not_pass(
     space = replace(SPACE, leads=[Lead(why="a stale read", spec=BASE, is_proof=is_proof)])
     install(monkeypatch, lambda spec: "valid" if spec.nemesis else verdict)
     found, out = hunted(call, monkeypatch, "--runs", "4", "--clusters", "1", space=space)
-    assert (found, "unconfirmed failure: a stale read" in out) == (code, code == 2), out
+    assert (found, mentions(out, "unconfirmed", "stale")) == (code, code == 2), out
 
 
 @pytest.mark.parametrize(("nemesis", "leads"), [("kill", 1), ("pause", 0), ("kill:one", 0)])
