@@ -79,6 +79,8 @@ def attempt(
         results = run(fitted, passed)
         if is_start_open and name in answers.REGISTERS - {"append-kv"} and merge(results) == "invalid":
             unused += initial_state.of_registers(history)
+        if is_start_open and names[0] in initial_state.TRANSACTIONS and results[0].verdict == "invalid":
+            unused += initial_state.of_transactions(fitted, names[0])
         return Checked(fitted, results, unused, options=options)
     except ValueError as e:
         return Checked(history, [], unused, error=e)

@@ -18,6 +18,9 @@ from checkers.options import declared
 from checkers.synonyms import usual
 from checkers.unused import ANY, INVALID, Then, Unused
 
+TRANSACTIONS = {"list-append": "append", "rw-register": "w"}
+"""checker of transactions -> its micro-operation that writes"""
+
 
 def stated(history: History, checkers: Sequence[str], model: Model | None) -> Iterator[Unused]:
     """Describe the initial state that the file names, unless the check begins with it anyway."""
@@ -68,6 +71,18 @@ def of_registers(history: History) -> Iterator[Unused]:
             # A value that is also written may be a stale one, so then the verdict stands.
             is_written = (those & (history.type == INVOKE) & ~is_read).any()
             yield _may_be(value, Then.HINT if is_written else Then.ASK)
+
+
+def of_transactions(history: History, checker: str) -> Iterator[Unused]:
+    """Describe the guess that keys start empty, if some key was never read as empty and may have been prefilled."""
+    from checkers.txn.prefilled import may_be_prefilled  # noqa: PLC0415 (only invalid transactions need it)
+
+    if may_be_prefilled(history, TRANSACTIONS[checker]):
+        what = (
+            "the keys may have had initial values: some were read with a value that nothing had written yet"
+        )
+        for then in (Then.ASK, Then.SHOW):
+            yield Unused(what, INVALID, then, [{"prefilled": True}], quiet=True)
 
 
 def _may_be(value: Any, then: Then) -> Unused:

@@ -20,6 +20,8 @@ from checkers.result import NOT_CHECKED, Result, Tolerated
 _INTERNALS = ("checkers.liveness.", "checkers.runs.", "checkers.replicas.", "checkers.byzantine.")
 _ABOUT_RESPONSES = frozenset({"assertions", "convergence", "crdt"})
 """the checkers in the packages ``_INTERNALS`` that check what clients were told"""
+_SUBJECTS = {"availability": "faults", "bite": "faults", "spreading": "updates", "takeover": "leaders_hit"}
+"""checker -> the entry of its coverage that counts what it checks"""
 
 
 def tolerating(result: Result, *found: Tolerated) -> Result:
@@ -33,6 +35,13 @@ def is_about_responses(checker: str) -> bool:
     if checker == "bite":
         return False
     return checker in _ABOUT_RESPONSES or not BUILT_IN.get(checker, "").startswith(_INTERNALS)
+
+
+def was_idle(result: Result) -> bool:
+    """Return whether a result is valid only because its checker had nothing to check, such as no failover."""
+    counted = _SUBJECTS.get(result.checker)
+    is_empty = counted is not None and result.coverage.get(counted) in (0, [])
+    return result.verdict == "valid" and (result.reason == NOT_CHECKED or is_empty)
 
 
 def held(results: Iterable[Result]) -> dict[str, str]:

@@ -58,7 +58,9 @@ class Causal:
         ),
         shared.INITIAL,
     )
-    anomalies = of_transactions(lambda name: name in causal_lists.FORBIDDEN and name != "cyclic-versions")
+    anomalies = of_transactions(
+        lambda name: name in causal_lists.FORBIDDEN and name not in ("cyclic-versions", "OTV")
+    )
     final_violations = True
 
     def check(self, record: Record) -> Result:

@@ -14,8 +14,9 @@ from typing import Any, NamedTuple
 from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
-from checkers.result import Result
+from checkers.result import Result, Tolerated
 from checkers.running import Running, conclude
+from checkers.scope import tolerating
 
 CHANGES = ("add", "append", "cas", "dec", "decrement", "inc", "increment", "put", "txn", "write")
 """functions that change a value and do not return it, unless the option ``fs`` lists them"""
@@ -64,6 +65,7 @@ class Monotonic(Running):
         self._several: list[Observation] = []
         self._seen = 0
         self._compared = 0
+        self._behind = 0
 
     def began(self, op: Op, position: int) -> None:  # noqa: ARG002
         if self._realtime and op.f in self._fs:
@@ -93,6 +95,8 @@ class Monotonic(Running):
                 self._report("nonmonotonic-process", last, (value, invoke, op), key)
             elif earlier is not None and value < earlier[0]:
                 self._report("nonmonotonic-realtime", earlier, (value, invoke, op), key)
+            elif greatest is not None and value < greatest[0] and greatest[2].index < invoke.index:
+                self._behind += 1
             if last is None or value >= last[0]:
                 own[key] = value, invoke, op
             if greatest is None or value > greatest[0]:
@@ -123,7 +127,9 @@ class Monotonic(Running):
         coverage = {"seen": self._seen, "compared": self._compared, "keys": len(self._greatest)}
         compared = self._compared or len(self._several) > 1
         unknown = "" if compared else "no process observed the same key twice"
-        return conclude(self.name, self.anomalies, found, coverage, unknown)
+        what = "a client saw less than another had seen before"
+        behind = Tolerated("nonmonotonic-realtime", self._behind, what, {"realtime": True})
+        return tolerating(conclude(self.name, self.anomalies, found, coverage, unknown), behind)
 
     def guarantee_for(self, options: Mapping[str, Any]) -> str:
         """Return the guarantee for all clients together, or else that for each client."""

@@ -369,6 +369,14 @@ class Leases(Running):
                 key=lease.key,
             )
 
+    def guarantee_for(self, options: Mapping[str, Any]) -> str:
+        """Return the guarantee, with the grace period if there is one."""
+        if grace := options.get("grace_ms"):
+            return (
+                f"A lease has one holder at a time, and is not used more than {grace:g} ms after it expires."
+            )
+        return self.guarantee
+
     def result(self) -> Result:
         coverage: dict[str, Any] = {
             "leases": self._granted,

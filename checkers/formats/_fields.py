@@ -24,6 +24,10 @@ Record = dict[str, Any]
 OPTION = "fields"
 FINAL = "final?"
 """Maelstrom's mark of the last reads, which harness/checking/inference.py finds in the file's text"""
+SEEKS = frozenset(f"seek{gap}to{gap}beginning{mark}" for gap in "-_" for mark in ("?", ""))
+"""the flag with which an ``assign`` of Jepsen's kafka workload rewinds the consumer, in EDN and JSON"""
+HARMLESS = frozenset({FINAL, "poll-ms", "poll_ms"})
+"""fields of Jepsen's and Maelstrom's ops that are not reported as unread"""
 STATED = {
     **dict.fromkeys(("initial", "init", "initialvalue", "initialstate"), "initial"),
     **dict.fromkeys(("model", "type", "datatype"), "model"),
@@ -186,6 +190,10 @@ class Fields:
                     f"two fields both map to `{standard}`; use the option `{OPTION}` to map one of them to null"
                 )
         self.met.update(found)
+        for name in [name for name in others if name in SEEKS and name not in self.named]:
+            # It must never be skipped. The checker forgets a consumer's positions if the keys are not a list.
+            if others.pop(name) is True and found.get("f") == "assign":
+                found["value"] = {"seek-to-beginning": found.get("value")}
         for name in others:
             sample = self.passed.setdefault(name, [])
             is_full = len(sample) >= SAMPLE_MAX and not self.may_be_outcome(name)
@@ -198,7 +206,7 @@ class Fields:
     @property
     def unread(self) -> list[str]:
         """The names of the file's unknown fields, except those that the user chose to ignore."""
-        return [name for name in self.passed if name not in self.named and name != FINAL]
+        return [name for name in self.passed if name not in self.named and name not in HARMLESS]
 
     def notes(self) -> list[str]:
         """Name what was not read."""

@@ -10,6 +10,8 @@ import numpy.typing as npt
 
 from checkers.columns import BOOL, INT, INVOKE, LEN, LIST, NEMESIS, NIL, OK, OTHER, STR, Column, History
 from checkers.history import MalformedHistoryError
+from checkers.synonyms import usual
+from checkers.unused import ERROR, Then, Unused
 
 Array = npt.NDArray[Any]
 
@@ -41,11 +43,11 @@ def keyed(history: History, keys: bool | None = None, *, register: bool = False)
     |---|---|---|
     | ``[x nil]`` or ``x`` | ``[x 3]`` | yes: reads carry only a key |
     | ``[x [nil nil]]`` | ``[x [nil 3]]`` | yes: values are ``[version value]`` pairs |
-    | ``[1 2]`` | ``[3 4]`` | only if ``register`` is true |
+    | ``[1 2]`` | ``[3 4]`` | only if ``register`` is true, or each cas is ``[key [from to]]`` |
     | ``nil`` | ``[1 2]`` | no: reads have no key |
 
     Rows two and three apply only to histories limited to read, write and cas. Nothing is split if reads completed but
-    none of their results includes the key.
+    none of their results includes the key, if a write has a bare value, or if a cas is a pair of plain values.
 
     A completion inherits its invocation's key. If its value repeats the key, the key is stripped from the value.
     """
@@ -73,7 +75,10 @@ def keyed(history: History, keys: bool | None = None, *, register: bool = False)
     if not keys and not _has_keys(history, parts, invoke, bare, listed, opened, register=register):
         registers = functions(history, invoke) <= REGISTER
         return _with_note(history, TOGETHER) if registers and listed[invoke].all() else history
-    return _split(history, parts, bare, invoke, opened)
+    split = _split(history, parts, bare, invoke, opened)
+    if not keys:
+        split.unused += (Unused(APART, frozenset({ERROR}), Then.ASK, [{"keys": False}], quiet=True),)
+    return split
 
 
 def _parts(history: History) -> _Parts:
@@ -107,7 +112,11 @@ def _has_keys(
     """
     cas = history.f == history.code_of("cas")
     pairs = listed & ((parts.size == 2) | (cas & (parts.size == 3)))
-    if not pairs.any() or not (pairs | bare)[invoke].all():
+    if (
+        not pairs.any()
+        or not (pairs | bare)[invoke].all()
+        or _lacks_room_for_keys(history, parts, bare, pairs)
+    ):
         return False
     if bare.any() and not _bare_keys_occur_in_pairs(history.value, bare, parts.first, pairs):
         return False
@@ -115,7 +124,12 @@ def _has_keys(
     named = functions(history, invoke)
     has_key_only_function = named > functions(history, invoke & ~empty)
     if not has_key_only_function and not (
-        named <= REGISTER and (register or _versioned(history.pool, parts.second, pairs))
+        named <= REGISTER
+        and (
+            register
+            or _versioned(history.pool, parts.second, pairs)
+            or _nested(history.pool, parts.second, pairs & cas)
+        )
     ):
         return False
     done = (history.process != NEMESIS) & ~invoke & (opened >= 0)
@@ -128,6 +142,13 @@ def _has_keys(
         return False
     answers = done & (history.type == OK) & empty[from_] & ~bare[from_] & (history.value.kind != NIL)
     return not answers.any() or bool((answers & same).any())
+
+
+def _lacks_room_for_keys(history: History, parts: _Parts, bare: Array, pairs: Array) -> bool:
+    """Return whether a key would leave nothing to write, or a cas without its ``[from to]``."""
+    names = np.array([usual(f) for f in history.fs])[history.f]
+    is_plain_pair = pairs & (parts.size == 2) & ~np.isin(parts.second.kind, (LIST, OTHER))
+    return bool((bare & (names == "write")).any() or (is_plain_pair & (names == "cas")).any())
 
 
 def _split(history: History, parts: _Parts, bare: Array, invoke: Array, opened: Array) -> History:
@@ -173,6 +194,13 @@ def _versioned(pool: Column, second: Column, pairs: Array) -> bool:
         return False
     lists = second.word[pairs]
     return bool(((pool.word[lists] == 2) & (pool.kind[lists + 1] == NIL)).all())
+
+
+def _nested(pool: Column, second: Column, swaps: Array) -> bool:
+    """Return whether ``swaps`` selects some ops, and each is ``[key [from to]]``."""
+    if not swaps.any() or not (second.kind[swaps] == LIST).all():
+        return False
+    return bool((pool.word[second.word[swaps]] == 2).all())
 
 
 def functions(history: History, among: Array) -> set[str]:

@@ -20,7 +20,8 @@ from checkers.formatting import listing, plural, seconds
 from checkers.liveness.quorums import ENDS, LIVES, Health, allowance_ns
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
-from checkers.result import NOT_CHECKED, Anomaly, Result
+from checkers.result import NOT_CHECKED, Anomaly, Result, Tolerated
+from checkers.scope import tolerating
 from checkers.stepwise import SECOND, FaultAware, integer
 
 SETTLE_S = 2.0
@@ -135,7 +136,17 @@ class Elections(FaultAware):
                 # "progress" checks that a quorum serves; a short simulated run ends as soon as it does.
                 why = f"stability was not checked: {why}"
                 return Result("valid", self.name, why=why, coverage=coverage, reason=NOT_CHECKED)
-        return self._verdict(coverage, why, found)
+        counts = (len(self._changes(first, last, self._terms)) for first, last in self._calm())
+        count = sum(changes for changes in counts if changes <= self._changes_max)
+        what = "the leader changed although no fault was active"
+        unsettled = Tolerated("unsettled", count, what, {"leader_changes_max": 0})
+        return tolerating(self._verdict(coverage, why, found), unsettled)
+
+    @staticmethod
+    def _changes(first: int, last: int, terms: list[_Term]) -> list[_Term]:
+        """Return the terms in an interval that got a leader, except for the first leader of the run."""
+        led = [t for t in terms if first <= t.time < last and t.led]
+        return led if any(t.time < first and t.led for t in terms) else led[1:]
 
     def _calm(self) -> list[tuple[int, int]]:
         """Return the fault-free intervals, each without its first ``settle_s``."""
@@ -162,9 +173,7 @@ class Elections(FaultAware):
         found = []
         for first, last in calm:
             inside = [t for t in terms if first <= t.time < last]
-            before = [t for t in terms if t.time < first and t.led]
-            led = [t for t in inside if t.led]
-            changes = led if before else led[1:]
+            changes = self._changes(first, last, terms)
             if len(changes) > self._changes_max:
                 found.append(self._unsettled(changes, first, min(last, self._end)))
             row: list[_Term] = []

@@ -27,7 +27,8 @@ from checkers.history import Op
 from checkers.liveness.quorums import LIVES, Health
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
-from checkers.result import Anomaly, Result
+from checkers.result import Anomaly, Result, Tolerated
+from checkers.scope import tolerating
 from checkers.stepwise import KEPT_MAX, SECOND, FaultAware, names, span
 
 STARTUP_S = 10.0
@@ -122,6 +123,7 @@ class Startup(FaultAware):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._patience = int(self.option("startup_s") * SECOND)
+        self._exits: list[tuple[str, int]] = []
         self._panics_max = max(1, int(self.option("panics_max")))
         self._asked = bool(self.options.get("answers", True))
         self._tolerant = "panics_max" in self.options
@@ -164,6 +166,7 @@ class Startup(FaultAware):
 
     def _panic(self, node: str, life: _Life, event: TraceEvent) -> None:
         self._panics += 1
+        self._exits.append((node, event.time))
         life.joined_at = life.time if event.data.get("joining") is True else None
         if event.data.get("cause") == "exception" and not self._tolerant:
             self._exceptions.setdefault(_origin(event.data), []).append(event)
@@ -223,7 +226,9 @@ class Startup(FaultAware):
         }
         raised = [_exception(events) for events in self._exceptions.values()][:KEPT_MAX]
         if self._exceptions_only:
-            return self._verdict({"panics": self._panics, "exceptions_only": True}, "", raised)
+            return self._with_exits(
+                self._verdict({"panics": self._panics, "exceptions_only": True}, "", raised)
+            )
         if not self._starts and not self._panics:
             return Result("unknown", self.name, why="the trace has no node start events", coverage=coverage)
         since = Timeline(self._nemesis.faults()).calm
@@ -236,7 +241,15 @@ class Startup(FaultAware):
         found = [*raised, *self._loops()[:KEPT_MAX], *found, *(self._absent(since) if calm else ())]
         hindered = sum(life.state == PANICKED and self._was_hindered(life) for life in self._lives.values())
         excused = Exemption(hindered, len(self._lives), "node", "exited while joining during a fault")
-        return with_exemptions(self._verdict(coverage, "", found), excused)
+        return with_exemptions(self._with_exits(self._verdict(coverage, "", found)), excused)
+
+    def _with_exits(self, result: Result) -> Result:
+        """Add to a valid result the crashes that no fault explains, and that were too few for a crash loop."""
+        if result.verdict != "valid":
+            return result
+        count = sum(not self._nemesis.disables(node, time) for node, time in self._exits)
+        options = {} if self._exceptions_only else {"panics_max": 1}
+        return tolerating(result, Tolerated("panic", count, "a node stopped by itself", options))
 
     def _works(self, node: str, life: _Life) -> bool:
         return life.worked or (life.state == UP and self._answers.get(node, -1) >= life.time)

@@ -210,6 +210,14 @@
     - [2, ok, txn, null, [[r, x, [1, 2]]]]
   change: {3: [0, ok, txn, null, [[r, x, []], [append, x, 2]]]}
 # what is seen of others: models that forbid read skew call these G-single
+- anomaly: OTV
+  options: {model: monotonic-atomic-view}
+  ops:
+    - [0, invoke, txn, null, [[append, x, 1], [append, y, 1]]]
+    - [1, invoke, txn, null, [[r, x, null], [r, y, null]]]
+    - [0, ok, txn, null, [[append, x, 1], [append, y, 1]]]
+    - [1, ok, txn, null, [[r, x, []], [r, y, [1]]]]
+  change: {3: [1, ok, txn, null, [[r, x, [1]], [r, y, []]]]}
 - anomaly: fractured-read
   options: {model: read-atomic}
   ops:

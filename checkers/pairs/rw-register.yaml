@@ -171,6 +171,14 @@
     - [0, ok, txn, null, [[w, x, 1], [r, y, null]]]
   change: {4: [2, ok, txn, null, [[r, x, null]]]}
 # what is seen of others: models that forbid read skew call these G-single
+- anomaly: OTV
+  options: {model: monotonic-atomic-view}
+  ops:
+    - [0, invoke, txn, null, [[w, x, 1], [w, y, 1]]]
+    - [1, invoke, txn, null, [[r, x, null], [r, y, null]]]
+    - [0, ok, txn, null, [[w, x, 1], [w, y, 1]]]
+    - [1, ok, txn, null, [[r, x, null], [r, y, 1]]]
+  change: {3: [1, ok, txn, null, [[r, x, 1], [r, y, null]]]}
 - anomaly: fractured-read
   options: {model: read-atomic}
   ops:

@@ -31,6 +31,7 @@ from checkers.replicas.regressions import RETURNED, VANISHED, Regression, Regres
 from checkers.replicas.resurrections import explain_resurrections
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
+from checkers.scope import tolerating
 from checkers.stepwise import MS
 
 LWW = "lww-register"
@@ -229,14 +230,19 @@ class Crdt(Running):
                 )
             else:
                 self._judge(kind, found)
-        excused = self._report_regressions(found)
+        excused, unacknowledged = self._report_regressions(found)
         exemption = Exemption(
             excused, self._reads, "read", "a node went back in time after a fault of its disk"
         )
-        return with_exemptions(conclude(self.name, self.anomalies, found, coverage, why), exemption)
+        result = conclude(self.name, self.anomalies, found, coverage, why)
+        return with_exemptions(tolerating(result, shared.diverged(unacknowledged)), exemption)
 
-    def _report_regressions(self, found: Findings) -> int:
-        """Report the nodes that went back in time, and return how many reads a disk fault excuses."""
+    def _report_regressions(self, found: Findings) -> tuple[int, int]:
+        """Report the nodes that went back in time.
+
+        Return how many reads a disk fault excuses, and how many unacknowledged writes were allowed to vanish.
+        """
+        unacknowledged = 0
         injected, excused = faults(self._nemesis), set()
         for key, regression in self._regressions:
             if regression.is_excused(injected):
@@ -247,7 +253,9 @@ class Crdt(Running):
                 u for u in self._keys[identity(key)].updates.values() if identity(u.invoke.value) == value
             )
             is_assumed = regression.kind == VANISHED and all(update.done is None for update in writes)
-            if (self._converge_all or not is_assumed) and found.room(regression.kind):
+            if is_assumed and not self._converge_all:
+                unacknowledged += 1
+            elif found.room(regression.kind):
                 hint = (
                     f". Its write was never acknowledged. {shared.ASSUMED_CONVERGENCE}" if is_assumed else ""
                 )
@@ -260,7 +268,7 @@ class Crdt(Running):
                     nodes=[regression.steps[0].node],
                     **({} if key is None else {"key": key}),
                 )
-        return len(excused)
+        return len(excused), unacknowledged
 
     def _judge(self, kind: str, found: Findings) -> None:
         merge = MERGES[kind][0]

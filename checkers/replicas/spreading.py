@@ -72,6 +72,13 @@ class Spreading(FaultAware):
         # ``_asked``: a client invoked some operation. ``_changed``: a client's update succeeded.
         self._asked = self._changed = False
 
+    def guarantee_for(self, options: Mapping[str, Any]) -> str:
+        """Return the guarantee with its time limit. Without a limit, nothing can be too late."""
+        bound = options.get("max_convergence_s")
+        if bound is None:
+            return "The replication lag is only measured. The option `max_convergence_s` sets a limit."
+        return f"While no fault is active, an update that reaches a node does so within {bound:g} s."
+
     def _place(self, node: str) -> int:
         return self._places.setdefault(node, len(self._places))
 

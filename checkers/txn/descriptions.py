@@ -12,6 +12,7 @@ from checkers.operations import Operation
 from checkers.result import Anomaly
 from checkers.txn.cycles import Cycle
 from checkers.txn.graph import CLASS_NAMES, PROCESS, RT
+from checkers.txn.isolation import NO_SKEW, NON_REPEATABLE
 from checkers.txn.kinds import Edge
 from checkers.txn.micro import Micro, indexes
 
@@ -132,10 +133,19 @@ class AnomalyBuilder:
         }
         if keys and all(key == keys[0] for key in keys):
             data["key"] = keys[0]
+        if kind := self._kind(cycle, data["edges"], is_one_key="key" in data):
+            data["kind"] = kind
         words = "\n".join(
             [*lines, *parts, f"So {circle}, which is a cycle: these transactions cannot be ordered."]
         )
         return Anomaly(cycle.name, indexes(self._micro, numbers), explanation=words, data=data)
+
+    @staticmethod
+    def _kind(cycle: Cycle, edges: list[str], *, is_one_key: bool) -> str:
+        """Return the kind of a cycle that its type's usual meaning would not describe, or else ""."""
+        if cycle.name == "G-single" and is_one_key and sorted(edges) == ["rw", "wr"]:
+            return NON_REPEATABLE
+        return NO_SKEW if cycle.name == "G2-item" and set(edges) != {"rw"} else ""
 
     def other(self, kind: str, txns: Sequence[int], sentence: str, key: Any) -> Anomaly:
         """Build an anomaly that is not a cycle. ``sentence`` explains it, calling ``txns`` T1, T2 and so on."""

@@ -8,6 +8,7 @@
 | G-single | a cycle with exactly one rw: read skew |
 | G-nonadjacent | a cycle with several rw, no two of them adjacent |
 | G2-item | a cycle with several rw: write skew |
+| OTV | observed transaction vanishes: a fractured read whose stale read comes after the fresh one |
 | fractured-read | a read missed a part of a transaction whose other writes were seen: a cycle of one rw and one wr |
 | causality-violation | a read missed a write in its causal past: a cycle of one rw plus wr and process edges |
 | lost-update | several transactions read one version, and each overwrote it |
@@ -21,7 +22,8 @@
 | cyclic-versions | the inferred version order of a register has a cycle |
 
 ``-process`` and ``-realtime`` variants need the order of one process, or real time, to close the cycle.
-fractured-read and causality-violation are reported only if the model allows G-single.
+fractured-read and causality-violation are reported only if the model allows G-single, and OTV only if it allows
+fractured reads too.
 
 Sources: Adya 1999 (PL-1 to PL-3, PL-2L, PL-2+, PL-CS, PL-MSR, PL-FCV, PL-SI, PL-3U, PL-SS); Bailis et al., VLDB 2013;
 Cerone, Bernardi and Gotsman, CONCUR 2015 (read atomic to snapshot isolation by axioms); Cerone, Gotsman and Yang,
@@ -43,6 +45,16 @@ CYCLES = ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item")
 VARIANTS = ("", "-process", "-realtime")
 
 DEFAULT = "strict-serializable"
+
+IF_WEAKER = (
+    "If the system allows this, pass `--model read-committed` to `check`, or `--promise "
+    "consistency=read-committed` to a run."
+)
+"""the last sentence about an anomaly that a system may well allow"""
+
+NON_REPEATABLE = "non-repeatable-read"
+NO_SKEW = "no-serial-order"
+"""the kind of a G2-item whose cycle is not one of transactions that each read what the next one overwrites"""
 
 STRONGER: dict[str, tuple[str, ...]] = {
     "read-uncommitted": (),
@@ -103,6 +115,8 @@ _PROSCRIBED: dict[str, tuple[str, ...]] = {
     "read-uncommitted": ("G0", "duplicate-elements", "garbage-read", "cyclic-versions"),
     "read-committed": ("G1a", "G1b", "G1c"),
     "cursor-stability": ("lost-update", "G-cursor"),
+    "monotonic-view": ("OTV",),
+    "monotonic-atomic-view": ("OTV",),
     "consistent-view": ("G-single",),
     "read-atomic": ("internal", "fractured-read"),
     "update-atomic": ("lost-update",),
@@ -139,6 +153,7 @@ IMPLIES: dict[str, tuple[str, ...]] = {
     "dirty-update": ("G1a",),
     "lost-update": ("G2-item",),
     "G-cursor": ("G-single",),
+    "OTV": ("fractured-read",),
     "fractured-read": ("causality-violation", "G-single"),
     "causality-violation": ("G-single-process",),
 }
@@ -176,6 +191,7 @@ ANOMALIES = Anomalies(
     AnomalyType("dirty-update", "a read showed a committed write after a write from a failed transaction"),
     AnomalyType("lost-update", "several transactions read the same version of a key, and each updated it"),
     AnomalyType("G-cursor", "the results imply a write over a version newer than the one read (lost update)"),
+    AnomalyType("OTV", "a transaction saw one write of another, and afterwards missed one (it vanished)"),
     AnomalyType(
         "fractured-read", "the results imply that a transaction saw only part of another (fractured read)"
     ),
@@ -185,9 +201,19 @@ ANOMALIES = Anomalies(
     AnomalyType("cyclic-versions", "no order of a register's versions fits the results"),
     AnomalyType("G0", "no order of the transactions' writes fits the results (dirty write)"),
     AnomalyType("G1c", "the results imply a cycle of write and read dependencies between transactions"),
-    AnomalyType("G-single", "the results imply that a transaction missed an earlier write (read skew)"),
+    AnomalyType(
+        "G-single",
+        "the results imply that a transaction missed an earlier write (read skew)",
+        kinds={
+            NON_REPEATABLE: "a transaction read a key twice and got different results (non-repeatable read)"
+        },
+    ),
     AnomalyType("G-nonadjacent", "the results imply a cycle with several missed writes (long fork)"),
-    AnomalyType("G2-item", "the results imply that transactions missed each other's writes (write skew)"),
+    AnomalyType(
+        "G2-item",
+        "the results imply that transactions missed each other's writes (write skew)",
+        kinds={NO_SKEW: "no serial order of the transactions fits the results"},
+    ),
     AnomalyType("G0-process", "no order of the writes fits both the results and process order"),
     AnomalyType("G1c-process", "the results imply dependencies that contradict process order"),
     AnomalyType("G-single-process", "the results and process order imply a missed write (stale read)"),
@@ -213,6 +239,8 @@ GUARANTEES = {
     "read-uncommitted": "there are no write cycles (dirty writes) between transactions",
     "read-committed": "a transaction reads only committed data",
     "cursor-stability": "a transaction reads only committed data, and updates are not lost",
+    "monotonic-atomic-view": "once a transaction has seen one write of another, it sees all of them",
+    "consistent-view": "a transaction that sees another also sees all that the other depends on",
     "read-atomic": "a transaction sees either all of another transaction's writes or none of them",
     "causal-consistency": "a transaction that sees an effect also sees everything that causally precedes it",
     "repeatable-read": "data that a transaction has read does not change before the transaction ends",
@@ -228,6 +256,30 @@ def guarantee_of(model: str) -> str:
     """Return a model's guarantee in one sentence."""
     name = model.replace("-", " ").capitalize()
     return f"{name}: {GUARANTEES[model]}." if model in GUARANTEES else f"{name} of transactions."
+
+
+APPROXIMATED = {
+    "monotonic-view": "monotonic-atomic-view",
+    "monotonic-snapshot-read": "read-committed",
+    "forward-consistent-view": "consistent-view",
+    "update-serializable": "consistent-view",
+    "update-atomic": "read-atomic",
+    "prefix-consistency": "read-atomic",
+}
+"""model whose own anomalies are not all searched for -> the strongest model that a pass establishes"""
+
+
+def established(model: str) -> str:
+    """Return the guarantee that a history without anomalies satisfies, which may be weaker than ``model``."""
+    if model not in APPROXIMATED:
+        return guarantee_of(model)
+    return f"{guarantee_of(APPROXIMATED[model])} Only this level was checked, not all of {model}."
+
+
+def weakest_forbidding(model: str, anomaly: str) -> str:
+    """Return the weakest fully checked model that implies ``model`` and also forbids ``anomaly``."""
+    fitting = (m for m in _above(model) if anomaly in FORBIDDEN[m] and m not in APPROXIMATED)
+    return min(fitting, key=lambda m: (len(FORBIDDEN[m]), m))
 
 
 def without_real_time(model: str) -> str:

@@ -14,13 +14,14 @@ Each violation is reported under one name:
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 import numpy as np
 
 from checkers import options as shared
 from checkers.columns import FAIL, Int32, columnar
+from checkers.formatting import canonical
 from checkers.kernels import lists as kernel
 from checkers.kernels import view
 from checkers.record import Record
@@ -32,6 +33,7 @@ from checkers.txn.isolation import DEFAULT, FORBIDDEN, known, of_transactions, w
 from checkers.txn.list_reasons import ListReasons
 from checkers.txn.lists import CONTRADICTS, GARBAGE, NOTHING, TWICE, Lists, edges, reads_from, versions
 from checkers.txn.micro import APPEND, Bools, Micro, extract, scratch
+from checkers.txn.prefilled import PREFILLED, without_prefixes
 from checkers.txn.snapshots import Snapshots
 from checkers.txn.verdict import AnomalyCollector, conclude
 from checkers.txn.visibility import Visibility
@@ -52,12 +54,20 @@ class ListAppend:
     summary = "Do transactions on append-only lists satisfy an isolation level?"
     guarantee = "Transactions satisfy their isolation level."
     initial_state = "empty"
-    accepts = (shared.MODEL.using("the isolation level", DEFAULT),)
+    accepts = (
+        shared.MODEL.using("the isolation level", DEFAULT),
+        PREFILLED.using(
+            "whether lists start with unknown elements, which explanations then leave out", False
+        ),
+    )
     anomalies = of_transactions(lambda name: name != "cyclic-versions")
     final_violations = True
 
     def check(self, record: Record) -> Result:
-        return judge(self.name, extract(columnar(record.history), "append"), record.options)
+        micro = extract(columnar(record.history), "append")
+        if PREFILLED.value_in(record.options):
+            micro = without_prefixes(micro)
+        return judge(self.name, micro, record.options)
 
 
 def judge(checker: str, micro: Micro, options: Mapping[str, Any]) -> Result:
@@ -74,7 +84,7 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any]) -> Result:
     collector = AnomalyCollector(AnomalyBuilder(micro, snapshots), forbidden)
     NonCycleAnomalies(found, collector).judge()
     if not collector.counts and not cycles.counts and "G-single" not in forbidden:
-        cycles = visibility.search(graph, forbidden, lambda: reads_from(found)) or cycles
+        cycles = visibility.search(graph, forbidden, partial(reads_from, found)) or cycles
     if not collector.counts and not cycles.counts:
         cycles = snapshots.search(graph, forbidden) or cycles
     why = unknown_lists(found) or visibility.unknown
@@ -118,6 +128,7 @@ class NonCycleAnomalies:
         self._dirty()
         self._non_prefix_reads()
         self._report_reordered()
+        self._lost_despite_repeats()
         self._intermediate()
         self._lost()
         self._cursor()
@@ -383,6 +394,25 @@ class NonCycleAnomalies:
             )
             self.out.report("G1b", [writer, self._txn(m)], sentence, key)
 
+    def _lost_despite_repeats(self) -> None:
+        """Report lost updates of lists that got an element twice. Equal reads show the same version all the same."""
+        found = self.found
+        is_ambiguous = found.ambiguous[self.micro.key] >= 0
+        readers: dict[tuple[int, bytes], list[int]] = {}
+        for m in np.flatnonzero((found.updated == 1) & (found.base >= 0) & is_ambiguous).tolist():
+            readers.setdefault((int(self.micro.key[m]), canonical(self._list(m))), []).append(m)
+        for reads in self.out.add("lost-update", [reads for reads in readers.values() if len(reads) > 1]):
+            self._report_lost(reads)
+
+    def _report_lost(self, reads: list[int]) -> None:
+        key = self._key(reads[0])
+        seen = shown(self._list(reads[0])[: int(self.found.base[reads[0]])])
+        sentence = (
+            f"These transactions all read {named(key)} as {seen} and then appended to it, so all but one of them "
+            "missed another transaction's append."
+        )
+        self.out.report("lost-update", [self._txn(m) for m in reads[:4]], sentence, key)
+
     def _lost(self) -> None:
         """Report lost updates: several transactions read the same version of a list, and each then appended to it."""
         found, micro = self.found, self.micro
@@ -400,15 +430,7 @@ class NonCycleAnomalies:
         for number in self.out.add_indexes("lost-update", groups):
             low = int(begins[number])
             high = int(begins[number + 1]) if number + 1 < len(begins) else len(place)
-            first = int(reads[low])
-            key = self._key(first)
-            sentence = (
-                f"These transactions all read {named(key)} as {shown(self._list(first)[: int(found.base[first])])} "
-                "and then appended to it, so all but one of them missed another transaction's append."
-            )
-            self.out.report(
-                "lost-update", [self._txn(m) for m in reads[low : min(high, low + 4)]], sentence, key
-            )
+            self._report_lost(reads[low:high].tolist())
 
     def _cursor(self) -> None:
         """Report G-cursor anomalies: another transaction appended to a list between a transaction's read and its

@@ -244,12 +244,19 @@ def edges(found: Lists) -> tuple[Int32, Int32, npt.NDArray[np.int8], int]:
         src, dst, cls = np.empty(count, np.int32), np.empty(count, np.int32), np.empty(count, np.int8)
 
 
-def reads_from(found: Lists) -> ReadsFrom:
-    """Build the reads-from relation: for each read, the transactions that appended the elements it returned."""
+def reads_from(found: Lists, *, repeated: bool = False) -> ReadsFrom:
+    """Build the reads-from relation: for each read, the transactions that appended the elements it returned.
+
+    With ``repeated``, it includes the reads that return what their transaction had read before.
+    """
     micro = found.micro
     clear = found.closed[micro.key] == 0
-    seen = np.flatnonzero((found.span >= 0) & (found.not_prefix == 0) & clear)
-    low, shows = found.offsets[micro.key[seen]], found.span[seen]
+    span = found.span.copy()
+    if repeated:
+        again = np.flatnonzero(found.base == FURTHER)
+        span[again] = _sizes(micro.history.pool.word, found.places[again])
+    seen = np.flatnonzero((span >= 0) & (found.not_prefix == 0) & clear)
+    low, shows = found.offsets[micro.key[seen]], span[seen]
     last = (micro.f == APPEND) & (found.later == 0) & (found.committed[micro.txn] == 1) & clear
     writes = np.flatnonzero(last)
     place = found.position[writes] - found.offsets[micro.key[writes]]

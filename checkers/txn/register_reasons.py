@@ -43,10 +43,14 @@ class RegisterReasons:
     def _writes(self, txn: int) -> list[int]:
         return [m for m in self._micro.of(txn) if self._micro.f[m] != R and not self._found.later[m]]
 
+    def _writer(self, read: int) -> int:
+        """Return the transaction that wrote what a read returned, or -1."""
+        write = int(self._found.writer[self._found.version[read]])
+        return int(self._micro.txn[write]) if write >= 0 else -1
+
     def _wr(self, a: int, b: int, first: str, second: str) -> tuple[str, Any]:
         for m in self._reads(b):
-            writer = int(self._found.writer[self._found.version[m]])
-            if writer >= 0 and self._micro.txn[writer] == a:
+            if self._writer(m) == a:
                 key, value = self._micro.key_of(m), text(self._micro.value_of(m))
                 return f"{first} wrote {value} to {named(key)} and {second} read it", key
         raise AssertionError("every wr edge must have a reason")
@@ -84,7 +88,9 @@ class RegisterReasons:
         or follow R. Returns the text and the key.
         """
         read, micro = step.read, self._micro
-        m = next(m for m in self._reads(read.reader) if micro.key[m] == read.key)
+        m = next(
+            m for m in self._reads(read.reader) if micro.key[m] == read.key and self._writer(m) == read.writer
+        )
         key, value = micro.key_of(m), text(micro.value_of(m))
         ops = [f"op {self._op(txn)}" for txn in (step.path[0][0], *(edge[1] for edge in step.path))]
         path = " < ".join(ops)

@@ -16,6 +16,7 @@ from checkers.kernels import registers as kernel
 from checkers.kernels import view
 from checkers.txn.micro import Micro, R, W, scratch, table
 from checkers.txn.past import ReadsFrom
+from checkers.txn.prefilled import inferred_values, initial_values
 
 NOTHING, EXTERNAL, INNER, CONTRADICTS = range(4)
 """the roles of micro-operations, with the same numbers as in checkers/kernels/registers.py, which explains them"""
@@ -62,14 +63,28 @@ class Registers(NamedTuple):
     """the reads that produce dependency edges, sorted by version"""
 
 
-def registers(micro: Micro, initial: Any = None, *, contradictions: bool = False) -> Registers:
-    """Find all versions; unwritten keys hold ``initial``. With ``contradictions``, inconsistent reads give edges."""
+def registers(
+    micro: Micro,
+    initial: Any = None,
+    *,
+    contradictions: bool = False,
+    prefilled: bool = False,
+    separate: bool = False,
+) -> Registers:
+    """Find all versions. Unwritten keys hold ``initial``, or inferred values if they were ``prefilled``.
+
+    With ``contradictions``, inconsistent reads give edges. With ``separate``, no key is ambiguous: each write of a
+    repeated value gets its own version, and the reads of such values count as unknown.
+    """
     m, keys = len(micro.f), micro.keys
-    did, words, unwritten = (micro.txn, micro.f, micro.key), _words(micro), _initial(micro, initial)
+    did, words = (micro.txn, micro.f, micro.key), _words(micro)
+    unwritten = inferred_values(micro) if prefilled else initial_values(micro, initial)
     known, aborted = micro.known.astype(np.uint8), (micro.outcome == FAIL).astype(np.uint8)
     version = np.empty(m, np.int32)
     given = map(view, (*did, words, unwritten.astype(np.uint8), known))
     count = kernel.number(*(*given, keys, view(table(m)), view(version)))
+    if separate:
+        count = _separate(micro, version, count)
     role, later, updated, future = (np.zeros(m, np.uint8) for _ in range(4))
     updates, writer, ambiguous = np.empty(m, np.int32), scratch(count), scratch(keys)
     by_key = (scratch(keys) for _ in range(4))
@@ -78,7 +93,7 @@ def registers(micro: Micro, initial: Any = None, *, contradictions: bool = False
     # Writing a key's initial value makes the key ambiguous: a read of that value could have seen either version.
     again = np.flatnonzero((micro.f == W) & (version < keys) & (aborted[micro.txn] == 0))
     ambiguous[micro.key[again]] = again
-    of_version = np.empty(count, np.int32)
+    of_version = np.zeros(count, np.int32)
     of_version[:keys] = np.arange(keys)
     of_version[version[version >= 0]] = micro.key[version >= 0]
     committed = known.copy()
@@ -125,16 +140,22 @@ def _words(micro: Micro) -> Int64:
     return micro.history.codes(micro.value)[0]
 
 
-def _initial(micro: Micro, initial: Any) -> Bools:
-    nothing: Bools = micro.value.kind == NIL
-    if type(initial) is int:
-        nothing = nothing | ((micro.value.kind == INT) & (micro.value.word == initial))
-    elif type(initial) is str and initial in micro.history.strings:
-        place = micro.history.strings.index(initial)
-        nothing = nothing | ((micro.value.kind == STR) & (micro.value.word == place))
-    elif initial is not None and type(initial) is not str:
-        raise ValueError(f"the initial value of a register must be an integer or a string, got {initial!r}")
-    return nothing
+def creations(micro: Micro, version: Int32, versions: int) -> Int64:
+    """Count for each version the transactions that wrote it and did not fail. Being the initial one counts too."""
+    writes = np.flatnonzero((micro.f == W) & (micro.outcome[micro.txn] != FAIL))
+    pairs = np.unique(version[writes].astype(np.int64) * len(micro) + micro.txn[writes])
+    counts = np.bincount(pairs // max(1, len(micro)), minlength=versions)
+    counts[: micro.keys] += 1
+    return counts
+
+
+def _separate(micro: Micro, version: Int32, versions: int) -> int:
+    """Give each write of a repeated value a new version, and forget its reads. Return the new number of versions."""
+    is_repeated = (version >= 0) & (creations(micro, version, versions)[version] > 1)
+    writes = np.flatnonzero(is_repeated & (micro.f == W))
+    version[is_repeated] = -1
+    version[writes] = versions + np.arange(len(writes))
+    return versions + len(writes)
 
 
 def reads(found: Registers) -> Int64:
@@ -142,10 +163,16 @@ def reads(found: Registers) -> Int64:
     return np.flatnonzero((found.micro.f == R) & (found.version >= 0))
 
 
-def reads_from(found: Registers) -> ReadsFrom:
-    """Return which transaction wrote the version that each read returned."""
+def reads_from(found: Registers, *, repeated: bool = False) -> ReadsFrom:
+    """Return which transaction wrote the version that each read returned.
+
+    With ``repeated``, it includes the reads that are not their transaction's first access to the key.
+    """
     micro = found.micro
     seen = np.sort(found.readers).astype(np.int64)
+    if repeated:
+        seen = reads(found)
+        seen = seen[found.ordered[found.version[seen]]]
     writer = found.writer[found.version[seen]]
     versions = np.flatnonzero(found.ordered[micro.keys :]) + micro.keys
     writes = np.sort(found.writer[versions]).astype(np.int64)

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 import numpy as np
@@ -20,17 +20,26 @@ import numpy as np
 from checkers import options as shared
 from checkers.columns import FAIL, Int64, columnar
 from checkers.declarations import BOOLEAN, Option
-from checkers.formatting import perhaps_initial
+from checkers.formatting import how_often, perhaps_initial
 from checkers.record import Record
 from checkers.result import Result
 from checkers.txn.cycles import Found, search
 from checkers.txn.descriptions import AnomalyBuilder, named, text
 from checkers.txn.evidence import Pairs, edges, order, sources
 from checkers.txn.graph import build
-from checkers.txn.isolation import DEFAULT, FORBIDDEN, known, of_transactions, without_real_time
+from checkers.txn.isolation import (
+    DEFAULT,
+    FORBIDDEN,
+    IF_WEAKER,
+    NON_REPEATABLE,
+    known,
+    of_transactions,
+    without_real_time,
+)
 from checkers.txn.micro import Micro, W, extract
+from checkers.txn.prefilled import PREFILLED
 from checkers.txn.register_reasons import RegisterReasons
-from checkers.txn.registers import CONTRADICTS, EXTERNAL, Registers, reads, reads_from, registers
+from checkers.txn.registers import CONTRADICTS, EXTERNAL, Registers, creations, reads, reads_from, registers
 from checkers.txn.snapshots import Snapshots
 from checkers.txn.verdict import AnomalyCollector, conclude
 from checkers.txn.visibility import Visibility
@@ -53,7 +62,10 @@ class RwRegister:
     initial_state = "nil"
     accepts = (
         shared.MODEL.using("the isolation level", DEFAULT),
-        shared.INITIAL,
+        shared.INITIAL.using(
+            "the value of a key before its first write, or a map from keys to values; by default, null"
+        ),
+        PREFILLED.using("whether registers start with unknown values; this excludes `initial`", False),
         Option(
             "wfr_keys",
             BOOLEAN,
@@ -79,11 +91,31 @@ class RwRegister:
 
 def judge(checker: str, micro: Micro, options: Mapping[str, Any], *, converging: bool = True) -> Result:
     """Check register transactions, as ``checker``. Unless ``converging``, replicas may order writes differently."""
+    if options.get("prefilled") and options.get("initial") is not None:
+        raise ValueError("the options `prefilled` and `initial` exclude each other")
+    result, is_ambiguous = _judge(checker, micro, options, converging=converging, separate=False)
+    if is_ambiguous and result.verdict != "invalid":
+        # A proof that needs no read of a repeated value holds whichever write such a read saw.
+        other, _ = _judge(checker, micro, options, converging=converging, separate=True)
+        return other if other.verdict == "invalid" else result
+    return result
+
+
+def _judge(
+    checker: str, micro: Micro, options: Mapping[str, Any], *, converging: bool, separate: bool
+) -> tuple[Result, bool]:
+    """Return the result, and whether some key is ambiguous. For ``separate`` see ``registers``."""
     model = known(str(options.get("model") or DEFAULT))
     model = model if micro.history.is_timed else without_real_time(model)
     forbidden = FORBIDDEN[model]
     used = sources(options, forbidden)
-    found = registers(micro, options.get("initial"), contradictions="internal" not in forbidden)
+    found = registers(
+        micro,
+        options.get("initial"),
+        contradictions="internal" not in forbidden,
+        prefilled=PREFILLED.value_in(options),
+        separate=separate,
+    )
     pairs = order(found, used)
     src, dst, cls, nodes = edges(found, pairs)
     graph = build(micro, src, dst, cls, nodes, process="G0-process" in forbidden)
@@ -92,14 +124,17 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any], *, converging:
     visibility = Visibility(micro, reasons, converging=converging)
     snapshots = Snapshots(micro, visibility)
     collector = AnomalyCollector(AnomalyBuilder(micro, snapshots), forbidden)
-    _NonCycleAnomalies(found, pairs, collector).judge()
+    others = _NonCycleAnomalies(found, pairs, collector)
+    others.judge()
+    if not collector.counts and not cycles.counts and "G-single" in forbidden:
+        others.report_non_repeatable()
     if not collector.counts and not cycles.counts and cycles.complete and len(micro) <= TRANSACTIONS_MAX:
         weighed = weigh(graph, *_weighable(found), forbidden)
         if weighed is not None:
             reasons.steps = weighed.steps
             cycles = Found([weighed.cycle], Counter([weighed.cycle.name]), 0, complete=True)
     if not collector.counts and not cycles.counts:
-        cycles = visibility.search(graph, forbidden, lambda: reads_from(found)) or cycles
+        cycles = visibility.search(graph, forbidden, partial(reads_from, found)) or cycles
     if not collector.counts and not cycles.counts:
         cycles = snapshots.search(graph, forbidden) or cycles
     seen = len(reads(found))
@@ -109,7 +144,9 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any], *, converging:
         "version_orders": [s.name for s in used],
     }
     why = _unknown(micro, found, seen, pairs.complete) or visibility.unknown
-    return conclude(checker, model, micro, graph, collector, cycles, why, more)
+    return conclude(checker, model, micro, graph, collector, cycles, why, more), bool(
+        (found.ambiguous >= 0).any()
+    )
 
 
 def _weighable(found: Registers) -> tuple[list[Read], dict[int, list[int]]]:
@@ -168,6 +205,7 @@ class _NonCycleAnomalies:
         self._aborted()
         self._intermediate()
         self._lost()
+        self._lost_despite_repeats()
         self._cyclic()
 
     def _txn(self, m: int) -> int:
@@ -263,6 +301,49 @@ class _NonCycleAnomalies:
             sentence = f"These transactions all read {named(key)} as {value} and then wrote it, "
             sentence += "so all but one of them missed another transaction's write."
             self.out.report("lost-update", [self._txn(m) for m in members], sentence, key)
+
+    def _lost_despite_repeats(self) -> None:
+        """Report lost updates of ambiguous keys: more transactions read and replaced a value than wrote it."""
+        found = self.found
+        micro = self.micro
+        some = np.flatnonzero((found.updated == 1) & (found.ambiguous[micro.key] >= 0))
+        if not len(some):
+            return
+        written = creations(micro, found.version, found.versions)
+        replaced = np.bincount(found.version[some], minlength=found.versions)
+        for version in self.out.add_indexes(
+            "lost-update", np.flatnonzero((replaced > written) & (written > 0))
+        ):
+            members = some[found.version[some] == version].tolist()
+            key = micro.key_of(members[0])
+            sentence = (
+                f"{len(members)} transactions read {named(key)} as {text(micro.value_of(members[0]))} and then "
+                f"wrote it, but the key got that value only {how_often(int(written[version]))}. So one of them "
+                f"missed another transaction's write. {IF_WEAKER}"
+            )
+            self.out.report("lost-update", [self._txn(m) for m in members[:4]], sentence, key)
+
+    def report_non_repeatable(self) -> None:
+        """Report transactions that read two versions of a key before they wrote it.
+
+        Whichever version is the later one, the transaction both saw and missed its write, which is a G-single.
+        """
+        micro = self.micro
+        pairs = []
+        for m in np.flatnonzero(self.found.role == CONTRADICTS).tolist():
+            before = [o for o in micro.of(self._txn(m)) if o < m and micro.key[o] == micro.key[m]]
+            if all(micro.f[o] != W for o in before):
+                pairs.append((next(o for o in before if self.found.role[o] == EXTERNAL), m))
+        for first, second in self.out.add("G-single", pairs):
+            writes = self.found.writer[self.found.version[[first, second]]].tolist()
+            is_clear = self.found.ambiguous[micro.key[first]] < 0
+            txns = [self._txn(first), *(self._txn(write) for write in writes if write >= 0 and is_clear)]
+            sentence = (
+                f"{self._read(first, 'T1')} and then as {text(micro.value_of(second))}, although it had not "
+                f"written that key. {IF_WEAKER}"
+            )
+            self.out.report("G-single", list(dict.fromkeys(txns)), sentence, micro.key_of(first))
+            self.out.kept[-1].data["kind"] = NON_REPEATABLE
 
     def _cyclic(self) -> None:
         """Report version-order cycles that result from an assumption the user enabled, such as ``wfr_keys``."""

@@ -3,17 +3,27 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, TypeVar
 
 import numpy as np
 import numpy.typing as npt
 
-from checkers.result import Anomaly, Result, Verdict
+from checkers.result import Anomaly, Result, Tolerated, Verdict
+from checkers.scope import tolerating
 from checkers.txn.cycles import KEPT_MAX, Found
 from checkers.txn.descriptions import AnomalyBuilder
 from checkers.txn.graph import Graph
-from checkers.txn.isolation import ANOMALIES, guarantee_of, ruled_out
+from checkers.txn.isolation import (
+    ANOMALIES,
+    APPROXIMATED,
+    FORBIDDEN,
+    IF_WEAKER,
+    established,
+    guarantee_of,
+    ruled_out,
+    weakest_forbidding,
+)
 from checkers.txn.micro import Micro
 
 T = TypeVar("T")
@@ -22,7 +32,7 @@ T = TypeVar("T")
 class AnomalyCollector:
     """A collector of the anomalies that are not dependency cycles.
 
-    ``counts`` and ``kept`` (the examples to report) cover only the ``forbidden`` anomaly types. ``present`` names
+    ``counts`` and ``kept`` (the examples to report) cover only the ``forbidden`` anomaly types. ``present`` counts
     every type found, so that the result can also say which other consistency models the history violates.
     """
 
@@ -31,7 +41,7 @@ class AnomalyCollector:
         self.forbidden = forbidden
         self.kept: list[Anomaly] = []
         self.counts: Counter[str] = Counter()
-        self.present: set[str] = set()
+        self.present: Counter[str] = Counter()
 
     def add(self, kind: str, found: Sequence[T]) -> Sequence[T]:
         """Record one anomaly of type ``kind`` per item of ``found``, and return the items to report as examples.
@@ -39,7 +49,7 @@ class AnomalyCollector:
         The result is the first ``KEPT_MAX`` items if ``kind`` is in ``self.forbidden``, and empty otherwise.
         """
         if len(found):
-            self.present.add(kind)
+            self.present[kind] += len(found)
         if kind not in self.forbidden or not len(found):
             return ()
         self.counts[kind] += len(found)
@@ -86,9 +96,10 @@ def conclude(
         "anomalies": {name: counts[name] for name in names},
     }
     if names:
-        coverage["not"], coverage["also_not"] = ruled_out(collector.present.union(names))
+        coverage["not"], coverage["also_not"] = ruled_out([*collector.present, *names])
         anomalies = [*collector.kept, *(collector.builder.cycle(c) for c in cycles.cycles)]
         anomalies.sort(key=lambda a: names.index(a.type))
+        anomalies = [a.continued(IF_WEAKER) if a.type == "OTV" else a for a in anomalies]
         why = f"not {model}: {', '.join(names)}"
         return Result("invalid", checker, anomalies, why, coverage, guarantee=guarantee_of(model))
     if not unknown and not cycles.complete:
@@ -97,4 +108,20 @@ def conclude(
             "finish"
         )
     verdict: Verdict = "unknown" if unknown else "valid"
-    return Result(verdict, checker, why=unknown, coverage=coverage, guarantee=guarantee_of(model))
+    if model in APPROXIMATED:
+        coverage["model_checked"] = APPROXIMATED[model]
+    result = Result(verdict, checker, why=unknown, coverage=coverage, guarantee=established(model))
+    # Only these checkers have the option ``model``.
+    is_chosen = checker in ("list-append", "rw-register")
+    return tolerating(result, *_allowed(model, collector.present, cycles)) if is_chosen else result
+
+
+def _allowed(model: str, present: Counter[str], cycles: Found) -> Iterator[Tolerated]:
+    """Describe the anomalies that were found and that ``model`` allows, each with a model that forbids it."""
+    found = [(kind.name, present[kind.name], kind.meaning) for kind in ANOMALIES.types if present[kind.name]]
+    if cycles.cyclic and cycles.complete and "G2-item" not in FORBIDDEN[model]:
+        what = "transactions formed a dependency cycle that the level allows, such as write skew"
+        found.append(("G2-item", cycles.cyclic, what))
+    for name, count, what in found:
+        stricter = weakest_forbidding(model, name)
+        yield Tolerated(name, count, what, {"model": stricter}, f"consistency={stricter}")

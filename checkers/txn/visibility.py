@@ -38,8 +38,10 @@ from checkers.txn.graph import PROCESS, RW, WR, WW, Graph
 from checkers.txn.kinds import Edge
 from checkers.txn.micro import Micro
 from checkers.txn.past import Past, ReadsFrom, pairs
+from checkers.txn.vanishing import vanished
 
 FRACTURED, CAUSALITY = "fractured-read", "causality-violation"
+VANISHED = "OTV"
 
 
 class Visibility:
@@ -57,11 +59,14 @@ class Visibility:
         """why causality was not checked, or empty"""
 
     def search(
-        self, graph: Graph, forbidden: frozenset[str], reads_from: Callable[[], ReadsFrom]
+        self, graph: Graph, forbidden: frozenset[str], reads_from: Callable[..., ReadsFrom]
     ) -> Found | None:
         """Look for a fractured read or a causality violation in a graph that has no forbidden cycle; return None if
-        there is none. ``reads_from`` computes the reads-from relation on demand.
+        there is none. ``reads_from`` computes the reads-from relation on demand; with ``repeated``, for all reads.
         """
+        if VANISHED in forbidden and FRACTURED not in forbidden:
+            self._reads_from = reads_from(repeated=True)
+            return self._judge(graph, forbidden, VANISHED, *vanished(self._micro, self._reads_from), None)
         if FRACTURED not in forbidden or "G-single-realtime" in forbidden:
             # Skip the search if fractured reads are allowed. Also skip it if real-time order is enforced, because the
             # ordinary cycle search then finds nearly all of them.

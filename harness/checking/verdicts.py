@@ -72,7 +72,7 @@ def checker_lines(results: Sequence[Result], printed: Sequence[str] = ()) -> Ite
         shown = result.anomalies[:EXPLANATIONS_MAX]
         is_repeated = any(result.why in (anomaly.explanation, anomaly.summary) for anomaly in shown)
         why = f": {result.why}" if result.why and not is_repeated else ""
-        if result.reason == NOT_CHECKED:
+        if scope.was_idle(result):
             yield f"  {'-':<8}{result.checker}{why}", "dim"
         else:
             yield f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold ")

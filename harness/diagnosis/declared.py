@@ -9,6 +9,9 @@ from checkers.declarations import AnomalyType, Description, Severity
 from checkers.result import Anomaly, Result
 from checkers.txn.isolation import FORBIDDEN, guarantee_of
 
+_WEAKER_BY_DEFAULT = frozenset({"set-full", "monotonic", "spreading"})
+"""the checkers that test less than their declared guarantee, unless an option asks for all of it"""
+
 
 @cache
 def _built_in(checker: str) -> Description | None:
@@ -50,5 +53,7 @@ def guarantee(result: Result, anomaly: str = "") -> str:
     if not result.guarantee and isinstance(model, str) and model in FORBIDDEN:
         return guarantee_of(model)  # a result of an earlier release
     usual = checker.guarantee if checker else ""
+    if not result.guarantee and result.verdict == "valid" and result.checker in _WEAKER_BY_DEFAULT:
+        return "Not recorded: it depends on the options of this run."  # also of an earlier release
     narrower = anomaly_type(result, anomaly).guarantee if anomaly else ""
     return narrower if narrower and narrower != usual else result.guarantee or usual

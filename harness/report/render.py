@@ -112,7 +112,7 @@ def draw(case: Case, about: About) -> str:
             for result in case.results
             for one in result.tolerated
         ],
-        unchecked=[result.checker for result in case.results if result.reason == NOT_CHECKED],
+        unchecked=[result.checker for result in case.results if scope.was_idle(result)],
         incidents=incidents,
         kinds=kinds,
         total=sum(1 + others for _, others in kinds),
@@ -170,7 +170,7 @@ def _result_row(result: Result) -> dict[str, Any]:
     cost, excused = result.cost, exemptions.exemptions(result)
     coverage = {name: v for name, v in result.coverage.items() if not excused or name != exemptions.EXCUSED}
     return {
-        "verdict": "not checked" if result.reason == NOT_CHECKED else result.verdict,
+        "verdict": "not checked" if scope.was_idle(result) else result.verdict,
         "checker": result.checker,
         "promise": declared.guarantee(result),
         "why": result.why.removeprefix("not checked: ") if result.reason == NOT_CHECKED else result.why,

@@ -70,6 +70,13 @@ CASES = [
     ("54-", "history.json", [], (254,), "JSON"),
     ("55-", "history.csv", [], (0,), ""),
     ("56-", "history.csv", [], (0,), ""),
+    ("72-", "history.jsonl", ["--model", "repeatable-read"], (1,), "non-repeatable read"),
+    ("73-", "history.jsonl", ["--model", "monotonic-atomic-view"], (1,), "OTV"),
+    ("74-", "history.edn", ["--workload", "kafka"], (0,), ""),
+    ("75-", "history.jsonl", ["--model", "serializable"], (2,), "prefilled=true"),
+    ("75-", "history.jsonl", ["--option", 'initial={"x": 100, "y": 250}'], (0,), ""),
+    ("76-", "history.jsonl", ["--model", "snapshot-isolation"], (1,), "lost-update"),
+    ("77-", "history.edn", ["--model", "cas-register"], (1,), "compare-and-set"),
 ]
 
 
