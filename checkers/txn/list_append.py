@@ -21,6 +21,7 @@ import numpy as np
 
 from checkers import options as shared
 from checkers.columns import FAIL, Int32, columnar
+from checkers.declarations import option_value
 from checkers.formatting import canonical
 from checkers.kernels import lists as kernel
 from checkers.kernels import view
@@ -65,7 +66,7 @@ class ListAppend:
 
     def check(self, record: Record) -> Result:
         micro = extract(columnar(record.history), "append")
-        if PREFILLED.value_in(record.options):
+        if option_value(self, record.options, "prefilled"):
             micro = without_prefixes(micro)
         return judge(self.name, micro, record.options)
 

@@ -128,5 +128,5 @@ def may_be_prefilled(history: History, writes: str) -> bool:
     """Return whether some key was read with a value that it may have had from the start. See ``extract``."""
     micro = extract(history, writes)
     if writes == "append":
-        return bool(inferred_prefixes(micro))
+        return bool((micro.f == APPEND).any() and inferred_prefixes(micro))
     return bool((inferred_values(micro, written_back=False) & (micro.value.kind != NIL)).any())
