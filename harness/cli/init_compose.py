@@ -13,18 +13,20 @@ NOT_HTTP = frozenset({1025, 1433, 2181, 3306, 4222, 5432, 5672, 6379, 9042, 9092
 """the usual ports of databases and brokers"""
 
 HTTP = (
-    "from http.client import HTTPConnection",
+    "from http.client import HTTPConnection, HTTPException",
     """api = HTTPConnection({address}, timeout=2)
     api.request("GET", "/")  # choose a path that your application serves
     response = api.getresponse()
     response.read()
-    assert response.status < 400, f"GET returned {{response.status}} {{response.reason}}\"""",
+    if response.status >= 400:  # not an assertion, because a request may fail during a fault
+        raise HTTPException(f"GET returned {{response.status}} {{response.reason}}")""",
 )
 TCP = (
     "from select import select\nfrom socket import create_connection",
     """with create_connection({address}.split(":"), 2) as server:
         is_readable = select([server], [], [], 0.1)[0]
-        assert not is_readable or server.recv(1), "the server closed the connection\"""",
+        if is_readable and not server.recv(1):
+            raise ConnectionError("the server closed the connection")""",
 )
 """the imports and the request of a starter, which fails unless the service works"""
 

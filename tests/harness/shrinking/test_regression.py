@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import runpy
 import socket
+from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
@@ -58,7 +59,7 @@ def test_the_starter_fails_on_an_http_error(tmp_path, status):
         if status < 400:
             starter_request(tmp_path, init_compose.HTTP, server.server_port)
         else:
-            with pytest.raises(AssertionError, match=str(status)):
+            with pytest.raises(HTTPException, match=str(status)):
                 starter_request(tmp_path, init_compose.HTTP, server.server_port)
 
 
@@ -68,7 +69,7 @@ def test_the_starter_fails_if_a_server_hangs_up(tmp_path, monkeypatch):
     ours, theirs = socket.socketpair()
     theirs.close()
     monkeypatch.setattr(socket, "create_connection", lambda *_: ours)
-    with pytest.raises(AssertionError, match="closed"):
+    with pytest.raises(ConnectionError, match="closed"):
         starter_request(tmp_path, init_compose.TCP, 1)
 
 
