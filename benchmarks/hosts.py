@@ -25,7 +25,7 @@ import paramiko
 
 from harness.live.cluster import LiveCluster
 from harness.live.hosts.environment import hosts_of, opened
-from harness.live.hosts.node import HostMember
+from harness.live.hosts.node import HostRunner
 from harness.live.members.connection import Connection
 from harness.live.remote.hosts_file import Hosts
 from harness.live.remote.ssh import connected
@@ -95,8 +95,8 @@ def plainly(found: Hosts, repeat: int) -> tuple[list[float], list[float]]:
 
 async def operations(cluster: LiveCluster, repeat: int) -> tuple[list[float], list[float]]:
     """Return the seconds of a small request through SSH, and over a direct connection."""
-    member = cluster._states["n0"].member  # noqa: SLF001
-    assert isinstance(member, HostMember)
+    member = cluster.member("n0").runner
+    assert isinstance(member, HostRunner)
     through, direct = [], []
     for i in range(repeat * 50):
         body = {"type": "splitbrain_clock"}

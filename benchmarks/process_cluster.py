@@ -26,8 +26,8 @@ from harness.planning.spec import SECOND, RunSpec
 def node_cpu(cluster: LiveCluster) -> float:
     """Return the CPU seconds that the nodes have used, from /proc."""
     ticks = 0
-    for state in cluster._states.values():  # noqa: SLF001  a benchmark may look inside
-        stat = Path(f"/proc/{state.member.pid}/stat").read_text().rpartition(")")[2].split()
+    for state in map(cluster.member, cluster.nodes):
+        stat = Path(f"/proc/{state.runner.pid}/stat").read_text().rpartition(")")[2].split()
         ticks += int(stat[11]) + int(stat[12])
     return ticks / os.sysconf("SC_CLK_TCK")
 

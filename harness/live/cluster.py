@@ -7,7 +7,6 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -24,17 +23,18 @@ from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.links.wires import Wires
 from harness.live.members.clock_readings import Reading, error_of_clock
 from harness.live.members.liars import Interceptor, NativeLiar
+from harness.live.members.listener import Listener
 from harness.live.members.machine_faults import Machine
 from harness.live.members.maelstrom_services import services
 from harness.live.members.member import Member
 from harness.live.members.router import Router, parse_error
-from harness.live.members.state import MemberState
 from harness.live.node_logs import watch_sizes
 from harness.live.runtime import LiveRuntime, cancel_all, line
 from harness.live.trace import Event, Follower, Line
 from harness.planning.random_streams import Streams
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject, fair_damage
+from harness.planning.upgrades import version_names
 from harness.running.caller import client_name, expel, farewell
 from harness.running.membership_changes import Roster
 from harness.storage.logs import write_times
@@ -59,7 +59,7 @@ POLL_S = 0.005
 class LiveCluster(LiveRuntime):
     """The real nodes of a run, on a network that the harness controls.
 
-    ``members(name, folder, on_line, on_exit)`` creates a node's ``Member``. ``hear`` is called with each trace event.
+    ``hear`` is called with each trace event.
     Nodes communicate through ``proxies`` if given; otherwise the harness forwards their messages. The optional
     ``firewall`` creates partitions, and the optional ``netem`` delays and drops packets.
     """
@@ -67,9 +67,8 @@ class LiveCluster(LiveRuntime):
     def __init__(
         self,
         subject: Subject,
-        folder: Path,
         able: frozenset[str],
-        members: Callable[[str, Path, Callable[[str, bytes], None], Callable[[str], None]], Member],
+        members: Sequence[Member],
         hear: Hear,
         proxies: Wires | None = None,
         firewall: Firewall | None = None,
@@ -89,11 +88,12 @@ class LiveCluster(LiveRuntime):
         self.means: dict[str, str] = {}
         """family of faults -> the mechanism that injects them, if there are several; the run's record shows it"""
         self.world: list[Event] = []
-        self.folders = {name: folder.absolute() / "nodes" / name for name in self.nodes}
+        self.folders = {member.name: member.folder for member in members}
         latency = settings.latency(spec)
         self._init_timeout_s = settings.init_timeout_s(spec)
         super().__init__(self._request)
-        self._states: dict[str, MemberState] = {}
+        self._states = {member.name: member for member in members}
+        self.versions = version_names(spec) if spec.upgrade_from is not None else {}
         self._router = Router(
             self._states, services(streams), self._send, self._replied, numbered=bool(spec.bin)
         )
@@ -115,23 +115,20 @@ class LiveCluster(LiveRuntime):
         self._control_id = 0
         self._operators = {CONTROL}
         """the clients that are the harness itself"""
-        for name in self.nodes:
-            self.folders[name].mkdir(parents=True, exist_ok=True)
-            self._states[name] = MemberState(
-                members(name, self.folders[name], self._router.on_line, self._on_exit)
-            )
-            state = self._states[name]
+        listener = Listener(self._router.on_line, self._on_exit, self._note, self.fail)
+        for state in members:
+            state.attach(listener)
             ask = partial(self._control, state, seconds=READING_S)
             state.machine = Machine(state, ask)
             state.byzantine = NativeLiar(ask) if self.own else self._interceptor(state, streams)
 
-    def _interceptor(self, state: MemberState, streams: Streams) -> Interceptor:
-        name = state.member.name
+    def _interceptor(self, state: Member, streams: Streams) -> Interceptor:
+        name = state.name
         return Interceptor(
             name,
             self.nodes,
             streams.stream("lies", name),
-            write=state.member.write,
+            write=state.channel.write,
             send=partial(self._send, name),
             reply=partial(self.replied, name),
             trace=partial(self._note, name),
@@ -151,12 +148,12 @@ class LiveCluster(LiveRuntime):
         if self.traced:
             self.spawn(self._follow())
 
-    async def _start_first(self, state: MemberState) -> None:
+    async def _start_first(self, state: Member) -> None:
         """Start a node for the first time. An exception in the protocol is a finding, so the run goes on."""
         try:
             await self._start(state)
         except StartError:
-            if self._follower.panicked.get(state.member.name) != EXCEPTION:
+            if self._follower.panicked.get(state.name) != EXCEPTION:
                 raise
 
     async def close(self) -> None:
@@ -165,24 +162,17 @@ class LiveCluster(LiveRuntime):
         for name, state in self._states.items():
             if not self.own and state.initialised and state.spoke_ns and state.unanswered:
                 self._note(name, "silent", {"received": state.unanswered}, state.spoke_ns)
-        await asyncio.gather(*(self._end(state) for state in self._states.values()))
+        await asyncio.gather(*(state.close() for state in self._states.values()))
         self._follower.close()
-
-    async def _end(self, state: MemberState) -> None:
-        state.killing = True
-        with suppress(Exception):  # one failure must not prevent killing the other nodes
-            await state.machine.close()
-            await state.member.kill()
-            await state.member.discard()
 
     async def watch_logs(self) -> None:
         """Date the lines of the logs that local processes write. Containers date their own."""
-        members = [state.member for state in self._states.values() if state.member.writes_log]
+        members = [state.runner for state in self._states.values() if state.runner.writes_log]
         await watch_sizes({member.folder: member.log_sizes for member in members})
 
     def write_log_times(self) -> None:
         for name, state in self._states.items():
-            if sizes := state.member.log_sizes:
+            if sizes := state.runner.log_sizes:
                 with suppress(OSError):  # the folder of an interactive cluster may have been deleted
                     write_times(self.folders[name], ((at - self.origin_ns, size) for at, size in sizes))
 
@@ -202,37 +192,27 @@ class LiveCluster(LiveRuntime):
             self._follower.poll()
             await asyncio.sleep(POLL_S)
 
-    async def _start(self, state: MemberState) -> None:
+    async def _start(self, state: Member) -> None:
         """Start the node's process and wait for its ``init_ok``. On failure, kill it and raise StartError."""
         await self._spawn(state)
         try:
             await self._await_init(state)
         except BaseException:
             state.gone()
-            state.killing = True
-            await state.member.kill()
+            await state.kill()
             raise
         finally:
             state.first_garbage = None
 
-    async def _spawn(self, state: MemberState) -> None:
+    async def _spawn(self, state: Member) -> None:
         """Start a new process for the node. Raises StartError if that fails."""
-        member = state.member
-        state.incarnation += 1
-        state.killing = False
-        state.holds = 0
-        state.initialised = False
-        state.machine.starting()
-        state.exited = asyncio.Event()
-        state.first_garbage = asyncio.get_running_loop().create_future()
-        await member.spawn(state.incarnation)
-        state.ready, state.end = True, ""
+        await state.spawn()
         if self.traced:
-            self._follower.started(member.name, member.folder / f"trace-{state.incarnation}.jsonl")
+            self._follower.started(state.name, state.folder / f"trace-{state.incarnation}.jsonl")
 
-    async def _await_init(self, state: MemberState) -> None:
+    async def _await_init(self, state: Member) -> None:
         """Send ``init`` and await the reply. Raises StartError on refusal, exit, invalid output or timeout."""
-        name = state.member.name
+        name = state.name
         members, spares = self.nodes[: self.size], self.nodes[self.size :]
         body = {
             "type": "init",
@@ -263,7 +243,7 @@ class LiveCluster(LiveRuntime):
         await state.byzantine.started()
 
     def _trouble(
-        self, state: MemberState, answer: asyncio.Future[dict[str, Any]], garbage: asyncio.Future[bytes]
+        self, state: Member, answer: asyncio.Future[dict[str, Any]], garbage: asyncio.Future[bytes]
     ) -> str | None:
         """Return why the node failed to start, or None if it answered ``init_ok``."""
         if answer.done() and not isinstance(answer.exception(), CallTimeoutError):
@@ -279,15 +259,15 @@ class LiveCluster(LiveRuntime):
             )
             return f"{printed}; expected {expected}"
         if state.exited.is_set():
-            words = state.member.last_words()
+            words = state.channel.last_words()
             last = f"last line on stderr: {words}" if words else "nothing on stderr"
-            return f"exited immediately with status {state.member.exit_status}; {last}"
+            return f"exited immediately with status {state.runner.exit_status}; {last}"
         return f"did not respond to init within {self._init_timeout_s:g} s"
 
-    async def _control(self, state: MemberState, body: dict[str, Any], seconds: float) -> dict[str, Any]:
+    async def _control(self, state: Member, body: dict[str, Any], seconds: float) -> dict[str, Any]:
         """Send a control request from the harness to a node and return the reply. Raises CallTimeoutError."""
         self._control_id += 1
-        name = state.member.name
+        name = state.name
         return await self.call(CONTROL, name, body, self._control_id, int(seconds * SECOND))
 
     # --- messages -----------------------------------------------------------------------------------------
@@ -319,17 +299,13 @@ class LiveCluster(LiveRuntime):
 
     def _on_exit(self, node: str) -> None:
         state = self._states[node]
-        state.gone()
-        state.holds = 0
-        state.exited.set()
         self._follower.ended(node)
-        status = state.member.exit_status
-        state.machine.exited()
+        status = state.runner.exit_status
         # An exit is unexpected unless the harness killed the node, the host became unreachable (no exit status), or
         # the node is being removed from the cluster.
         by_itself = not state.killing and status is not None and node not in self._roster.leaving
         if by_itself:
-            state.end = f"exited with status {status}: {state.member.last_words()}".rstrip(": ")
+            state.end = f"exited with status {status}: {state.channel.last_words()}".rstrip(": ")
         if not self.own:
             text = f"{node} {state.end or 'was killed'}"
             self.refuse(node, {"type": "error", "code": UNANSWERED, "text": text}, but=self._operators)
@@ -343,10 +319,10 @@ class LiveCluster(LiveRuntime):
         else:
             self._note(node, "killed", {"exit_status": status})
 
-    def _ended_by_itself(self, state: MemberState) -> None:
+    def _ended_by_itself(self, state: Member) -> None:
         # If the node crashed on a disk fault that has already been healed, nothing else will restart it.
         if state.machine.outlived:
-            self.spawn(self.start(state.member.name))
+            self.spawn(self.start(state.name))
 
     async def serve(self, workload: str) -> None:
         """Get ready for the requests of another workload. Only clients of third-party systems need to know."""
@@ -354,8 +330,19 @@ class LiveCluster(LiveRuntime):
     async def tend(self) -> None:
         """Do nothing: built-in systems recover from faults without manual repair."""
 
+    def member(self, node: str) -> Member:
+        return self._states[node]
+
+    def in_progress(self, node: str, client: str, msg_id: int) -> bool:
+        return self._states[node].channel.in_progress(client, msg_id)
+
+    def fail(self, error: Exception) -> None:
+        """End the run with an error."""
+        if not self.failed.done():
+            self.failed.set_exception(error)
+
     def last_words(self, node: str) -> str:
-        return self._states[node].member.last_words()
+        return self._states[node].channel.last_words()
 
     def _note(self, node: str, kind: str, data: dict[str, Any], at_ns: int = 0) -> None:
         state = self._states[node]
@@ -402,7 +389,7 @@ class LiveCluster(LiveRuntime):
         return await self._roster.member_lists()
 
     def up(self, node: str) -> bool:
-        return self._states[node].member.up
+        return self._states[node].up
 
     def serving(self, node: str) -> bool:
         return self._states[node].initialised and not self._states[node].holds
@@ -416,24 +403,23 @@ class LiveCluster(LiveRuntime):
         state = self._states[node]
         await self.refresh()  # read the packet counters, which vanish with the node's network
         async with state.changing:
-            if state.member.up:
-                state.killing = True
-                await state.member.kill()
+            if state.up:
+                await state.kill()
 
     async def stop(self, node: str) -> None:
         """Stop the node gracefully. A paused node is resumed first, so that it can handle the signal."""
         state = self._states[node]
         await self.refresh()
         async with state.changing:
-            if not state.member.up:
+            if not state.up:
                 return
             if state.holds > state.machine.short:
                 self._note(node, "resumed", {})
             if state.holds:
                 state.holds = 0
-                await state.member.resume()
+                await state.runner.resume()
             state.killing = True
-            await state.member.stop()
+            await state.runner.stop()
 
     async def keep_down(self, node: str) -> None:
         self._roster.kept_down.add(node)
@@ -449,14 +435,14 @@ class LiveCluster(LiveRuntime):
         state = self._states[node]
         await self.refresh()
         async with state.changing:
-            if state.member.up:
+            if state.up:
                 state.killing = state.losing_power = True
                 try:
-                    await state.member.kill()
+                    await state.kill()
                 finally:
                     state.losing_power = False
                 ended_ns = time.monotonic_ns()
-                lost = await state.member.lose_power(self._power[node])
+                lost = await state.runner.lose_power(self._power[node])
                 state.lost_bytes += lost
                 self._note(node, "power_lost", {"lost_bytes": lost}, ended_ns)
 
@@ -464,7 +450,7 @@ class LiveCluster(LiveRuntime):
         """Start a dead node. If it does not come up it stays dead, and the trace records a panic of the node."""
         state = self._states[node]
         async with state.changing:
-            if state.member.up or not self._roster.may_start(node):
+            if state.up or not self._roster.may_start(node):
                 return
             try:
                 await self._start(state)
@@ -477,11 +463,11 @@ class LiveCluster(LiveRuntime):
         """Pause the node unless it is dead. Pauses nest: each one needs its own ``resume``."""
         state = self._states[node]
         async with state.changing:
-            if not state.member.up:
+            if not state.up:
                 return
             state.holds += 1
             if state.holds == 1:
-                await state.member.pause()
+                await state.runner.pause()
                 state.stalled += self.under_way(node)
                 self._note(node, "paused", {})
 
@@ -489,30 +475,30 @@ class LiveCluster(LiveRuntime):
         """Undo one pause. The node continues when all its pauses are undone."""
         state = self._states[node]
         async with state.changing:
-            if not state.member.up or not state.holds:
+            if not state.up or not state.holds:
                 return
             state.holds -= 1
             if not state.holds:
                 self._note(node, "resumed", {})
-                await state.member.resume()
+                await state.runner.resume()
 
     async def set_clock(self, node: str, offset_ns: int, rate_ppm: int) -> None:
         """Set the node's clock offset and drift: immediately if it responds, otherwise at its next start."""
         state = self._states[node]
         state.clock = (offset_ns, rate_ppm)
-        if state.member.up or state.member.fake_clock is not None:
+        if state.up or state.runner.fake_clock is not None:
             await self._set_clock(state)
             self._note(node, "clock", {"offset_ns": offset_ns, "rate_ppm": rate_ppm})
 
-    async def _set_clock(self, state: MemberState) -> None:
+    async def _set_clock(self, state: Member) -> None:
         offset_ns, rate_ppm = state.clock
-        if state.member.fake_clock is not None:
-            await state.member.fake_clock.set(offset_ns, rate_ppm)
+        if state.runner.fake_clock is not None:
+            await state.runner.fake_clock.set(offset_ns, rate_ppm)
             return
         body = {"type": "splitbrain_clock", "offset_ns": offset_ns, "rate_ppm": rate_ppm}
         state.set_reading = await self._reading(state, body)
 
-    async def _reading(self, state: MemberState, body: dict[str, Any]) -> Reading | None:
+    async def _reading(self, state: Member, body: dict[str, Any]) -> Reading | None:
         """Read the node's clock; None if it does not answer because it is dead, paused or too busy."""
         try:
             reply = await self._control(state, body, READING_S)
@@ -538,6 +524,9 @@ class LiveCluster(LiveRuntime):
     async def limit_memory(self, node: str, headroom_kb: int | None) -> None:
         await self._states[node].machine.limit_memory(headroom_kb)
 
+    async def install(self, node: str, version: str) -> None:
+        self._states[node].runner.program.install(version)
+
     async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:
         del act
         raise UsageError(f"{node}: custom faults can only act on nodes of third-party systems")
@@ -549,8 +538,8 @@ class LiveCluster(LiveRuntime):
         observed = await asyncio.gather(*(self._observe(self._states[name]) for name in self.nodes))
         return dict(zip(self.nodes, observed, strict=True))
 
-    async def _observe(self, state: MemberState) -> NodeState:
-        member = state.member
+    async def _observe(self, state: Member) -> NodeState:
+        member = state.runner
         paused = await member.paused() and state.holds > state.machine.short
         answers = self.own and state.initialised and not paused
         if answers and "disk" in self.capabilities:
@@ -561,14 +550,15 @@ class LiveCluster(LiveRuntime):
             now = await self._reading(state, {"type": "splitbrain_clock"})
             if now is not None:
                 state.last_state = error_of_clock(state.set_reading, now)
-        elif state.member.fake_clock is not None:
-            state.last_state = await state.member.fake_clock.error()
+        elif state.runner.fake_clock is not None:
+            state.last_state = await state.runner.fake_clock.error()
         observed = NodeState(
             incarnation=state.incarnation,
             up=member.up,
             exit_status=member.exit_status,
             paused=paused,
-            stalled=state.stalled,
+            stalled=state.stalled + await member.stalled_traffic(is_paused=paused),
+            version=member.program.version,
             clock_offset_ns=state.last_state[0],
             clock_rate_ppm=state.last_state[1],
             lost_bytes=state.lost_bytes,

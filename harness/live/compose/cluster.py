@@ -10,26 +10,28 @@ import time
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 from harness.errors import UsageError, one_line
 from harness.live.cluster import Hear
-from harness.live.compose.service import ServiceMember
+from harness.live.compose.service import Service
 from harness.live.compose.stack import LOG, Stack
-from harness.live.containers.container import Watch
+from harness.live.containers.container import ContainerRunner, Watch
 from harness.live.containers.engine import HERE, TROUBLE
 from harness.live.errors import StartError
+from harness.live.faults.faketime import FakeClock
 from harness.live.links.client_proxies import Streams
-from harness.live.members.state import MemberState
+from harness.live.members.member import Member
 from harness.live.remote.port import RemoteError
 from harness.live.settings import latency
 from harness.live.third_party.cluster import Backend, ForeignCluster
 from harness.live.third_party.pod import PodPackets, firewall_of
+from harness.live.third_party.program import AdapterProgram
 from harness.planning.subject import Subject
 from harness.systems.compose import advertised
 from harness.systems.compose.adapter import ComposeAdapter
+from harness.systems.port import group_of
 from nemeses.lose_reply import CLIENTS
-from nemeses.port import NodeState
 
 START_S, RECOVER_S = 180.0, 60.0
 """how long the stack may take to start, and to be healthy again after the last fault, without ``init_timeout_s``"""
@@ -38,7 +40,22 @@ BACK_OFF_S, BACK_OFF_MAX_S, STABLE_S = 0.1, 5.0, 10.0
 """As with the engine, the wait before a restart doubles until a container has run for ``STABLE_S``."""
 
 
-def _backend(subject: Subject, stack: Stack, watch: Watch) -> Backend:
+def _services(subject: Subject, stack: Stack) -> dict[str, Service]:
+    adapter = subject.adapter
+    assert isinstance(adapter, ComposeAdapter)
+    services = {}
+    for node in subject.spec.node_names():
+        group = group_of(adapter, node)
+        assert group is not None
+        services[node] = Service(stack, node, adapter.awaited_ports(group))
+    return services
+
+
+def _backend(subject: Subject, stack: Stack, services: dict[str, Service], watch: Watch) -> Backend:
+    def runner(program: AdapterProgram, clock: FakeClock | None) -> ContainerRunner:
+        place = program.place
+        return ContainerRunner(place.name, place.folder.parent, program, services[place.name], watch, clock)
+
     nodes = subject.spec.node_names()
     pods = {node: stack.pods[node] for node in nodes if node in stack.pods}
     return Backend(
@@ -46,10 +63,11 @@ def _backend(subject: Subject, stack: Stack, watch: Watch) -> Backend:
             node: next(iter(pod.addresses.values())) if (pod := stack.pod_for(node)) else HERE
             for node in nodes
         },
-        partial(ServiceMember, stack, watch),
+        runner,
         firewall_of(pods),
         PodPackets(pods, subject.streams, latency(subject.spec)),
         dial=partial(_dial, stack),
+        is_ready={node: service.is_ready for node, service in services.items()},
     )
 
 
@@ -79,8 +97,9 @@ class ComposeCluster(ForeignCluster):
     def __init__(
         self, subject: Subject, folder: Path, able: frozenset[str], stack: Stack, watch: Watch, hear: Hear
     ) -> None:
-        super().__init__(subject, folder, able, _backend(subject, stack, watch), hear)
-        self._stack, self._services = stack, cast("dict[str, ServiceMember]", self._foreign)
+        self._services = _services(subject, stack)
+        super().__init__(subject, folder, able, _backend(subject, stack, self._services, watch), hear)
+        self._stack = stack
         self._folder = folder.absolute()
         is_stated = "init_timeout_s" in subject.spec.options
         self._start_s = self._init_timeout_s if is_stated else START_S
@@ -88,7 +107,6 @@ class ComposeCluster(ForeignCluster):
         self._finished: set[str] = set()
         """nodes that exited with status 0 while the stack started, and turned out to be one-shot services"""
         self._crashes: dict[str, list[float]] = {node: [] for node in self.nodes}
-        self._received: dict[str, int] = {}
         self._traffic: dict[str, Any] = {}
         self._event_loop = asyncio.get_running_loop()
         self._redirects = {name: advertised.redirects(one) for name, one in stack.project.services.items()}
@@ -98,9 +116,7 @@ class ComposeCluster(ForeignCluster):
         try:
             self._check_redirect(node, port)
         except UsageError as e:
-            self._event_loop.call_soon_threadsafe(
-                self._fail, e
-            )  # a driver's exception alone would not end it
+            self._event_loop.call_soon_threadsafe(self.fail, e)  # a driver's exception alone would not end it
             raise
         return super().address(node, port)
 
@@ -150,26 +166,16 @@ class ComposeCluster(ForeignCluster):
                 return one_line(f"{node} {why} {waited}; {clues}")
         return f"docker compose has not started all services {waited}; see {self._folder / LOG}"
 
-    async def _observe(self, state: MemberState) -> NodeState:
-        """Also count the traffic that has reached a paused node's pod since it was last observed in this pause."""
-        node, observed = state.member.name, await super()._observe(state)
-        before = self._received.pop(node, None)
-        if observed.paused and (pod := self._stack.pod_for(node)) is not None:
-            now = self._received[node] = await asyncio.to_thread(pod.segments_received)
-            state.stalled += 0 if before is None else max(0, now - before)
-            observed.stalled = state.stalled
-        return observed
-
-    def _ended_by_itself(self, state: MemberState) -> None:
-        member = self._services[state.member.name]
-        crashes, limit = self._crashes[member.name], member.policy.get("MaximumRetryCount")
+    def _ended_by_itself(self, state: Member) -> None:
+        member = self._services[state.name]
+        crashes, limit = self._crashes[state.name], member.policy.get("MaximumRetryCount")
         crashes.append(time.monotonic())
-        failed = member.exit_status and (not limit or len(crashes) <= limit)
+        failed = state.runner.exit_status and (not limit or len(crashes) <= limit)
         if member.policy["Name"] in ("always", "unless-stopped") or (
             member.policy["Name"] == "on-failure" and failed
         ):
             recent = sum(crashes[-1] - crash < STABLE_S for crash in crashes[:-1])
-            self.spawn(self._restart(member.name, min(BACK_OFF_MAX_S, BACK_OFF_S * 2**recent)))
+            self.spawn(self._restart(state.name, min(BACK_OFF_MAX_S, BACK_OFF_S * 2**recent)))
 
     async def tend(self) -> None:
         """Wait until every service is healthy again, and record in the trace whether it is."""
@@ -185,7 +191,7 @@ class ComposeCluster(ForeignCluster):
         member = self._services[node]
         checked = await member.last_check()
         while (why := await member.trouble(checked)) and time.monotonic() < deadline:
-            if not member.up and member.policy["Name"] in ("", "no"):
+            if not self.up(node) and member.policy["Name"] in ("", "no"):
                 break
             await asyncio.sleep(POLL_S)
         self._note(node, "health", {"healthy": not why, **({"why": why} if why else {})})

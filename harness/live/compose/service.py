@@ -3,45 +3,51 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
 from harness.live.compose.stack import Stack
-from harness.live.containers.container import Watch
+from harness.live.containers.container import Slot
 from harness.live.containers.engine import TROUBLE, one_line
-from harness.live.third_party.conversation import Wiring
-from harness.live.third_party.pods import AdapterContainer
-from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.compose.inputs import variables
 
 
-class ServiceMember(AdapterContainer):
-    """A container that Compose has created, and starts for the first time. The harness then takes over."""
+class Service(Slot):
+    """A container that Compose has created, and starts for the first time. The harness then takes over.
 
-    def __init__(self, stack: Stack, watch: Watch, wiring: Wiring) -> None:
-        super().__init__(wiring.place.name, wiring.place.folder.parent, watch, wiring.on_exit)
-        self._wire(wiring, self._is_ready)
-        self.container = stack.containers[self.name]
+    The service is ready only when it listens on one of ``ports``, if there are any.
+    """
+
+    is_reused = True
+    is_borrowed = True
+
+    def __init__(self, stack: Stack, node: str, ports: Sequence[int]) -> None:
+        self.container = stack.containers[node]
         self.policy: dict[str, Any] = self.container.attrs["HostConfig"]["RestartPolicy"]
         """the restart policy that Compose gave the container"""
         self.variables = variables(stack.project.files, stack.project.settings)
-        self._pod = stack.pod_for(self.name)
-        assert self.talk.group is not None
-        assert isinstance(wiring.adapter, ComposeAdapter)
-        self._ports = wiring.adapter.awaited_ports(self.talk.group)
+        self._pod = stack.pod_for(node)
+        self._ports = ports
+        self._segments: int | None = None
+        """how many TCP segments the pod had received when the present pause was last observed"""
+        self._stalled = 0
 
-    async def spawn(self, incarnation: int) -> None:
-        await self.discard()
-        self._starting(incarnation)
+    def provide(self, incarnation: int) -> Any:
+        del incarnation
+        self.container.update(restart_policy={"Name": "no"})  # restarts by the engine would race with faults
+        return self.container
 
-        async def begin() -> None:
-            if incarnation == 1:  # restarts by the engine would race with faults
-                await asyncio.to_thread(self.container.update, restart_policy={"Name": "no"})
-            self._attend()
-            await asyncio.to_thread(self.container.start)
-
-        if await self._begun(begin):
-            self.talk.open()
+    async def stalled_traffic(self, *, is_paused: bool) -> int:
+        """Count the segments that have reached the pod between two observations of the same pause."""
+        before = self._segments
+        self._segments = None
+        if is_paused and self._pod is not None:
+            received = await asyncio.to_thread(self._pod.segments_received)
+            self._segments = received
+            if before is not None:
+                self._stalled += max(0, received - before)
+        return self._stalled
 
     async def state(self) -> dict[str, Any]:
         """Return the container's state, as the engine has it."""
@@ -78,13 +84,8 @@ class ServiceMember(AdapterContainer):
         checks = ((await self.state()).get("Health") or {}).get("Log") or [{}]
         return str(checks[-1].get("Start", ""))
 
-    async def _is_ready(self) -> bool:
+    async def is_ready(self) -> bool:
         try:
             return not await self.trouble()
         except TROUBLE:
             return False
-
-    async def discard(self) -> None:
-        """Keep the container, which is removed with the stack."""
-        await self._settled()
-        await self.talk.close()

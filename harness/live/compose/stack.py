@@ -21,7 +21,7 @@ from harness.live.containers import engine
 from harness.live.containers.engine import TROUBLE
 from harness.live.errors import StartError
 from harness.live.leftovers import scratch
-from harness.live.members.member import last_error
+from harness.live.members.last_words import last_error
 from harness.live.reaper import Reaper, kill_group
 from harness.live.third_party.pod import Pod, pod_image
 from harness.systems.compose.project import Project, complaint, program

@@ -1,26 +1,29 @@
-"""A container as a node to kill, pause, limit and restart. On exit its log is copied before the cluster is told."""
+"""The runner of nodes in containers. When a container exits, its log is copied before the cluster is told."""
 
 from __future__ import annotations
 
 import asyncio
 import re
 import time
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, suppress
 from datetime import datetime
 from io import BytesIO
 from pathlib import Path
+from subprocess import CalledProcessError
 from typing import Any
 
 import docker.errors
 
 from harness.live.containers.engine import TROUBLE, one_line
 from harness.live.errors import StartError
+from harness.live.faults.faketime import FakeClock
 from harness.live.faults.resources import limit_own_memory
-from harness.live.members.data_damage import LocalData
-from harness.live.members.member import OnExit
+from harness.live.members.data_damage import LocalRunner
+from harness.live.members.program import Program
 from harness.live.remote.container import is_here
-from harness.live.remote.port import RemoteError
+from harness.live.remote.port import Remote, RemoteError
 from harness.storage.launch import record_launch
 
 NO_LIMIT = 1 << 50
@@ -43,12 +46,56 @@ Watch = Callable[[str, Callable[[int], None]], None]
 """takes a container's id and a function to call in the loop, with the exit status, when that container ends"""
 
 
-class ContainerMember(LocalData):
-    """The base class of cluster members that run in containers. Subclasses implement starting the container."""
+class Slot(ABC):
+    """A node's place on the engine, which provides the container for each of its starts."""
 
-    def __init__(self, name: str, folder: Path, watch: Watch, on_exit: OnExit) -> None:
-        super().__init__(name, folder, on_exit)
+    is_reused = False
+    """whether the node keeps one container. Otherwise each start gets a new one"""
+    is_borrowed = False
+    """whether the container belongs to another, who also removes it"""
+    variables: Mapping[str, str] = {}
+    """the variables of a Compose project, whose values must not be recorded"""
+
+    @abstractmethod
+    def provide(self, incarnation: int) -> Any:
+        """Return a container for a runner that has none, without starting it. This call blocks."""
+
+    def command(self, container: Any) -> list[str]:
+        """Return what the container runs, for the record."""
+        config = container.attrs["Config"]
+        return [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
+
+    async def started(self, container: Any, incarnation: int) -> None:  # noqa: B027  optional
+        """Complete the start of a container. Raises a Docker error, OSError or RemoteError."""
+
+    def vacated(self) -> None:  # noqa: B027  optional
+        """Release what belonged to a container that no longer runs. This may be called more than once."""
+
+    def root_shell(self) -> AbstractContextManager[Remote] | None:
+        """Return a shell that may change the node's data, if the harness itself may not."""
+        return None
+
+    async def stalled_traffic(self, *, is_paused: bool) -> int:
+        """Implement ``Runner.stalled_traffic``."""
+        del is_paused
+        return 0
+
+
+class ContainerRunner(LocalRunner):
+    """Runs a node in a container of an engine that shares this machine's files."""
+
+    def __init__(
+        self,
+        name: str,
+        folder: Path,
+        program: Program,
+        slot: Slot,
+        watch: Watch,
+        fake_clock: FakeClock | None = None,
+    ) -> None:
+        super().__init__(name, folder, program, fake_clock)
         self.container: Any = None
+        self._slot = slot
         self._watch = watch
         self._ending: asyncio.Task[None] | None = None
         self._was_paused = False
@@ -56,37 +103,57 @@ class ContainerMember(LocalData):
         self._copying = asyncio.Lock()
         self._logged = ("", 0)
         """the container whose log was last copied to the node's folder, and how many bytes were copied"""
-        self.variables: Mapping[str, str] = {}
-        """the variables of a Compose project, whose values must not be recorded"""
 
-    async def _begun(self, begin: Callable[[], Awaitable[None]]) -> bool:
-        """Start the container by calling ``begin``, and return whether it is still running.
-
-        If the container has already exited, ``on_exit`` has been called. In all other cases a Docker error, OSError
-        or RemoteError from ``begin`` is re-raised as StartError.
-        """
+    async def start(self, incarnation: int) -> None:
+        await self._vacate()
+        if not self._slot.is_reused:
+            await self._remove()
         self._ended = asyncio.Event()
         self._ending = None
         self._was_paused = False
         try:
-            await begin()
+            if self.container is None:
+                self.container = await asyncio.to_thread(self._slot.provide, incarnation)
+            self._attend()
+            await asyncio.to_thread(self._start_container)
+            await self._slot.started(self.container, incarnation)
         except (*TROUBLE, OSError, RemoteError) as e:
             if self._ending is None:
                 self.up = False
                 raise StartError(f"node {self.name}: {one_line(e)}") from e
-            await self._ended.wait()
-            return False
-        return True
+            await self._ended.wait()  # the error only means that the container has already exited
 
     def _attend(self) -> None:
-        """Mark the member as up and subscribe to its container's exit. Must be called before the container starts."""
-        loop = asyncio.get_running_loop()
-        self._watch(self.container.id, lambda status: self._died(loop, status))
+        """Mark the node as up and subscribe to its container's exit. Must be called before the container starts."""
+        self._watch(self.container.id, self._died)
         self.up = True
-        config = self.container.attrs["Config"]
-        command = [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
-        image = f"{config['Image']} ({self.container.attrs['Image'].removeprefix('sha256:')[:12]})"
-        record_launch(self.folder, command, image, self.variables)
+        digest = self.container.attrs["Image"].removeprefix("sha256:")[:12]
+        image = f"{self.container.attrs['Config']['Image']} ({digest})"
+        record_launch(self.folder, self._slot.command(self.container), image, self._slot.variables)
+
+    def _start_container(self) -> None:
+        if self._limited:  # the limit was based on the previous process's usage
+            limit_memory(self.container, None)
+            self._limited = False
+        self.container.start()
+
+    def exec(self, argv: list[str]) -> str:
+        if self.container is None:
+            raise ConnectionError(f"{self.name} is down")
+        try:
+            status, streams = self.container.exec_run(argv, demux=True)
+        except TROUBLE as e:
+            raise ConnectionError(f"{self.name}: {one_line(e)}") from e
+        output, errors = ((data or b"").decode(errors="replace") for data in streams)
+        if status != 0:
+            raise CalledProcessError(status, argv, output, errors)
+        return output
+
+    async def stalled_traffic(self, *, is_paused: bool) -> int:
+        return await self._slot.stalled_traffic(is_paused=is_paused)
+
+    def _shell(self) -> AbstractContextManager[Remote]:
+        return self._slot.root_shell() or super()._shell()
 
     async def kill(self) -> None:
         if self.up:
@@ -146,25 +213,34 @@ class ContainerMember(LocalData):
                 if self.up:  # ignore the error if the new limit killed the container
                     raise RemoteError(f"{self.name}: {one_line(e)}") from e
 
-    async def _settled(self) -> None:
-        """If the container has ended, wait until its log is copied and ``on_exit`` was called."""
+    async def _vacate(self) -> None:
+        """If the container has ended, wait until its log is copied and its exit is reported."""
         if self._ending is not None:
             await self._ending
+        if self.container is not None:  # its exit may have overtaken ``Slot.started``
+            self._slot.vacated()
 
-    async def discard(self) -> None:
-        await self._settled()
-        container, self.container = self.container, None
+    async def close(self) -> None:
+        await self._vacate()
+        if not self._slot.is_borrowed:
+            await self._remove()
+
+    async def _remove(self) -> None:
+        container = self.container
+        self.container = None
+        self._limited = False
         if container is not None:
             with suppress(*TROUBLE):
                 await asyncio.to_thread(container.remove, force=True, v=True)
 
-    def _died(self, loop: asyncio.AbstractEventLoop, status: int) -> None:
+    def _died(self, status: int) -> None:
         if self._ending is None:
-            self._ending = loop.create_task(self._end(status))
+            self._ending = asyncio.get_running_loop().create_task(self._end(status))
 
     async def _end(self, status: int) -> None:
+        self._slot.vacated()
         await self.copy_log()
-        self._over(SIGNALLED - status if status > SIGNALLED else status)
+        self._report_exit(SIGNALLED - status if status > SIGNALLED else status)
 
     async def copy_log(self) -> None:
         async with self._copying:

@@ -21,7 +21,7 @@ from __future__ import annotations
 import asyncio
 import os
 import threading
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from functools import partial
 from pathlib import Path
@@ -31,10 +31,11 @@ from harness.errors import UsageError
 from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.containers import context, engine, gateway, hosts
+from harness.live.containers.container import ContainerRunner
 from harness.live.containers.engine import Engine
 from harness.live.containers.image import base_of, ensure
 from harness.live.containers.network import RunNetwork
-from harness.live.containers.node import CLIENT, METRICS, PEER, WAITING, GatedMember
+from harness.live.containers.node import CLIENT, DIRECTORY, METRICS, PEER, WAITING, GatedSlot
 from harness.live.drive import drive
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem, mixes_duplicates
@@ -43,9 +44,9 @@ from harness.live.interfaces import PROTOCOL_REMOTE
 from harness.live.leftovers import owner
 from harness.live.links.namespace_proxy import InsideProxies
 from harness.live.links.tcp_proxies import LinkProxies
-from harness.live.members.member import Member, OnExit, OnLine
-from harness.live.processes.process import own_arguments
-from harness.live.processes.tcp import peers
+from harness.live.members.channel import TcpChannel
+from harness.live.members.member import Member, node_folder
+from harness.live.members.program import Build, ProtocolProgram, secret_of, tcp_arguments
 from harness.live.remote.container import namespaces
 from harness.live.remote.local import LocalRemote
 from harness.live.remote.port import RemoteError
@@ -55,6 +56,7 @@ from harness.planning.environment import Environment
 from harness.planning.options import WAYS
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
+from nemeses.upgrade import NEW
 
 NODES_MAX = 100
 
@@ -100,9 +102,8 @@ class Containers:
         self._host = host
         self._image = image
         self._streams = streams
-        self._secret = f"{streams.stream('secret').bits():016x}"
+        self._secret = secret_of(streams)
         self._names = spec.node_names()
-        self._seeds = {name: streams.stream("time-outs", name).bits() >> 2 for name in self._names}
         self._network, self._addresses = network, network.addresses
         self._remotes: dict[str, LocalRemote] = {}
         self._exits = Exits(host.client, asyncio.get_running_loop())
@@ -148,37 +149,41 @@ class Containers:
         for remote in self._remotes.values():
             remote.close()
 
-    def member(self, name: str, folder: Path, on_line: OnLine, on_exit: OnExit) -> Member:
-        return GatedMember(name, folder, self, self._exits.watch, on_line, on_exit)
+    def member(self, name: str) -> Member:
+        folder = node_folder(self._folder, name)
+        links = partial(self._links, name, folder)
+        program = ProtocolProgram(
+            name, {NEW: Build(self._spec)}, self._streams, DIRECTORY, links=links, secret=self._secret
+        )
+        slot = GatedSlot(name, folder, program, self)
+        return Member(ContainerRunner(name, folder, program, slot, self._exits.watch), TcpChannel(slot))
 
-    # --- called by GatedMember ------------------------------------------------------------------------------
-
-    def seed(self, name: str, incarnation: int) -> int:
-        return (self._seeds[name] + incarnation) % (1 << 63)
-
-    def create(self, name: str, folder: Path) -> Any:
+    def _links(self, name: str, folder: Path, incarnation: int) -> list[str]:
+        del incarnation
         if self.proxies is not None:
             book = self.proxies.address_book(name)
         else:
             book = {peer: (self._addresses[peer], PEER) for peer in self._names if peer != name}
-        arguments = [
-            *own_arguments(self._spec),
-            *("--data", "/node/data", "--power", "--replays"),
-            *(("--signing-keys", f"/node/{SIGNING_KEYS}") if (folder / SIGNING_KEYS).exists() else ()),
-            *("--tcp", "--node", name, "--peers", peers(book), "--bind", "0.0.0.0"),  # noqa: S104
+        keys = f"{DIRECTORY}/{SIGNING_KEYS}" if (folder / SIGNING_KEYS).exists() else None
+        return [
+            *tcp_arguments(name, book, keys),
+            *("--bind", "0.0.0.0"),  # noqa: S104
             *("--peer-port", str(PEER), "--client-port", str(CLIENT), "--metrics-port", str(METRICS)),
         ]
+
+    # --- called by GatedSlot --------------------------------------------------------------------------------
+
+    def create(self, name: str, folder: Path, variables: Mapping[str, str]) -> Any:
         published = (CLIENT, METRICS) if self.firewall is not None else (CLIENT, METRICS, PEER)
         return self._network.create(
             name,
             self._image,
-            command=arguments,
             entrypoint=WAITING,
             ports={f"{port}/tcp": self._host.publish for port in published},
             extra_hosts=gateway.HOSTS if self.firewall is None else {},
-            mounts=[engine.mount(folder, "/node")],
+            mounts=[engine.mount(folder, DIRECTORY)],
             user=self._host.user,
-            environment={"SPLITBRAIN_KEY": self._secret},
+            environment=dict(variables),
         )
 
     async def connect(self, name: str, container: Any) -> None:
@@ -248,8 +253,10 @@ async def _local(subject: Subject, folder: Path, hear: Hear, leaving: AsyncExitS
         place = Containers(subject, folder, host, image, network)
         leaving.push_async_callback(asyncio.to_thread, place.close)
         await place.open()
-    made = partial(LiveCluster, subject, folder, PROTOCOL_REMOTE.prepared(subject), place.member, hear)
-    cluster = made(place.proxies, place.firewall, place.netem)
+    members = [place.member(name) for name in spec.node_names()]
+    cluster = LiveCluster(
+        subject, PROTOCOL_REMOTE.prepared(subject), members, hear, place.proxies, place.firewall, place.netem
+    )
     cluster.means = place.means
     return cluster
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
 
 from harness.errors import UsageError, as_usage_error
-from harness.live.members.member import last_line
+from harness.live.members.last_words import last_line
 
 SOCKET = "/var/run/docker.sock"
 """the engine's socket on the other machine, if the address names no path"""

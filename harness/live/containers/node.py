@@ -1,4 +1,4 @@
-"""A built-in node in a container. The container is reused across restarts, keeping its address and data.
+"""A protocol's node in a container. The container is reused across restarts, keeping its address and data.
 
 After starting the container, the harness applies the active network faults and then creates the file ``gate`` in the
 node's folder. The node sends nothing until this file exists. (Docker Desktop cannot share a named pipe with a
@@ -8,42 +8,37 @@ container, hence the plain file.) The harness connects to the node through a pub
 from __future__ import annotations
 
 import asyncio
+import shlex
+from collections.abc import Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
-from harness.live.containers.container import ContainerMember, Watch, limit_memory
+from harness.live.containers.container import Slot
 from harness.live.containers.engine import published
-from harness.live.members.connection import Connection
-from harness.live.members.member import OnExit, OnLine
-from harness.live.processes.tcp import last_reason
+from harness.live.members.channel import Dial
+from harness.live.members.connection import dialled
+from harness.live.members.program import Program
 
 PEER, CLIENT, METRICS = 7100, 7200, 7300
 """ports inside a container: for links, for clients, for metrics and health"""
 GATE = "gate"
-_WAIT = (
-    "until [ -e /node/gate ]; do sleep 0.01; done; read -r number seed </node/gate && "
-    'exec "$0" "$@" --trace "/node/trace-$number.jsonl" --seed "$seed"'
-)
-WAITING = ["sh", "-c", _WAIT, "python3", "-m", "nodes"]
-"""The entry point of a container. It waits until the harness writes the file ``gate``, which has the number and the
-random seed of the node's incarnation, and then starts the node."""
-LISTEN_S = 30.0
-POLL_S = 0.01
+DIRECTORY = "/node"
+"""where a container has its node's folder"""
+WAITING = ["sh", "-c", f"until [ -e {DIRECTORY}/{GATE} ]; do sleep 0.01; done; . {DIRECTORY}/{GATE}"]
+"""The entry point of a container. It waits until the harness writes the file ``gate``, and runs the command in it."""
+POLL_S = 0.005
 
 
 class Place(Protocol):
-    """The operations that a ``GatedMember`` needs from the container environment."""
+    """What a ``GatedSlot`` needs from the container environment."""
 
     address: str
     """the address at which published ports are reached"""
 
-    def create(self, name: str, folder: Path) -> Any:
+    def create(self, name: str, folder: Path, variables: Mapping[str, str]) -> Any:
         """Create a container without starting it; blocking."""
-        ...
-
-    def seed(self, name: str, incarnation: int) -> int:
-        """Return the seed for the node's randomised timeouts on its ``incarnation``-th start."""
         ...
 
     async def connect(self, name: str, container: Any) -> None:
@@ -55,77 +50,53 @@ class Place(Protocol):
         ...
 
 
-class GatedMember(ContainerMember):
-    """A container node that starts only once the harness has applied the network faults and created file ``gate``."""
+class GatedSlot(Slot):
+    """The slot of a protocol's node, and also its ``ClientPort``."""
 
-    def __init__(
-        self, name: str, folder: Path, place: Place, watch: Watch, on_line: OnLine, on_exit: OnExit
-    ) -> None:
-        super().__init__(name, folder, watch, on_exit)
+    is_reused = True
+
+    def __init__(self, name: str, folder: Path, program: Program, place: Place) -> None:
         self.ports: dict[int, int] = {}
         """the current incarnation's ports: port in the container -> published port"""
+        self._name = name
+        self._folder = folder
+        self._program = program
         self._place = place
-        self._connection = Connection(lambda line: on_line(name, line), lambda: self.up)
 
-    async def spawn(self, incarnation: int) -> None:
-        await self._settled()
-        self._connection.close()
-        gate = self.folder / GATE
-        gate.unlink(missing_ok=True)
-        (self.folder / "data").mkdir(exist_ok=True)
-        if await self._begun(self._begin):
-            written = gate.with_suffix(".new")
-            written.write_text(f"{incarnation} {self._place.seed(self.name, incarnation)}\n")
-            written.rename(gate)
-            await self._listening()
-            if self.up:
-                self._connection.open((self._place.address, self.ports[CLIENT]))
+    def provide(self, incarnation: int) -> Any:
+        del incarnation
+        (self._folder / "data").mkdir(exist_ok=True)
+        return self._place.create(self._name, self._folder, self._program.variables())
 
-    async def _begin(self) -> None:
-        if self.container is None:
-            self.container = await asyncio.to_thread(self._place.create, self.name, self.folder)
-        self._attend()
-        await asyncio.to_thread(self._start)
-        await self._place.connect(self.name, self.container)
+    def command(self, container: Any) -> list[str]:
+        del container
+        return self._program.command(1)
 
-    def _start(self) -> None:
-        if self._limited:  # remove the memory limit, which was based on the previous process's usage
-            limit_memory(self.container, None)
-            self._limited = False
-        self.container.start()
-        self.container.reload()
-        self.ports = published(self.container)
+    async def started(self, container: Any, incarnation: int) -> None:
+        await asyncio.to_thread(container.reload)
+        self.ports = published(container)
+        await self._place.connect(self._name, container)
+        written = self._folder / f"{GATE}.new"
+        written.write_text(f"exec {shlex.join(self._program.command(incarnation))}\n", "utf-8")
+        written.chmod(0o644)
+        written.rename(self._folder / GATE)
 
-    async def _listening(self) -> None:
-        """Wait up to ``LISTEN_S`` for /healthz. A timeout is no error here: the following ``init`` will fail."""
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + LISTEN_S
-        while self.up and loop.time() < deadline:
-            with suppress(OSError, TimeoutError):
-                async with asyncio.timeout(1):
-                    if await healthy(self._place.address, self.ports[METRICS]):
-                        return
-            await asyncio.sleep(POLL_S)
+    def vacated(self) -> None:
+        self._place.disconnect(self._name)
+        (self._folder / GATE).unlink(missing_ok=True)
 
-    def write(self, line: bytes) -> None:
-        self._connection.write(line)
+    async def find(self) -> Dial | None:
+        """The engine accepts connections to a published port before the node listens, so ask for its health."""
+        ports = self.ports  # the container may exit meanwhile
+        with suppress(OSError, TimeoutError):
+            async with asyncio.timeout(1):
+                if METRICS in ports and await healthy(self._place.address, ports[METRICS]):
+                    return partial(dialled, (self._place.address, ports[CLIENT]))
+        await asyncio.sleep(POLL_S)
+        return None
 
-    def last_words(self) -> str:
-        return last_reason(self.folder / "stderr.log")
-
-    async def discard(self) -> None:
-        await self._settled()
-        self._connection.close()
-        if self.container is not None:
-            self._place.disconnect(self.name)
-        await super().discard()
-        (self.folder / GATE).unlink(missing_ok=True)
-
-    async def _end(self, status: int) -> None:
-        self._place.disconnect(self.name)
-        self._connection.drain()
-        await super()._end(status)
-        self._connection.close()
+    def forget(self) -> None:
+        self.ports = {}
 
 
 async def healthy(host: str, port: int) -> bool:

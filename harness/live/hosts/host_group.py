@@ -24,17 +24,18 @@ from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.faults.firewall import Firewall
 from harness.live.hosts.host import Facts, Lease, Machine
-from harness.live.hosts.node import LOOPBACK, HostMember
+from harness.live.hosts.node import LOOPBACK, HostRunner
 from harness.live.hosts.relays import Relays
 from harness.live.leftovers import scratch
-from harness.live.members.member import Member, OnExit, OnLine
-from harness.live.processes.process import own_arguments
-from harness.live.processes.tcp import peers
+from harness.live.members.channel import TcpChannel
+from harness.live.members.member import Member, node_folder
+from harness.live.members.program import Build, ProtocolProgram, secret_of, tcp_arguments
 from harness.live.remote.packages import digest, libraries_of, vendor
 from harness.live.remote.port import RemoteError
 from harness.live.settings import latency
 from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.subject import Subject
+from nemeses.upgrade import NEW
 from splitbrain_io.printable import printable
 
 LOOK_S = 1.0
@@ -71,7 +72,7 @@ class Fleet:
         self._found = found
         self._machines = found.machines
         self._book = {n: (m.host.at, m.host.peer_port) for n, m in self._machines.items()}
-        self._secret = f"{streams.stream('secret').bits():016x}"
+        self._secret = secret_of(streams)
         self._held: list[str] = []
         self._lost: dict[str, str] = {}
         self._troubles: dict[str, str] = {}
@@ -148,26 +149,25 @@ class Fleet:
             for machine in self._machines.values():
                 machine.close()
 
-    def member(self, name: str, folder: Path, on_line: OnLine, on_exit: OnExit) -> Member:
-        return HostMember(name, folder, self._machines[name], self, on_line, on_exit)
-
-    # --- called by HostMember -------------------------------------------------------------------------------
-
-    def arguments(self, name: str, incarnation: int) -> list[str]:
+    def member(self, name: str) -> Member:
         machine = self._machines[name]
-        place = f"{machine.run}/{name}"
-        seed = self._streams.stream("time-outs", name).bits() >> 2
+        builds = {NEW: Build(self._spec)}
+        links = partial(self._links, name)
+        program = ProtocolProgram(name, builds, self._streams, f"{machine.run}/{name}", links=links)
+        runner = HostRunner(name, node_folder(self._folder, name), program, machine, self)
+        return Member(runner, TcpChannel(runner))
+
+    def _links(self, name: str, incarnation: int) -> list[str]:
+        machine = self._machines[name]
         book = dict(self._book)
         if self.proxies is not None:
             book |= {peer: (LOOPBACK, port) for peer, port in self.proxies.ports(name).items()}
+        keys = f"{machine.run}/{SIGNING_KEYS}" if self._system.make_keys else None
         return [
-            *("python3", "-P", "-m", "nodes", *own_arguments(self._spec)),
-            *("--data", f"{place}/data", "--power", "--trace", f"{place}/trace-{incarnation}.jsonl"),
-            *("--seed", str((seed + incarnation) % (1 << 63)), "--replays"),
-            *("--tcp", "--node", name, "--peers", peers(book), "--bind", machine.host.listens_on),
-            *("--client-port", "0", "--metrics-port", "0", "--key-file", f"{machine.run}/key"),
-            *(("--signing-keys", f"{machine.run}/{SIGNING_KEYS}") if self._system.make_keys else ()),
-            *("--ports-file", f"{place}/ports-{incarnation}.json"),
+            *tcp_arguments(name, book, keys),
+            *("--bind", machine.host.listens_on, "--key-file", f"{machine.run}/key"),
+            *("--client-port", "0", "--metrics-port", "0"),
+            *("--ports-file", f"{machine.run}/{name}/ports-{incarnation}.json"),
         ]
 
     async def monitor(self) -> None:
@@ -180,6 +180,8 @@ class Fleet:
                 raise RemoteError(f"{why}, so the run was aborted. To clean up, run: {self._found.sweep}")
             self._flush_warnings(count)
             await asyncio.sleep(LOOK_S)
+
+    # --- called by HostRunner -------------------------------------------------------------------------------
 
     async def reached(self, name: str) -> None:
         self._troubles.pop(name, None)
@@ -246,7 +248,8 @@ async def clustered(
             await fleet.firewall.open()
         if fleet.proxies is not None:
             await fleet.proxies.open()
-        cluster = LiveCluster(subject, folder, able, fleet.member, hear, fleet.proxies, fleet.firewall)
+        members = [fleet.member(name) for name in subject.spec.node_names()]
+        cluster = LiveCluster(subject, able, members, hear, fleet.proxies, fleet.firewall)
         cluster.means = fleet.means
         cluster.spawn(fleet.monitor())
         yield cluster

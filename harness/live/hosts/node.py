@@ -1,4 +1,4 @@
-"""Controls a node on a remote host. The node keeps running if the connection to the host drops."""
+"""The runner of nodes on remote hosts. A node keeps running if the connection to the host drops."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from harness.live.faults import disk, power, resources
 from harness.live.hosts.feed import Feed, NodeExit
 from harness.live.hosts.host import Machine, Process
 from harness.live.hosts.tunnel import tunnel
-from harness.live.members.connection import Connection
-from harness.live.members.member import Member, OnExit, OnLine
-from harness.live.processes.tcp import last_reason
+from harness.live.members.channel import Dial
+from harness.live.members.connection import dialled
+from harness.live.members.program import Program
+from harness.live.members.runner import Runner
 from harness.live.remote.port import RemoteError
 from harness.planning.random_streams import Stream
 from nemeses.port import Damage
@@ -24,16 +25,11 @@ from nemeses.port import Damage
 T = TypeVar("T")
 
 LOOPBACK = "127.0.0.1"
-LISTEN_S = 30.0
-POLL_S = 0.01
+KILL_AGAIN_S = 30.0
 
 
 class HostManager(Protocol):
-    """The callbacks that a ``HostMember`` needs from the manager of the hosts."""
-
-    def arguments(self, name: str, incarnation: int) -> list[str]:
-        """Return the command that starts a node."""
-        ...
+    """The callbacks that a ``HostRunner`` needs from the manager of the hosts."""
 
     async def reached(self, name: str) -> None:
         """Report that the node's host is reachable. Raises RemoteError."""
@@ -48,40 +44,34 @@ class HostManager(Protocol):
         ...
 
 
-class HostMember(Member):
-    """A node on a host. ``exit_status`` is None if its host is lost."""
+class HostRunner(Runner):
+    """Runs a protocol's node on a host, and is also its ``ClientPort``. ``exit_status`` is None if the host is lost.
+
+    The node gets the host's variables, not those of its program.
+    """
 
     def __init__(
-        self,
-        name: str,
-        folder: Path,
-        machine: Machine,
-        manager: HostManager,
-        on_line: OnLine,
-        on_exit: OnExit,
+        self, name: str, folder: Path, program: Program, machine: Machine, manager: HostManager
     ) -> None:
-        super().__init__(name, folder, on_exit)
+        super().__init__(name, folder, program)
         self.machine = machine
         self.ports: dict[str, int] = {}
         """the current incarnation's ports on its host, by use: peer, client, metrics"""
         self.process: Process | None = None
         self._manager = manager
-        self._connection = Connection(lambda line: on_line(name, line), lambda: self.up)
         self._feed: Feed | None = None
         self._was_paused = False
+        self._has_tunnel = False
 
-    async def spawn(self, incarnation: int) -> None:
-        await self.discard()
+    async def start(self, incarnation: int) -> None:
+        await self.close()
         self._ended = asyncio.Event()
         self._was_paused = False
         self.ports = {}
+        command = self.program.command(incarnation)
         try:
             self.process = await asyncio.to_thread(
-                self.machine.start,
-                self.name,
-                incarnation,
-                self._manager.arguments(self.name, incarnation),
-                self.process,
+                self.machine.start, self.name, incarnation, command, self.process
             )
             await self._manager.reached(self.name)
         except RemoteError as e:
@@ -99,41 +89,31 @@ class HostMember(Member):
             lambda why: _call_soon(loop, partial(self._lost, why)),
             self.machine.ahead_ns,
         )
-        deadline = loop.time() + LISTEN_S
-        while self.up and not self.ports and loop.time() < deadline:  # noqa: ASYNC110  or it ends, or time is up
-            await asyncio.sleep(POLL_S)
-        if self.up and self.ports:
-            if incarnation == 1 and not self.machine.host.direct:
-                await self._try_tunnel()
-            self._connect()
 
-    async def _try_tunnel(self) -> None:
-        """Kill the node and raise StartError unless the host forwards connections to its client port."""
-        try:
-            address = self.machine.host.dialled_there, self.ports["client"]
-            channel = await asyncio.to_thread(self.machine.station.dial, address)
-        except RemoteError as e:
-            await self.kill()
-            raise StartError(f"node {self.name}: {e}") from e
-        channel.close()
-
-    def _connect(self) -> None:
+    async def find(self) -> Dial | None:
+        if not self.ports:
+            return None
         host = self.machine.host
         if host.direct:
-            self._connection.open((host.at, self.ports["client"]))
-        else:
-            dial = partial(self.machine.station.dial, (host.dialled_there, self.ports["client"]))
-            self._connection.open_by(partial(tunnel, dial))
+            return partial(dialled, (host.at, self.ports["client"]))
+        dial = partial(self.machine.station.dial, (host.dialled_there, self.ports["client"]))
+        if not self._has_tunnel:  # a host that forwards no connections gets a clear error, once
+            try:
+                (await asyncio.to_thread(dial)).close()
+            except RemoteError as e:
+                raise StartError(f"node {self.name}: {e}") from e
+            self._has_tunnel = True
+        return partial(tunnel, dial)
 
-    def write(self, line: bytes) -> None:
-        self._connection.write(line)
+    def forget(self) -> None:
+        self.ports = {}
 
     async def kill(self) -> None:
         while self.up:
             await self._signal("KILL", "false")
             # The signal may have been lost while the host was out of reach. So it is sent again after a while.
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._ended.wait(), LISTEN_S)
+                await asyncio.wait_for(self._ended.wait(), KILL_AGAIN_S)
 
     async def stop(self) -> None:
         if self.up:
@@ -195,29 +175,22 @@ class HostMember(Member):
             self._manager.troubled(self.name, str(e))
             return None
 
-    def last_words(self) -> str:
-        return last_reason(self.folder / "stderr.log")
-
-    async def discard(self) -> None:
-        self._connection.close()
-        feed, self._feed = self._feed, None
+    async def close(self) -> None:
+        feed = self._feed
+        self._feed = None
         if feed is not None:
             await asyncio.to_thread(feed.close)
 
     def _ends(self, end: NodeExit) -> None:
-        self._connection.drain()
         # Save the tail of the log for now; the full log is fetched after the run.
         (self.folder / "stderr.log").write_text(end.words)
-        self._over(end.status)
+        if self.up:
+            self._report_exit(end.status)
 
     def _lost(self, why: str) -> None:
         self._manager.lost(self.name, why)
-        self._over(None)
-
-    def _over(self, status: int | None) -> None:
         if self.up:
-            self._connection.close()
-            super()._over(status)
+            self._report_exit(None)
 
 
 def _call_soon(loop: asyncio.AbstractEventLoop, act: partial[None]) -> None:

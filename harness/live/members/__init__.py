@@ -2,8 +2,12 @@
 
 | module | what |
 |---|---|
-| `member` | the protocol that every kind of member implements |
-| `state` | the state of a member that is kept across restarts |
+| `member` | a node: a runner, a channel, and its state across restarts |
+| `runner` | the interface for where a node runs |
+| `program` | the interface for what a runner starts, and the command of a protocol's node |
+| `channel` | the interface for how a node is spoken to, and the channels over stdio and TCP |
+| `listener` | what runners and channels report to the cluster |
+| `last_words` | finds the reason for an exit in a log |
 | `machine_faults` | faults of a member's machine: disk, processor, memory |
 | `throttle` | stops and continues a process to limit its processor time |
 | `data_damage` | damages a member's folder of data |

@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, closing
 from typing import Any, TypeVar
 
 from harness.live.faults import disk
-from harness.live.members.member import Member
+from harness.live.members.runner import Runner
 from harness.live.remote.local import LocalRemote
 from harness.live.remote.port import Remote
 from harness.planning.random_streams import Stream
@@ -18,8 +18,8 @@ from nodes.power import lose_power
 T = TypeVar("T")
 
 
-class LocalData(Member):
-    """A member whose data folder is on this machine."""
+class LocalRunner(Runner):
+    """What the runners of processes and containers share: the node's data folder is on this machine."""
 
     async def lose_power(self, draws: Stream) -> int:
         return await asyncio.to_thread(lose_power, self.folder / "data", draws)
@@ -38,5 +38,5 @@ class LocalData(Member):
             return act(remote, str(self.folder / "data"), *arguments)
 
     def _shell(self) -> AbstractContextManager[Remote]:
-        """Return a shell that may change the member's data."""
+        """Return a shell that may change the node's data."""
         return closing(LocalRemote(self.name))

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import errno
 from collections.abc import Awaitable, Callable
-from typing import Any, Protocol
+from typing import Any
 
 import msgspec
 
@@ -29,17 +28,6 @@ class DiskReading(msgspec.Struct):
     sync_ns: int = 0
 
 
-class MemberState(Protocol):
-    """The subset of a node's state that ``Machine`` uses."""
-
-    member: Member
-    incarnation: int
-    initialised: bool
-    changing: asyncio.Lock
-    killing: bool
-    holds: int
-
-
 Ask = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
 """sends the node a request; raises CallTimeoutError"""
 
@@ -47,8 +35,8 @@ Ask = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
 class Machine:
     """The disk, CPU and memory faults of one node. They stay active across restarts."""
 
-    def __init__(self, state: MemberState, ask: Ask) -> None:
-        self._state = state
+    def __init__(self, member: Member, ask: Ask) -> None:
+        self._member = member
         self._ask = ask
         self._trouble = DiskTrouble()
         self._reading = DiskReading()
@@ -72,8 +60,8 @@ class Machine:
 
     @property
     def short(self) -> int:
-        """The number of the node's active pauses (``MemberState.holds``) that are due to CPU throttling: 0 or 1."""
-        return int(self._state.holds > 0 and self._held == self._state.incarnation)
+        """The number of the node's active pauses (``Member.holds``) that are due to CPU throttling: 0 or 1."""
+        return int(self._member.holds > 0 and self._held == self._member.incarnation)
 
     # --- lifecycle ------------------------------------------------------------------------------------------
 
@@ -86,20 +74,20 @@ class Machine:
         if self._trouble != DiskTrouble():
             await self._send_disk_fault()
         if self._headroom_kb is not None:
-            await self._state.member.limit_memory(self._headroom_kb)
+            await self._member.runner.limit_memory(self._headroom_kb)
 
     def exited(self) -> None:
         """Record whether the node exited because of an injected disk error, judging by its last log line."""
-        words = self._state.member.last_words()
+        words = self._member.channel.last_words()
         number = ERRNOS.get(self._shown)
-        refused = number is not None and not self._state.killing and f"[Errno {number}]" in words
+        refused = number is not None and not self._member.killing and f"[Errno {number}]" in words
         self._refused += refused
         self.outlived = refused and not self._trouble.refuses
         self._reading.refuses, self._reading.delay_us = self._trouble.refuses, self._trouble.delay_us
 
     async def close(self) -> None:
         await self._throttle.set(FULL_PERCENT)
-        if (clock := self._state.member.fake_clock) is not None:
+        if (clock := self._member.runner.fake_clock) is not None:
             clock.close()
 
     # --- disk -----------------------------------------------------------------------------------------------
@@ -107,7 +95,7 @@ class Machine:
     async def set_disk(self, trouble: DiskTrouble) -> None:
         """Set the node's disk fault: immediately if it responds, otherwise at its next start."""
         self._trouble = trouble
-        if self._state.initialised:
+        if self._member.initialised:
             await self._send_disk_fault()
 
     async def _send_disk_fault(self) -> None:
@@ -123,13 +111,12 @@ class Machine:
             return  # the node is dead, paused or too busy
 
     async def damage(self, damage: Damage) -> int:
-        state = self._state
-        async with state.changing:
-            if not state.member.up:
+        member = self._member
+        async with member.changing:
+            if not member.up:
                 return 0
-            state.killing = True
-            await state.member.kill()
-            self._damaged = await state.member.damage(damage)
+            await member.kill()
+            self._damaged = await member.runner.damage(damage)
             self._lost = damage.how == LOST
             return self._damaged
 
@@ -139,10 +126,10 @@ class Machine:
         The damage becomes permanent if the node is running, or was killed after a disk wipe. A node that exited by
         itself after a wipe is assumed to have refused to start, so its data are restored.
         """
-        member = self._state.member
-        async with self._state.changing:
-            begun = self._lost and (member.exit_status or 0) < 0
-            await (member.keep() if member.up or begun else member.mend())
+        runner = self._member.runner
+        async with self._member.changing:
+            begun = self._lost and (runner.exit_status or 0) < 0
+            await (runner.keep() if runner.up or begun else runner.mend())
             self._damaged = 0
 
     # --- processor and memory -------------------------------------------------------------------------------
@@ -152,28 +139,28 @@ class Machine:
 
     async def _hold(self) -> bool:
         """Pause the node for CPU throttling, without a trace event. Return False if it is down or still starting."""
-        state = self._state
-        async with state.changing:
-            if not state.member.up or not state.initialised:
+        member = self._member
+        async with member.changing:
+            if not member.up or not member.initialised:
                 return False
-            state.holds += 1
-            self._held = state.incarnation
-            if state.holds == 1:
-                await state.member.pause()
+            member.holds += 1
+            self._held = member.incarnation
+            if member.holds == 1:
+                await member.runner.pause()
             return True
 
     async def _release(self) -> None:
-        state = self._state
-        async with state.changing:
-            if state.member.up and self.short:
-                state.holds -= 1
-                if not state.holds:
-                    await state.member.resume()
+        member = self._member
+        async with member.changing:
+            if member.up and self.short:
+                member.holds -= 1
+                if not member.holds:
+                    await member.runner.resume()
             self._held = 0
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
         self._headroom_kb = headroom_kb
-        await self._state.member.limit_memory(headroom_kb)
+        await self._member.runner.limit_memory(headroom_kb)
 
     # --- observation ----------------------------------------------------------------------------------------
 

@@ -1,149 +1,129 @@
-"""The base class for starting, stopping and messaging a node, which each real environment extends."""
+"""A real node: a runner, a channel, and what the cluster remembers about it across restarts."""
 
 from __future__ import annotations
 
 import asyncio
-import re
-from abc import ABC, abstractmethod
-from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from harness.live.faults.faketime import FakeClock
-from harness.live.node_logs import Sizes
-from harness.planning.random_streams import Stream
-from nemeses.port import Damage
+from harness.live.members.channel import Channel
+from harness.live.members.listener import Listener
+from harness.live.members.runner import Runner
 
-OnLine = Callable[[str, bytes], None]
-"""gets a node's name and one line of its output"""
-OnExit = Callable[[str], None]
-"""called with a node's name when its incarnation ended, by itself or by a kill"""
-GRACE_S = 10.0
-"""how long a process may take to exit after SIGTERM; the same as Docker's default"""
+if TYPE_CHECKING:
+    from harness.live.members.clock_readings import Reading
+    from harness.live.members.liars import ByzantineControl
+    from harness.live.members.machine_faults import Machine
 
 
-class Member(ABC):
-    """A handle to one node that stays valid across restarts.
+def node_folder(run: Path, name: str) -> Path:
+    """Create the directory of a node in a run's directory, and return its absolute path."""
+    folder = run.absolute() / "nodes" / name
+    folder.mkdir(parents=True, exist_ok=True)
+    return folder
 
-    ``up`` is true from a successful ``spawn`` until the process exits. ``exit_status`` is that of the last
-    process, or the negated signal number. The faults of disk and memory raise RemoteError.
-    """
 
-    writes_log = False
-    """whether its log file grows as it writes"""
+class Member:
+    """One node of a real cluster. ``runner`` says where it runs, and ``channel`` how it is spoken to."""
 
-    def __init__(self, name: str, folder: Path, on_exit: OnExit) -> None:
-        self.name = name
-        self.folder = folder
-        self.up = False
-        self.exit_status: int | None = None
-        self.fake_clock: FakeClock | None = None
-        self.log_sizes: Sizes = []
-        self._on_exit = on_exit
-        self._ended = asyncio.Event()
+    machine: Machine
+    byzantine: ByzantineControl
+    """both are set by the cluster"""
 
-    def _over(self, status: int | None) -> None:
-        """Note that the process has ended, and tell the cluster."""
-        self.exit_status, self.up = status, False
-        self._ended.set()
-        self._on_exit(self.name)
+    def __init__(self, runner: Runner, channel: Channel) -> None:
+        self.runner = runner
+        self.channel = channel
+        self.name = runner.name
+        self.folder = runner.folder
+        self.incarnation = 0
+        self.ready = False
+        """whether the member takes messages, because it is starting or runs"""
+        self.initialised = False
+        """whether the member has answered ``init``"""
+        self.early: list[bytes] = []
+        """messages to the member that came before it had answered ``init``"""
+        self.end = ""
+        """how the previous incarnation ended, with the last line of its log; empty if the harness ended it"""
+        self.changing = asyncio.Lock()
+        """held by kill, start, pause and resume, so that overlapping faults do them one at a time"""
+        self.killing = False
+        """whether the harness is ending the member, so that its exit is not reported as a crash"""
+        self.losing_power = False
+        """whether the member ends by a power loss, which discards all data that are not synced"""
+        self.lost_bytes = 0
+        self.holds = 0
+        """the number of pauses in force: the node continues when all are undone, or when it is started again"""
+        self.stalled = 0
+        self.spoke_ns = 0
+        """when the member last sent a message, by CLOCK_MONOTONIC"""
+        self.unanswered = 0
+        """how many messages the member was given since it last sent one"""
+        self.garbage = 0
+        self.first_garbage: asyncio.Future[bytes] | None = None
+        self.exited = asyncio.Event()
+        self.clock = (0, 0)
+        self.set_reading: Reading | None = None
+        self.last_state = (0, 0)
 
-    @abstractmethod
-    async def spawn(self, incarnation: int) -> None:
-        """Start the node's process. ``incarnation`` counts its starts from 1. Raises StartError."""
+    def attach(self, listener: Listener) -> None:
+        """Join the runner and the channel, and have both report to the cluster."""
+        self.runner.listener = listener._replace(exited=partial(self._exited, listener))
+        self.channel.listener = listener
+        self.channel.runner = self.runner
 
-    @abstractmethod
-    def write(self, line: bytes) -> None:
-        """Send a line to the node without blocking. Lines are dropped if the node falls too far behind in reading."""
+    @property
+    def up(self) -> bool:
+        return self.runner.up
 
-    @abstractmethod
-    async def kill(self) -> None:
-        """Send SIGKILL and wait for the process to exit."""
+    async def spawn(self) -> None:
+        """Start a new incarnation and connect to it. It may have exited by the time this returns.
 
-    @abstractmethod
-    async def stop(self) -> None:
-        """Send the stop signal and wait for the process to exit. It is killed after its grace period."""
-
-    async def _kill_after_grace(self) -> None:
-        """Wait for a process that has got its stop signal, and kill it if it still runs after ``GRACE_S``."""
+        Raises StartError, and then the node is down.
+        """
+        self.incarnation += 1
+        self.killing = False
+        self.holds = 0
+        self.initialised = False
+        self.end = ""
+        self.exited = asyncio.Event()
+        self.first_garbage = asyncio.get_running_loop().create_future()
+        self.machine.starting()
+        await self.channel.prepare(self.incarnation)
+        await self.runner.start(self.incarnation)
         try:
-            await asyncio.wait_for(self._ended.wait(), GRACE_S)
-        except TimeoutError:
+            if self.up:
+                await self.channel.open()
+        except Exception:
             await self.kill()
+            raise
+        self.ready = self.up
 
-    @abstractmethod
-    async def pause(self) -> None:
-        """Send SIGSTOP and wait until the process is stopped."""
+    async def kill(self) -> None:
+        """Kill the node if it is up, and wait for its exit, which does not count as a crash."""
+        if self.up:
+            self.killing = True
+            await self.runner.kill()
 
-    @abstractmethod
-    async def resume(self) -> None: ...
+    async def close(self) -> None:
+        """Kill the node for good, and release its resources. A step that fails does not prevent the others."""
+        self.killing = True
+        for step in (self.machine.close, self.kill, self.channel.close, self.runner.close):
+            with suppress(Exception):
+                await step()
 
-    @abstractmethod
-    async def paused(self) -> bool:
-        """Return whether the process is stopped, according to the operating system."""
+    def gone(self) -> None:
+        """Take no more messages, and drop those that are queued."""
+        self.ready = False
+        self.initialised = False
+        self.early.clear()
 
-    @abstractmethod
-    def last_words(self) -> str:
-        """Return the last line on stderr, for error messages."""
-
-    @abstractmethod
-    async def discard(self) -> None:
-        """Free the resources of the node, which is dead."""
-
-    @abstractmethod
-    async def lose_power(self, draws: Stream) -> int:
-        """Discard unsynced data of the stopped node, as a power loss would. Return the number of bytes lost."""
-
-    @abstractmethod
-    async def damage(self, damage: Damage) -> int:
-        """Corrupt or wipe the stopped node's data. Return the number of bytes changed."""
-
-    @abstractmethod
-    async def mend(self) -> None:
-        """Undo the damage to a node that is down. Data that have changed since the damage stay as they are."""
-
-    @abstractmethod
-    async def keep(self) -> None:
-        """Make the damage permanent by deleting the backup."""
-
-    @abstractmethod
-    async def limit_memory(self, headroom_kb: int | None) -> None:
-        """Limit a running node's memory to its current usage plus ``headroom_kb``. None removes the limit."""
-
-
-def last_line(path: Path) -> str:
-    """Return the last non-blank line of a log, skipping trailing stack traces; "" if there is none."""
-    try:
-        lines = path.read_bytes()[-4096:].decode(errors="replace").splitlines()
-    except OSError:
-        return ""
-    said = [line for line in lines if line.strip()]
-    return next((line for line in reversed(said) if not TRAIL.match(line)), said[-1] if said else "").strip()
-
-
-def last_error(path: Path, since: int = 0) -> str:
-    """Return the last log line after byte offset ``since`` that mentions an error, or else the log's last line.
-
-    Servers often log shutdown messages after the actual cause of their exit.
-    """
-    try:
-        with path.open("rb") as log:
-            log.seek(max(since, path.stat().st_size - ERRORS_BYTES))
-            lines = log.read().decode(errors="replace").splitlines()
-    except OSError:
-        return ""
-    errors = [line.strip() for line in lines if ERROR.search(line)]
-    telling = [line for line in errors if len(ERROR.split(line)[-1].split()) >= TELLING_WORDS]
-    return next(reversed(telling or errors), "") or last_line(path)
-
-
-ERRORS_BYTES = 1 << 16
-TELLING_WORDS = 3
-ERROR = re.compile(
-    r"\b(?:error|fatal|panic|critical|severe|emerg(?:ency)?|exception)\b\W*|\b\w+(?:Error|Exception)\b:\s*",
-    re.IGNORECASE,
-)
-"""what programs write before the description of an error"""
-TRAIL = re.compile(
-    r"\s|[})\]]|Node\.js v\d|exit status \d|goroutine \d|created by |[\w./*()-]+\(\S*\)$|note: run with "
-)
-"""what runtimes (Node, Java, Go, Ruby, Rust) print after the reason why they end"""
+    def _exited(self, cluster: Listener, name: str) -> None:
+        """The last replies must reach their clients before the cluster fails the requests that are left."""
+        self.channel.exited()
+        self.gone()
+        self.holds = 0
+        self.exited.set()
+        self.machine.exited()
+        cluster.exited(name)

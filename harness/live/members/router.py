@@ -12,7 +12,7 @@ import msgspec
 
 from harness.live.members.liars import Interceptor
 from harness.live.members.maelstrom_services import Service
-from harness.live.members.state import MemberState
+from harness.live.members.member import Member
 from harness.live.runtime import line
 
 GARBAGE_KEPT = 100
@@ -29,9 +29,9 @@ _envelope = msgspec.json.Decoder(_Envelope).decode
 _body = msgspec.json.Decoder(dict[str, Any]).decode
 
 
-def _interceptor(state: MemberState) -> Interceptor | None:
+def _interceptor(member: Member) -> Interceptor | None:
     """Return the object that alters this program's messages to make it lie; None while it is honest."""
-    byzantine = state.byzantine
+    byzantine = member.byzantine
     return byzantine if isinstance(byzantine, Interceptor) and byzantine.way else None
 
 
@@ -52,7 +52,7 @@ class Router:
 
     def __init__(
         self,
-        states: Mapping[str, MemberState],
+        members: Mapping[str, Member],
         services: Mapping[str, Service],
         send: Callable[[str, str, bytes], None],
         replied: Callable[[str, str, dict[str, Any]], object],
@@ -60,43 +60,43 @@ class Router:
         numbered: bool,
     ) -> None:
         self._ids = count() if numbered else None
-        self._states = states
+        self._members = members
         self._services = services
         self._send = send
         self._replied = replied
 
     def arrived(self, node: str) -> None:
         """Count a message that reached a node while it was paused."""
-        state = self._states[node]
-        if state.holds > state.machine.short:
-            state.stalled += 1
-        elif state.holds:
-            state.machine.waited += 1
+        member = self._members[node]
+        if member.holds > member.machine.short:
+            member.stalled += 1
+        elif member.holds:
+            member.machine.waited += 1
 
     def deliver(self, node: str, data: bytes) -> None:
         """Hand a message to a node, or keep it until the node has answered ``init``."""
-        state = self._states[node]
-        if state.ready and not state.initialised:
-            state.early.append(data)
+        member = self._members[node]
+        if member.ready and not member.initialised:
+            member.early.append(data)
         else:
             self.hand(node, data)
 
     def hand(self, node: str, data: bytes) -> None:
         self.arrived(node)
-        state = self._states[node]
-        state.unanswered += 1
-        if state.ready:
+        member = self._members[node]
+        member.unanswered += 1
+        if member.ready:
             if self._ids is not None:
                 message = _envelope(data)
                 data = b'{"id":%d,%b' % (next(self._ids), line(message.src, message.dest, message.body)[1:])
-            interceptor = _interceptor(state)
-            (state.member.write if interceptor is None else interceptor.hear)(data)
+            interceptor = _interceptor(member)
+            (member.channel.write if interceptor is None else interceptor.hear)(data)
 
     def admit(self, node: str) -> None:
         """Mark the node as initialised and deliver the messages queued for it."""
-        state = self._states[node]
-        state.initialised = True
-        early, state.early = state.early, []
+        member = self._members[node]
+        member.initialised = True
+        early, member.early = member.early, []
         for data in early:
             self.hand(node, data)
 
@@ -106,11 +106,11 @@ class Router:
         except (msgspec.MsgspecError, UnicodeDecodeError):
             self._on_garbage(node, data)
             return
-        state = self._states[node]
-        state.spoke_ns, state.unanswered = time.monotonic_ns(), 0
+        member = self._members[node]
+        member.spoke_ns, member.unanswered = time.monotonic_ns(), 0
         dest = envelope.dest
-        interceptor = _interceptor(state)
-        if dest in self._states and (interceptor is None or dest == node):
+        interceptor = _interceptor(member)
+        if dest in self._members and (interceptor is None or dest == node):
             if dest == node:
                 self.deliver(node, data + b"\n")
             else:
@@ -142,16 +142,16 @@ class Router:
 
     def _keep_dropped(self, node: str, data: bytes) -> None:
         """Count a line that nobody receives, and save it if it is among the node's first."""
-        state = self._states[node]
-        state.garbage += 1
-        if state.garbage <= GARBAGE_KEPT:
-            with (state.member.folder / "garbage.log").open("ab") as file:
+        member = self._members[node]
+        member.garbage += 1
+        if member.garbage <= GARBAGE_KEPT:
+            with (member.folder / "garbage.log").open("ab") as file:
                 file.write(data[:1000] + b"\n")
 
     def _on_garbage(self, node: str, data: bytes) -> None:
         if not data.strip():
             return
         self._keep_dropped(node, data)
-        state = self._states[node]
-        if state.first_garbage is not None and not state.first_garbage.done():
-            state.first_garbage.set_result(data)
+        member = self._members[node]
+        if member.first_garbage is not None and not member.first_garbage.done():
+            member.first_garbage.set_result(data)

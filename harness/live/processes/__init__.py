@@ -3,8 +3,8 @@
 | module | what |
 |---|---|
 | `environment` | the environment `process` |
-| `process` | a member that speaks over stdio |
+| `process` | the runner of any node that is a local process |
 | `orphans` | ends and reaps the processes that a node leaves behind |
-| `tcp` | a member that has TCP links to the others |
+| `tcp` | the ports of a protocol's node that has TCP links to the others |
 | `versions` | nodes that run another version, and upgrades between two |
 """

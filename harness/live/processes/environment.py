@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
@@ -11,18 +12,20 @@ from harness.errors import UsageError
 from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.drive import drive
+from harness.live.faults.faketime import FakeClock
 from harness.live.interfaces import MAELSTROM_PROCESSES, PROTOCOL_PROCESSES
 from harness.live.links.tcp_proxies import LinkProxies
-from harness.live.members.member import Member, OnExit, OnLine
-from harness.live.processes.process import StdioMember, find_binary
-from harness.live.processes.tcp import TcpMember
-from harness.live.processes.versions import MixedCluster, builds_of, check_versions
+from harness.live.members.channel import StdioChannel, TcpChannel
+from harness.live.members.member import Member, node_folder
+from harness.live.members.program import ProtocolProgram, secret_of
+from harness.live.processes.process import Binary, ProcessRunner, find_binary
+from harness.live.processes.tcp import LocalPorts
+from harness.live.processes.versions import builds_of, check_versions
 from harness.live.reaper import Reaper
 from harness.live.settings import latency
 from harness.planning.environment import Environment
 from harness.planning.subject import Subject
 from harness.planning.support import Support
-from nemeses import upgrade
 from nemeses.port import ClockPort
 
 TCP_NODES_MAX = 50
@@ -62,21 +65,32 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     builds = builds_of(spec, folder)
     reaper = Reaper()
     proxies = LinkProxies(spec.node_names(), streams) if spec.transport == "tcp" else None
-    secret = f"{streams.stream('secret').bits():016x}"
+    secret = secret_of(streams)
 
-    def member(name: str, place: Path, on_line: OnLine, on_exit: OnExit) -> Member:
-        seed = streams.stream("time-outs", name).bits() >> 2
-        build = builds[upgrade.NEW]
-        if proxies is not None:
-            return TcpMember(name, place, build, seed, reaper, proxies, secret, on_line, on_exit)
-        return StdioMember(name, place, build, seed, reaper, on_line, on_exit, fake_clock=fake_clock)
+    def member(name: str) -> Member:
+        home = node_folder(folder, name)
+        if spec.bin is not None:
+            clock = FakeClock(home) if fake_clock else None
+            runner = ProcessRunner(
+                name, home, Binary(spec.bin, spec.args), reaper, piped=True, fake_clock=clock
+            )
+            return Member(runner, StdioChannel(runner.pipes))
+        protocol = partial(ProtocolProgram, name, builds, streams, str(home), python=sys.executable)
+        if proxies is None:
+            runner = ProcessRunner(name, home, protocol(), reaper, piped=True)
+            return Member(runner, StdioChannel(runner.pipes))
+        ports = LocalPorts(name, home, proxies)
+        return Member(
+            ProcessRunner(name, home, protocol(links=ports.arguments, secret=secret), reaper),
+            TcpChannel(ports),
+        )
 
     try:
         if proxies is not None:
             signing_keys.generate(subject, folder)
             await proxies.open()
-        make = LiveCluster if spec.upgrade_from is None else partial(MixedCluster, builds)
-        yield make(subject, folder, support(subject).prepared(subject), member, hear, proxies)
+        members = [member(name) for name in spec.node_names()]
+        yield LiveCluster(subject, support(subject).prepared(subject), members, hear, proxies)
     finally:
         if proxies is not None:
             proxies.close()

@@ -1,4 +1,4 @@
-"""Nodes as processes of this machine: starts and ends them, and speaks to them over stdin and stdout."""
+"""The runner of nodes that are processes of this machine."""
 
 from __future__ import annotations
 
@@ -9,26 +9,30 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import threading
-from contextlib import suppress
+from collections.abc import Sequence
+from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import BinaryIO, NamedTuple
-
-import msgspec
+from typing import TYPE_CHECKING
 
 import nodes
 from harness.live.errors import StartError
 from harness.live.faults.faketime import FakeClock
+from harness.live.faults.lazyfs import Lossy, settle
 from harness.live.faults.resources import limit_own_memory
-from harness.live.members.data_damage import LocalData
-from harness.live.members.member import OnExit, OnLine, last_line
+from harness.live.members.data_damage import LocalRunner
+from harness.live.members.program import Program
 from harness.live.processes.orphans import Orphans, adopting
-from harness.live.reaper import Reaper, state
-from harness.planning.spec import RunSpec
+from harness.live.reaper import Reaper, end_strays, state
+from harness.live.third_party.sockets import unread_connections
+from harness.planning.random_streams import Stream
 from harness.storage.launch import record_launch
-from nodes.channel import Channel
 
+if TYPE_CHECKING:
+    from harness.live.third_party.namespaces import Namespace
+    from harness.live.third_party.points import Points
+
+SEED_MAX = (1 << 62) - 1
 PR_SET_PDEATHSIG = 1
 SETTLE_S = 0.001
 PACKAGES = str(Path(nodes.__file__).absolute().parent.parent)
@@ -37,13 +41,6 @@ PYTHONPATH = os.pathsep.join((PACKAGES, *os.environ.get("PYTHONPATH", "").split(
 )
 """The value of the variable PYTHONPATH for nodes. With it they can import the same systems as this process."""
 _libc = ctypes.CDLL(None, use_errno=True)
-
-
-class Build(NamedTuple):
-    """What a node runs: the system and settings in ``spec``, imported from ``python_path`` if it is built in."""
-
-    spec: RunSpec
-    python_path: str = PYTHONPATH
 
 
 def die_with_harness() -> None:
@@ -99,94 +96,208 @@ def check_interpreter(program: str, whose: str) -> None:
         raise StartError(f"{whose}: {program}: its #! line names {interpreter!r}, which does not exist{hint}")
 
 
-def own_arguments(spec: RunSpec) -> list[str]:
-    """Return the ``python -m nodes`` arguments that select the system, bug, configuration and initial members."""
-    arguments = [spec.system]
-    if spec.bug is not None:
-        arguments += ["--bug", spec.bug]
-    config = spec.options.get("config", {})
-    if config:
-        arguments += ["--config", msgspec.json.encode(config).decode()]
-    if spec.spares:
-        arguments += ["--members", ",".join(spec.member_names())]
-    return arguments
+class Binary(Program):
+    """A user's program that speaks Maelstrom's protocol."""
+
+    def __init__(self, path: str, arguments: Sequence[str]) -> None:
+        self._path = path
+        self._arguments = arguments
+
+    def command(self, incarnation: int) -> list[str]:
+        del incarnation
+        return [find_binary(self._path), *self._arguments]
 
 
-class ProcessMember(LocalData):
-    """A node as a process in its own session. Subclasses give its command and pipes, and open a channel to it."""
+class ProcessRunner(LocalRunner):
+    """Runs a node as a process in its own session.
+
+    If ``piped``, a channel may use its standard input and output. The other parts are optional and independent:
+    ``namespace`` gives it a network and shared memory of its own, ``disk`` lets any program lose its unsynced writes,
+    and ``points`` intercepts its system calls.
+    """
 
     writes_log = True
 
-    def __init__(self, name: str, folder: Path, reaper: Reaper, on_line: OnLine, on_exit: OnExit) -> None:
-        super().__init__(name, folder, on_exit)
+    def __init__(
+        self,
+        name: str,
+        folder: Path,
+        program: Program,
+        reaper: Reaper,
+        *,
+        piped: bool = False,
+        fake_clock: FakeClock | None = None,
+        namespace: Namespace | None = None,
+        disk: Lossy | None = None,
+        points: Points | None = None,
+    ) -> None:
+        super().__init__(name, folder, program, fake_clock)
         self._reaper = reaper
-        self._on_line = on_line
+        self._piped = piped
+        self._namespace = namespace
+        self._disk = disk
+        self._points = points
+        self._data = folder / "data"
+        self._mark = f"SPLITBRAIN_DATA={self._data}"
+        """in the environment of all the node's processes, even of those that leave its process group"""
+        self._enter = [] if namespace is None else namespace.prefix
         self._process: subprocess.Popen[bytes] | None = None
-        self._channel: Channel | None = None
         self._pidfd = -1
         self._orphans = Orphans()
-
-    def command(self, incarnation: int) -> list[str]:
-        raise NotImplementedError
-
-    def environment(self) -> dict[str, str]:
-        return {**os.environ, "SPLITBRAIN_DATA": str(self.folder / "data")}
-
-    def start(
-        self, command: list[str], environment: dict[str, str], stderr: BinaryIO
-    ) -> subprocess.Popen[bytes]:
-        """Start the process. Raises OSError."""
-        raise NotImplementedError
-
-    async def open(self, process: subprocess.Popen[bytes]) -> None:
-        """Open the message channel to the started process. Return early if it has exited."""
-        raise NotImplementedError
-
-    async def spawn(self, incarnation: int) -> None:
-        await self.discard()
-        await self._orphans.wait_until_gone()
-        (self.folder / "data").mkdir(parents=True, exist_ok=True)
-        command = self.command(incarnation)
-        record_launch(self.folder, command)
-        with (self.folder / "stderr.log").open("ab") as stderr:
-            try:
-                process = self.start(command, self.environment(), stderr)
-            except OSError as e:
-                raise StartError(f"node {self.name}: cannot run {command[0]}: {e.strerror}") from e
-        self._reaper.watch(process.pid)
-        self._process = process
-        self._ended = asyncio.Event()
-        self._pidfd = exit_descriptor(process.pid)
-        asyncio.get_running_loop().add_reader(self._pidfd, self._exited)
-        self.up = True
-        await self.open(process)
+        if not program.is_ours:
+            reaper.mark(self._mark)
 
     @property
     def pid(self) -> int:
         assert self._process is not None
         return self._process.pid
 
-    def write(self, line: bytes) -> None:
-        if self._channel is not None:
-            self._channel.write(line)
+    def pipes(self) -> tuple[int, int]:
+        """Return the descriptors of the process's standard output and standard input."""
+        assert self._process is not None
+        assert self._process.stdout is not None
+        assert self._process.stdin is not None
+        return self._process.stdout.fileno(), self._process.stdin.fileno()
+
+    # --- starting -------------------------------------------------------------------------------------------
+
+    async def start(self, incarnation: int) -> None:
+        self._release()
+        await self._orphans.wait_until_gone()
+        self._data.mkdir(parents=True, exist_ok=True)
+        if self._disk is not None:
+            await self._disk.open()
+        command = self.program.command(incarnation)
+        record_launch(self.folder, command)
+        if command:
+            check_interpreter(command[0], f"node {self.name}")
+        if self._disk is not None and incarnation == 1:
+            settle(self._data)  # the files that the adapter has just written
+        try:
+            self._process = self._launch(command)
+        except OSError as e:
+            raise StartError(f"node {self.name}: cannot run {e.filename or command[0]}: {e.strerror}") from e
+        self._reaper.watch(self.pid)
+        self._ended = asyncio.Event()
+        self._pidfd = exit_descriptor(self.pid)
+        asyncio.get_running_loop().add_reader(self._pidfd, self._exited)
+        self.up = True
+
+    def _launch(self, command: list[str]) -> subprocess.Popen[bytes]:
+        if self._namespace is not None:
+            self._namespace.memory.open(command)
+        with ExitStack() as stack:
+            log = stack.enter_context((self.folder / "stderr.log").open("ab"))
+            inherited = []
+            if self._points is not None:
+                prefix, control = stack.enter_context(self._points.intercepted(self.name, self._data))
+                command = [*prefix, *command]
+                inherited.append(control)
+            return subprocess.Popen(
+                [*self._enter, *command],
+                stdin=subprocess.PIPE if self._piped else subprocess.DEVNULL,
+                stdout=subprocess.PIPE if self._piped else log,
+                stderr=log,
+                env=self._environment(),
+                pass_fds=inherited,
+                bufsize=0,
+                start_new_session=True,
+                # safe although the harness has threads: between fork and exec the child makes only system calls
+                preexec_fn=None if self.program.is_ours else self._prepare_child,  # noqa: PLW1509
+            )
+
+    def _environment(self) -> dict[str, str]:
+        clock = {} if self.fake_clock is None else self.fake_clock.environment()
+        return {**os.environ, "SPLITBRAIN_DATA": str(self._data), **self.program.variables(), **clock}
+
+    def _prepare_child(self) -> None:
+        if self._namespace is not None:
+            self._namespace.memory.enter()
+        die_with_harness()
+
+    def exec(self, argv: list[str]) -> str:
+        """The program has the node's network and variables, so it is ended with the node's other processes."""
+        ran = subprocess.run(
+            [*self._enter, *argv],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            env=self._environment(),
+            errors="replace",
+            start_new_session=True,
+            check=False,
+        )
+        if ran.returncode:
+            raise subprocess.CalledProcessError(ran.returncode, argv, ran.stdout, ran.stderr)
+        return ran.stdout
+
+    # --- ending ---------------------------------------------------------------------------------------------
 
     async def kill(self) -> None:
-        if self.up:
-            with adopting():
-                self._orphans.add_family(self.pid)
-                self._signal(signal.SIGKILL)
-                await self._ended.wait()
-                await self._orphans.reap()
+        if not self.up:
+            return
+        with adopting():
+            self._kill_all()
+            await self._ended.wait()
+            await self._orphans.reap()
 
     async def stop(self) -> None:
-        if self.up:
+        if not self.up:
+            return
+        with adopting():
+            self._find_family()
             self._signal(signal.SIGTERM)
             await self._kill_after_grace()
+            await self._orphans.reap()
+
+    def _find_family(self) -> None:
+        if not self.program.is_ours:
+            self._orphans.add_family(self.pid)
+
+    def _kill_all(self) -> None:
+        self._signal(signal.SIGSTOP)  # so that the node does nothing more while its processes are listed
+        self._find_family()
+        self._signal(signal.SIGKILL)
+        self._orphans.kill()
+
+    def _signal(self, number: int) -> None:
+        with suppress(ProcessLookupError):  # the process just exited; ``_exited`` will handle that
+            os.killpg(self.pid, number)
+
+    def _exited(self) -> None:
+        assert self._process is not None
+        asyncio.get_running_loop().remove_reader(self._pidfd)
+        os.close(self._pidfd)
+        self._kill_all()  # before ``wait`` reaps the leader, which frees its pid for reuse
+        status = self._process.wait()
+        self._reaper.forget(self.pid)
+        if not self.program.is_ours:
+            network = "" if self._namespace is None else self._namespace.network
+            self._orphans.add(end_strays(self._mark, network))
+        self._report_exit(status)
+
+    def _release(self) -> None:
+        """Close what belonged to the previous process."""
+        if self._points is not None:
+            self._points.disconnect(self.name)
+        if self._process is not None:
+            for pipe in (self._process.stdin, self._process.stdout):
+                if pipe is not None:
+                    pipe.close()
+            self._process = None
+
+    async def close(self) -> None:
+        self._release()
+        if self._namespace is not None:
+            self._namespace.memory.close()
+        if self._disk is not None:
+            await self._disk.close()
+
+    # --- other faults ---------------------------------------------------------------------------------------
 
     async def pause(self) -> None:
         if self.up:
             self._signal(signal.SIGSTOP)
-            while self.up and not self._stopped():  # noqa: ASYNC110  /proc sends no events
+            while self.up and not await self.paused():  # noqa: ASYNC110  /proc sends no events
                 await asyncio.sleep(SETTLE_S)
 
     async def resume(self) -> None:
@@ -194,120 +305,26 @@ class ProcessMember(LocalData):
             self._signal(signal.SIGCONT)
 
     async def paused(self) -> bool:
-        return self._stopped()
+        return self.up and state(self.pid) == "T"
 
-    def _stopped(self) -> bool:
-        return self._process is not None and self.up and state(self._process.pid) == "T"
-
-    def last_words(self) -> str:
-        return last_line(self.folder / "stderr.log")
+    async def stalled_traffic(self, *, is_paused: bool) -> int:
+        if self._namespace is None or not (is_paused and self.up):
+            return 0
+        return unread_connections(self.pid, self._namespace.address, self._namespace.peers)
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
         if self.up:
             limit_own_memory(self.pid, headroom_kb)
 
-    async def discard(self) -> None:
-        if self._channel is not None:
-            self._channel.close()
-            self._channel = None
-        if self._process is not None:
-            for pipe in (self._process.stdin, self._process.stdout):
-                if pipe is not None:
-                    pipe.close()
-            self._process = None
+    async def flush(self) -> None:
+        if self._disk is not None:
+            await asyncio.to_thread(settle, self._data)
 
-    def clear(self) -> None:
-        """Kill any children of the dead node that left its process group. A hook for subclasses."""
-
-    def _line(self, line: bytes) -> None:
-        self._on_line(self.name, line)
-
-    def _signal(self, number: int) -> None:
-        assert self._process is not None
-        with suppress(ProcessLookupError):  # the process just exited; ``_exited`` will handle that
-            os.killpg(self._process.pid, number)
-
-    def _exited(self) -> None:
-        """Read the exited process's remaining output, kill its process group, and call ``on_exit``."""
-        assert self._process is not None
-        pid = self._process.pid
-        asyncio.get_running_loop().remove_reader(self._pidfd)
-        os.close(self._pidfd)
-        if self._channel is not None:
-            self._channel.drain()
-        # Kill the process group before ``wait`` reaps the leader and frees its pid for reuse.
-        self._orphans.add_family(pid)
-        self._signal(signal.SIGKILL)
-        self._orphans.kill()
-        status = self._process.wait()
-        self._reaper.forget(pid)
-        self.clear()
-        self._over(status)
-
-
-class StdioMember(ProcessMember):
-    """A node that speaks over stdin and stdout: one of the project's, or any Maelstrom binary."""
-
-    def __init__(
-        self,
-        name: str,
-        folder: Path,
-        build: Build,
-        seed: int,
-        reaper: Reaper,
-        on_line: OnLine,
-        on_exit: OnExit,
-        *,
-        fake_clock: bool = False,
-    ) -> None:
-        super().__init__(name, folder, reaper, on_line, on_exit)
-        self.build = build
-        self._seed = seed
-        self._own = build.spec.bin is None
-        self.fake_clock = FakeClock(folder) if fake_clock else None
-
-    def command(self, incarnation: int) -> list[str]:
-        spec = self.build.spec
-        if spec.bin is not None:
-            return [find_binary(spec.bin), *spec.args]
-        return own_command(spec, self.folder, self._seed, incarnation)
-
-    def environment(self) -> dict[str, str]:
-        own = {"PYTHONPATH": self.build.python_path} if self._own else {}
-        if self.fake_clock is not None:
-            own |= self.fake_clock.environment()
-        return {**super().environment(), **own}
-
-    def start(
-        self, command: list[str], environment: dict[str, str], stderr: BinaryIO
-    ) -> subprocess.Popen[bytes]:
-        return subprocess.Popen(
-            command,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=stderr,
-            env=environment,
-            bufsize=0,
-            start_new_session=True,
-            # safe although the harness has threads: between fork and exec the child makes only one system call
-            preexec_fn=None if self._own else die_with_harness,  # noqa: PLW1509
-        )
-
-    async def open(self, process: subprocess.Popen[bytes]) -> None:
-        assert process.stdin is not None
-        assert process.stdout is not None
-        self._channel = Channel(process.stdout.fileno(), process.stdin.fileno(), self._line, nothing, nothing)
-
-
-def own_command(spec: RunSpec, folder: Path, seed: int, incarnation: int) -> list[str]:
-    """Return a built-in node's command. ``-P`` keeps a ``nodes`` in the working directory from shadowing ours."""
-    return [
-        *(sys.executable, "-P", "-m", "nodes", *own_arguments(spec)),
-        *("--data", str(folder / "data"), "--power"),
-        *("--trace", str(folder / f"trace-{incarnation}.jsonl")),
-        *("--seed", str((seed + incarnation) % (1 << 63))),
-    ]
-
-
-def nothing() -> None:
-    pass
+    async def lose_power(self, draws: Stream) -> int:
+        if self._disk is None:  # a protocol's node keeps its own record of what it has synced
+            return await super().lose_power(draws)
+        if self._namespace is not None:
+            self._namespace.memory.close()
+        lost = await self._disk.lose(draws.between(0, SEED_MAX))
+        self.listener.note(self.name, "unsynced", lost)
+        return lost["lost_bytes"]

@@ -4,52 +4,19 @@ from __future__ import annotations
 
 import os
 import tomllib
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, cast
 
 from msgspec.structs import replace
 
 from harness.errors import UsageError, as_usage_error, one_line
-from harness.live.cluster import LiveCluster
-from harness.live.members.state import MemberState
-from harness.live.processes.process import PACKAGES, PYTHONPATH, Build, StdioMember
-from harness.live.processes.tcp import TcpMember
+from harness.live.members.program import Build
+from harness.live.processes.process import PACKAGES, PYTHONPATH
 from harness.planning.spec import VERSION_FIELDS, RunSpec
-from harness.planning.subject import Subject
 from harness.planning.system_registry import upgraded_from
-from harness.planning.upgrades import old_settings, version_names
+from harness.planning.upgrades import old_settings
 from harness.planning.versions import label, root_of, source_of, tree_of
-from nemeses.port import NodeState
 from nemeses.upgrade import NEW, OLD
 from nodes.systems import GROUP, SYSTEMS
-
-
-class MixedCluster(LiveCluster):
-    """A cluster whose nodes start on the old one of two ``builds``. It implements ``UpgradePort``."""
-
-    def __init__(self, builds: Mapping[str, Build], subject: Subject, *arguments: Any) -> None:
-        super().__init__(subject, *arguments)
-        self.versions = version_names(subject.spec)
-        self._builds = builds
-        self._running = dict.fromkeys(self.nodes, OLD)
-        """node -> the version of its latest start"""
-        self._installed = dict(self._running)
-        """node -> the version of its next start"""
-
-    async def install(self, node: str, version: str) -> None:
-        self._installed[node] = version
-
-    async def _spawn(self, state: MemberState) -> None:
-        member = cast("StdioMember | TcpMember", state.member)
-        version = self._running[member.name] = self._installed[member.name]
-        member.build = self._builds[version]
-        await super()._spawn(state)
-
-    async def _observe(self, state: MemberState) -> NodeState:
-        observed = await super()._observe(state)
-        observed.version = self._running[state.member.name]
-        return observed
 
 
 def is_built_in(spec: RunSpec) -> bool:

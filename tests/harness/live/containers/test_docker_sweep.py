@@ -66,11 +66,11 @@ MIDDLE = "harness.live.faults.firewall:Firewall.release"
 LATER = [
     (BUILD, 1),
     ("harness.live.containers.environment:Containers.create", 2),
-    ("harness.live.containers.node:GatedMember._start", 3),
-    ("harness.live.containers.node:GatedMember._listening", 2),
+    ("harness.live.containers.container:ContainerRunner._start_container", 3),
+    ("harness.live.containers.node:GatedSlot.find", 2),
     ("harness.live.faults.firewall:Firewall.cut", 1),
-    ("harness.live.containers.container:ContainerMember.pause", 2),
-    ("harness.live.containers.container:ContainerMember._collect", 2),
+    ("harness.live.containers.container:ContainerRunner.pause", 2),
+    ("harness.live.containers.container:ContainerRunner._collect", 2),
     ("harness.live.containers.environment:Containers.close", 1),
     ("harness.report:run_report", 1),
 ]

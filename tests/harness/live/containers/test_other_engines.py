@@ -8,8 +8,8 @@ import docker.errors
 import pytest
 
 from harness.errors import UsageError
+from harness.live.containers.container import ContainerRunner
 from harness.live.containers.engine import Engine, make_network
-from harness.live.containers.node import GatedMember
 
 
 @pytest.mark.parametrize("words", ["Pool overlaps", "subnet is already used"])
@@ -33,7 +33,7 @@ def test_containers_run_as_the_owner_of_their_directory(monkeypatch, options, us
 
 def test_a_kill_ends_in_an_error_if_the_engine_has_gone(tmp_path, monkeypatch):
     monkeypatch.setattr("harness.live.containers.container.EXIT_S", 0.01)
-    member = GatedMember("n0", tmp_path, Mock(), Mock(), Mock(), Mock())
+    member = ContainerRunner("n0", tmp_path, Mock(), Mock(), Mock())
     member.up, member.container = True, Mock(kill=Mock(side_effect=docker.errors.DockerException))
     with pytest.raises(UsageError, match=r"n0 .*engine"):
         asyncio.run(member.kill())

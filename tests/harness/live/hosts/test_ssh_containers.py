@@ -13,7 +13,7 @@ import yaml
 
 from harness.cli import main as command_line
 from harness.live.cluster import LiveCluster
-from harness.live.hosts.node import HostMember
+from harness.live.hosts.node import HostRunner
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
 from nemeses.fault import Fault
@@ -203,8 +203,8 @@ def test_relays_end_with_their_connection_and_come_back_with_what_was_wanted(
         client = Client(cluster)
         handle = await cluster.shape([("n0", "n1"), ("n1", "n0")], LinkRule(delay_us=5_000))
         await client.patient("n0", type="write", key=1, value=1)
-        member = cluster._states["n0"].member
-        assert isinstance(member, HostMember)
+        member = cluster.member("n0").runner
+        assert isinstance(member, HostRunner)
         for connection in member.machine.station._clients:
             connection.close()
         await client.patient("n0", type="write", key=1, value=2)

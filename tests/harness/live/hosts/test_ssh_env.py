@@ -23,7 +23,7 @@ from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
 from harness.live.hosts.environment import hosts_of, no_filters, sweep_hosts
 from harness.live.hosts.host import Lease
-from harness.live.hosts.node import HostMember
+from harness.live.hosts.node import HostRunner
 from harness.planning.plan import check_spec, looked_up
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
@@ -93,8 +93,8 @@ def test_a_connection_that_is_lost_is_made_again_and_its_calls_have_no_answer(
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)
         await client.patient("n0", type="write", key=1, value=5)
-        member = cluster._states["n0"].member
-        assert isinstance(member, HostMember)
+        member = cluster.member("n0").runner
+        assert isinstance(member, HostRunner)
         await cluster.pause("n0")
         waiting = asyncio.ensure_future(client.once("n0", 2, type="read", key=1))
         await asyncio.sleep(0.2)
@@ -125,7 +125,7 @@ def test_a_host_that_dies_counts_as_down_and_the_run_goes_on(
         handle = await cluster.cut([("n0", "n2"), ("n2", "n0")])
         await asyncio.to_thread(hosts.die, 2)
         await client.patient("n0", type="write", key=1, value=6)
-        await until(lambda: not cluster._states["n2"].member.up)
+        await until(lambda: not cluster.up("n2"))
         assert (await cluster.observe())["n2"].exit_status is None
         await cluster.release(handle)
         await cluster.kill("n2")

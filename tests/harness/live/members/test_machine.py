@@ -83,7 +83,7 @@ def test_a_share_of_a_processor_stops_the_process_and_lets_it_go_on(tmp_path: Pa
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)
         await cluster.limit_cpu("n0", 20)
-        while not cluster._states["n0"].machine.waited:
+        while not cluster.member("n0").machine.waited:
             await client.patient("n0", type="echo", echo=1)
             await asyncio.sleep(0.07)
         state = (await cluster.observe())["n0"]
@@ -95,7 +95,7 @@ def test_a_share_of_a_processor_stops_the_process_and_lets_it_go_on(tmp_path: Pa
         await cluster.limit_cpu("n0", 100)
         state = (await cluster.observe())["n0"]
         assert state.limits == ""
-        assert not await cluster._states["n0"].member.paused()
+        assert not await cluster.member("n0").runner.paused()
 
     live(main, tmp_path / "run", nodes=1, bin=script(tmp_path, ECHO))
 
@@ -114,7 +114,7 @@ def test_a_node_without_memory_dies_of_it_and_a_lifted_limit_lets_it_live(tmp_pa
         client = Client(cluster)
         await cluster.limit_memory("n0", 4_096)
         assert await client.once("n0", type="echo", echo=1, bytes=64 << 20) is None
-        await until(lambda: not cluster._states["n0"].member.up)
+        await until(lambda: not cluster.up("n0"))
         await cluster.limit_memory("n0", None)
         await cluster.start("n0")
         assert (await client.patient("n0", type="echo", echo=1, bytes=64 << 20))["echo"] == 1
@@ -129,7 +129,7 @@ def test_the_wall_clock_of_a_binary_jumps_and_drifts_and_comes_back(tmp_path: Pa
 
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)
-        clock = cluster._states["n0"].member.fake_clock
+        clock = cluster.member("n0").runner.fake_clock
         assert clock is not None
 
         async def ahead() -> int:

@@ -56,7 +56,7 @@ def test_a_node_gets_nothing_before_it_answered_init_and_loses_nothing_by_it(tmp
         await heard(["n0", "n1", "n2"])
         await cluster.kill("n2")
         cluster.spawn(cluster.start("n2"))
-        await until(lambda: cluster._states["n2"].ready)
+        await until(lambda: cluster.member("n2").ready)
         assert (await client.once("n2", type="who?"))["code"] == 1  # type: ignore[index]
         await heard(["n2"])
 

@@ -25,7 +25,7 @@ from harness.planning.spec import RunSpec
 async def main(cluster):
     await cluster.start_all()
     await cluster.pause("n1")
-    print(*(state.member._process.pid for state in cluster._states.values()), flush=True)
+    print(*(state.runner.pid for state in map(cluster.member, cluster.nodes)), flush=True)
     await asyncio.sleep(600)
 
 spec = RunSpec(env="process", nodes=3, bin=sys.argv[2] if len(sys.argv) > 2 else None)

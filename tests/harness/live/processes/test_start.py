@@ -9,7 +9,7 @@ import pytest
 
 from harness.errors import UsageError
 from harness.live.errors import StartError
-from harness.live.members.member import last_line
+from harness.live.members.last_words import last_line
 from tests.harness.live.clusters import ECHO, Client, live, script
 from tests.text import mentions
 
@@ -107,7 +107,7 @@ def test_an_error_in_the_middle_passes_through_and_the_nodes_are_gone(tmp_path: 
         raise ZeroDivisionError
 
     async def main(cluster: object) -> None:
-        pids.extend(s.member._process.pid for s in cluster._states.values())  # type: ignore[attr-defined]
+        pids.extend(s.runner.pid for s in map(cluster.member, cluster.nodes))  # type: ignore[attr-defined]
         cluster.spawn(broken())  # type: ignore[attr-defined]
         await asyncio.sleep(60)
 

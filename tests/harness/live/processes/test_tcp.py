@@ -12,8 +12,9 @@ import pytest
 
 from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
-from harness.live.containers.node import METRICS, GatedMember
-from harness.live.processes.tcp import TcpMember
+from harness.live.containers.node import METRICS, GatedSlot
+from harness.live.members.channel import TcpChannel
+from harness.live.processes.tcp import LocalPorts
 from harness.planning.plan import check_spec
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
@@ -44,12 +45,13 @@ def test_validators_sign_with_keys_of_their_own(tmp_path: Path) -> None:
 
 def counters(cluster: LiveCluster, node: str) -> dict[str, float]:
     """Return a node's counts of its links from its /metrics, by ``name>peer`` or ``name``."""
-    member = cluster._states[node].member
-    if isinstance(member, TcpMember):
-        port = member.ports["metrics"]
+    channel = cluster.member(node).channel
+    assert isinstance(channel, TcpChannel)
+    if isinstance(channel.port, LocalPorts):
+        port = channel.port.ports["metrics"]
     else:
-        assert isinstance(member, GatedMember)
-        port = member.ports[METRICS]
+        assert isinstance(channel.port, GatedSlot)
+        port = channel.port.ports[METRICS]
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as page:
         lines = page.read().decode().splitlines()
     found: dict[str, float] = {}
@@ -146,13 +148,13 @@ def test_a_call_whose_connection_breaks_has_no_answer_and_the_next_one_has(tmp_p
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)
         await client.patient("n0", type="write", key=1, value=1)
-        member = cluster._states["n0"].member
-        assert isinstance(member, TcpMember)
-        assert member._connection._socket is not None
+        channel = cluster.member("n0").channel
+        assert isinstance(channel, TcpChannel)
+        assert channel._connection._socket is not None
         await cluster.pause("n0")
         waiting = asyncio.ensure_future(client.once("n0", 1, type="read", key=1))
         await asyncio.sleep(0.1)
-        member._connection._hung_up()
+        channel._connection._hung_up()
         await cluster.resume("n0")
         assert await waiting is None
         assert (await client.patient("n0", type="read", key=1))["value"] == 1

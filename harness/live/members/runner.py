@@ -1,0 +1,123 @@
+"""Where a node runs: the interface of a process, a container or a host."""
+
+from __future__ import annotations
+
+import asyncio
+from abc import ABC, abstractmethod
+from pathlib import Path
+
+from harness.live.faults.faketime import FakeClock
+from harness.live.members.listener import Listener
+from harness.live.members.program import Program
+from harness.live.node_logs import Sizes
+from harness.planning.random_streams import Stream
+from nemeses.port import Damage
+
+GRACE_S = 10.0
+"""how long a process may take to exit after SIGTERM; the same as Docker's default"""
+
+
+class Runner(ABC):
+    """Starts, signals and ends the program of one node, and reaches its files. It stays valid across restarts.
+
+    ``folder`` is the node's directory in the run. ``up`` is true from some time in ``start`` until the exit, which
+    the listener hears of exactly once, possibly before ``start`` returns. ``exit_status`` is that of the last
+    process, or the negated signal number. Disk and memory faults raise RemoteError.
+    """
+
+    listener: Listener
+    """set by the ``Member``"""
+    writes_log = False
+    """whether the log file grows as the node writes"""
+
+    def __init__(
+        self, name: str, folder: Path, program: Program, fake_clock: FakeClock | None = None
+    ) -> None:
+        self.name = name
+        self.folder = folder
+        self.program = program
+        self.fake_clock = fake_clock
+        self.up = False
+        self.exit_status: int | None = None
+        self.log_sizes: Sizes = []
+        self._ended = asyncio.Event()
+
+    def _report_exit(self, status: int | None) -> None:
+        self.exit_status = status
+        self.up = False
+        self._ended.set()
+        self.listener.exited(self.name)
+
+    async def _kill_after_grace(self) -> None:
+        """Wait for a process that has got its stop signal, and kill it if it still runs after ``GRACE_S``."""
+        try:
+            await asyncio.wait_for(self._ended.wait(), GRACE_S)
+        except TimeoutError:
+            await self.kill()
+
+    # --- the process ----------------------------------------------------------------------------------------
+
+    @abstractmethod
+    async def start(self, incarnation: int) -> None:
+        """Start the program. ``incarnation`` counts its starts from 1. Raises StartError."""
+
+    @abstractmethod
+    async def kill(self) -> None:
+        """Send SIGKILL and wait for the process to exit."""
+
+    @abstractmethod
+    async def stop(self) -> None:
+        """Send the stop signal and wait for the process to exit. It is killed after its grace period."""
+
+    @abstractmethod
+    async def pause(self) -> None:
+        """Send SIGSTOP and wait until the process is stopped."""
+
+    @abstractmethod
+    async def resume(self) -> None:
+        """Let a stopped process continue."""
+
+    @abstractmethod
+    async def paused(self) -> bool:
+        """Return whether the process is stopped, according to the operating system."""
+
+    @abstractmethod
+    async def limit_memory(self, headroom_kb: int | None) -> None:
+        """Limit a running node's memory to its current usage plus ``headroom_kb``. None removes the limit."""
+
+    @abstractmethod
+    async def close(self) -> None:
+        """Release the resources of a node that is dead and will not start again."""
+
+    def exec(self, argv: list[str]) -> str:
+        """Run a program beside the node, and return its output. Raises CalledProcessError or ConnectionError."""
+        raise ConnectionError(f"{self.name}: cannot run {argv[0]} beside this node")
+
+    async def stalled_traffic(self, *, is_paused: bool) -> int:
+        """Count the traffic from peers that a pause has held up, if it does not pass through the harness."""
+        del is_paused
+        return 0
+
+    async def copy_log(self) -> None:  # noqa: B027  optional
+        """Bring ``stderr.log`` up to date, if the node does not write that file itself."""
+
+    # --- the data -------------------------------------------------------------------------------------------
+
+    async def flush(self) -> None:  # noqa: B027  optional
+        """Make the node's present files survive a power loss."""
+
+    @abstractmethod
+    async def lose_power(self, draws: Stream) -> int:
+        """Discard unsynced data of the stopped node, as a power loss would. Return the number of bytes lost."""
+
+    @abstractmethod
+    async def damage(self, damage: Damage) -> int:
+        """Corrupt or wipe the stopped node's data. Return the number of bytes changed."""
+
+    @abstractmethod
+    async def mend(self) -> None:
+        """Undo the damage to a node that is down. Data that have changed since the damage stay as they are."""
+
+    @abstractmethod
+    async def keep(self) -> None:
+        """Make the damage permanent by deleting the backup."""
