@@ -25,7 +25,6 @@ from harness.live.settings import latency
 from harness.planning.environment import Environment
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
-from harness.planning.support import Support
 
 
 def hosts_of(spec: RunSpec) -> Hosts:
@@ -50,13 +49,6 @@ def hosts_of(spec: RunSpec) -> Hosts:
     return Hosts(used, found.jump)
 
 
-def support(subject: Subject) -> Support:
-    """Return the fault interfaces of SSH hosts, after probing that the run's hosts are usable."""
-    if subject.adapter is None:
-        probed(hosts_of(subject.spec))
-    return PROTOCOL_REMOTE
-
-
 def no_filters(found: Hosts) -> str:
     """Return why packet filters cannot be used to partition these hosts, or "" if they can."""
     return _same_places(found.hosts) or next(
@@ -74,6 +66,7 @@ def check(subject: Subject) -> None:
         )
     if spec.bin is not None:
         raise UsageError(f"bin: {spec.bin}: --bin is not supported on SSH hosts; set `env` to `process`")
+    probed(hosts_of(spec))
 
 
 def _same_places(hosts: Sequence[Host]) -> str:
@@ -167,4 +160,4 @@ def sweep_hosts(path: Path, *, force: bool = False) -> tuple[int, list[str]]:
     return sum(everywhere(machines(found), one)), troubles
 
 
-ENVIRONMENT = Environment(support, check, partial(drive, opened), one_clock=one_clock)
+ENVIRONMENT = Environment(lambda _: PROTOCOL_REMOTE, check, partial(drive, opened), one_clock=one_clock)
