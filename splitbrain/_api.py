@@ -83,6 +83,7 @@ HUNT_FIELDS = (
     "options",
     "promises",
     "rate",
+    "concurrency",
     "recovery_s",
     "time_limit",
 )

@@ -11,7 +11,10 @@ from collections.abc import Callable
 import msgspec
 
 from checkers.history import Op
-from workloads.generators import PENDING, Context, Emission, Gen, Spec, each_thread, invocation
+from workloads.generators import PENDING, Context, Draws, Emission, Gen, Spec, each_thread, invocation
+from workloads.options import Option
+
+KEY_SKEW = Option("key_skew", 0, 0, 10, "how strongly operations favor a few of the keys; 0 means uniform")
 
 
 class Keys(msgspec.Struct, frozen=True):
@@ -21,20 +24,28 @@ class Keys(msgspec.Struct, frozen=True):
     uses: tuple[int, ...]
     fresh: int
     uses_max: int
+    skew: int = 0
 
     @staticmethod
-    def begin(n: int, uses_max: int) -> Keys:
-        return Keys(tuple(range(n)), (0,) * n, n, uses_max)
+    def begin(n: int, uses_max: int, skew: int = 0) -> Keys:
+        return Keys(tuple(range(n)), (0,) * n, n, uses_max, skew)
+
+    def pick(self, stream: Draws) -> int:
+        """Draw the position of a key: the least of ``skew + 1`` uniform draws."""
+        position = stream.below(len(self.keys))
+        for _ in range(self.skew):
+            position = min(position, stream.below(len(self.keys)))
+        return position
 
     def used(self, i: int) -> tuple[Keys, bool]:
         """Count a use of ``keys[i]``, replacing it after its last. Return the new state, and whether replaced."""
         keys, uses = self.keys, self.uses
         n = uses[i] + 1
         if n != self.uses_max:
-            return Keys(keys, (*uses[:i], n, *uses[i + 1 :]), self.fresh, self.uses_max), False
+            return Keys(keys, (*uses[:i], n, *uses[i + 1 :]), self.fresh, self.uses_max, self.skew), False
         fresh = self.fresh
         keys, uses = (*keys[:i], fresh, *keys[i + 1 :]), (*uses[:i], 0, *uses[i + 1 :])
-        return Keys(keys, uses, fresh + 1, self.uses_max), True
+        return Keys(keys, uses, fresh + 1, self.uses_max, self.skew), True
 
 
 class Sweep(msgspec.Struct, frozen=True):

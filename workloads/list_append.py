@@ -12,7 +12,7 @@ import msgspec
 
 from checkers.history import Op
 from workloads.generators import PENDING, Context, Emission, Gen, Spec, invocation
-from workloads.keys import Keys, sweep
+from workloads.keys import KEY_SKEW, Keys, sweep
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import Micros, field, ok
@@ -23,6 +23,7 @@ OPTIONS = (
     Option(
         "max_writes_per_key", 32, 0, 1_000_000, "number of appends before a key is replaced; 0 means never"
     ),
+    KEY_SKEW,
 )
 
 
@@ -40,7 +41,7 @@ class Transactions(msgspec.Struct, frozen=True):
         stream, keys, next_value = ctx.stream, self.keys, self.next_value
         txn: list[list[Any]] = []
         for _ in range(stream.between(1, self.length_max)):
-            i = stream.below(len(keys.keys))
+            i = keys.pick(stream)
             key = keys.keys[i]
             if stream.below(2):
                 txn.append(["r", key, None])
@@ -67,7 +68,9 @@ class TransactionClient:
 def generator(options: dict[str, Any]) -> Gen:
     """Return the generator of the main phase, which never ends."""
     o = resolve("txn-list-append", OPTIONS, options)
-    return Transactions(Keys.begin(o["key_count"], o["max_writes_per_key"]), o["max_txn_length"], 1)
+    return Transactions(
+        Keys.begin(o["key_count"], o["max_writes_per_key"], o["key_skew"]), o["max_txn_length"], 1
+    )
 
 
 def final(options: dict[str, Any]) -> Gen:

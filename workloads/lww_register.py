@@ -33,7 +33,7 @@ def generator(options: dict[str, Any]) -> Gen:
     """Return the generator of the main phase, which never ends."""
     o = resolve("lww-register", OPTIONS, options)
     n = o["keys"]
-    return register.Mix(Keys.begin(n, o["ops_per_key"]), (None,) * n, 1, o["read_percent"], 0)
+    return register.Mix(Keys.begin(n, o["ops_per_key"], o["key_skew"]), (None,) * n, 1, o["read_percent"], 0)
 
 
 def final(options: dict[str, Any]) -> Gen:

@@ -12,7 +12,7 @@ import msgspec
 
 from checkers.history import Op
 from workloads.generators import PENDING, Context, Emission, Gen, invocation
-from workloads.keys import Keys, sweep
+from workloads.keys import KEY_SKEW, Keys, sweep
 from workloads.options import Option, resolve
 from workloads.port import Call, CallError, Workload
 from workloads.replies import field, ok
@@ -25,6 +25,7 @@ OPTIONS = (
     Option(
         "cas_percent", 20, 0, 100, "percentage of operations that are compare-and-sets; the rest are writes"
     ),
+    KEY_SKEW,
 )
 
 
@@ -44,7 +45,7 @@ class Mix(msgspec.Struct, frozen=True):
         if not ctx.free:
             return PENDING, self
         stream, keys = ctx.stream, self.keys
-        i = stream.below(len(keys.keys))
+        i = keys.pick(stream)
         kind = stream.below(100)
         key, seen, fresh = keys.keys[i], self.seen, self.fresh
         if kind < self.read_percent:
@@ -93,7 +94,9 @@ def generator(options: dict[str, Any]) -> Gen:
     """Return the generator of the main phase, which never ends."""
     o = resolve("register", OPTIONS, options)
     n = o["keys"]
-    return Mix(Keys.begin(n, o["ops_per_key"]), (None,) * n, 1, o["read_percent"], o["cas_percent"])
+    return Mix(
+        Keys.begin(n, o["ops_per_key"], o["key_skew"]), (None,) * n, 1, o["read_percent"], o["cas_percent"]
+    )
 
 
 def final(options: dict[str, Any]) -> Gen:

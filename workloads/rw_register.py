@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from workloads.generators import Gen, Spec
-from workloads.keys import Keys, sweep
+from workloads.keys import KEY_SKEW, Keys, sweep
 from workloads.list_append import TransactionClient, Transactions
 from workloads.options import Option, resolve
 from workloads.port import Workload
@@ -16,13 +16,16 @@ OPTIONS = (
     Option(
         "max_writes_per_key", 32, 0, 1_000_000, "number of writes before a key is replaced; 0 means never"
     ),
+    KEY_SKEW,
 )
 
 
 def generator(options: dict[str, Any]) -> Gen:
     """Return the generator of the main phase, which never ends."""
     o = resolve("txn-rw-register", OPTIONS, options)
-    return Transactions(Keys.begin(o["key_count"], o["max_writes_per_key"]), o["max_txn_length"], 1, "w")
+    return Transactions(
+        Keys.begin(o["key_count"], o["max_writes_per_key"], o["key_skew"]), o["max_txn_length"], 1, "w"
+    )
 
 
 def final(options: dict[str, Any]) -> Gen:

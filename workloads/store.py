@@ -68,7 +68,9 @@ def generator(options: dict[str, Any]) -> Gen:
     """Return the generator of the main phase, which never ends."""
     o = resolve("store", OPTIONS, options)
     n = o["keys"]
-    mix = register.Mix(Keys.begin(n, o["ops_per_key"]), (None,) * n, 1, o["read_percent"], o["cas_percent"])
+    mix = register.Mix(
+        Keys.begin(n, o["ops_per_key"], o["key_skew"]), (None,) * n, 1, o["read_percent"], o["cas_percent"]
+    )
     return Mix(mix, o["delete_percent"])
 
 

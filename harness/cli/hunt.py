@@ -194,6 +194,13 @@ def hunt(
     ] = None,
     version: AtOption = None,
     upgrade_from: UpgradeFromOption = None,
+    concurrency: Annotated[
+        str | None,
+        typer.Option(
+            help="Number of clients in long runs; `2n` means two per node (default: random for each run).",
+            metavar="N",
+        ),
+    ] = None,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     began = time.monotonic()
@@ -213,6 +220,7 @@ def hunt(
         "nodes": nodes,
         "recovery_s": recovery_s,
         "rate": rate,
+        "concurrency": int(concurrency) if concurrency and concurrency.isdecimal() else concurrency,
         "time_limit": time_limit,
         "checks": checks,
     }

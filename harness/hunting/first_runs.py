@@ -16,6 +16,8 @@ from workloads import registry as workloads
 SEE_LOSSES = ("set-full", "list-append", "kafka", "total-queue")
 """checkers that account for every acknowledged write; with the others, a later write can hide a loss"""
 SEE_STALE_READS = ("linearizability",)
+SEE_ISOLATION = ("list-append", "rw-register", "bank", "long-fork")
+"""checkers of transactions, those that see the most anomalies first"""
 OPENING = (
     (0, "partition:isolated-leader"),
     (1, "partition:isolated-leader"),
@@ -37,6 +39,12 @@ def telling(names: Sequence[str]) -> list[str]:
     for checkers in (SEE_LOSSES, SEE_STALE_READS):
         found += [name for one in checkers for name in names if one in workloads.get(name).checkers][:1]
     return found or list(names[:1])
+
+
+def isolating(names: Sequence[str]) -> list[str]:
+    """Return those of these workloads that test the isolation of transactions, the best first."""
+    found = (name for checker in SEE_ISOLATION for name in names if checker in workloads.get(name).checkers)
+    return list(dict.fromkeys(found))
 
 
 def first_runs(space: SearchSpace) -> list[tuple[str, str]]:
@@ -66,5 +74,8 @@ def overlooked(names: Sequence[str], runs: Mapping[str, int], wanted: str) -> st
 
 
 def choices(space: SearchSpace) -> list[str]:
-    """Return the workloads to draw later runs from. On real clusters the most telling ones are there twice."""
-    return space.workloads if space.base.simulated else [*space.workloads, *telling(space.workloads)]
+    """Return the workloads to draw later runs from. On real clusters the best for each goal is there twice."""
+    names = space.workloads
+    if space.base.simulated:
+        return names
+    return [*names, *dict.fromkeys((*telling(names), *isolating(names)[:1]))]

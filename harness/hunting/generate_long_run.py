@@ -94,7 +94,8 @@ def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: i
         spec.options = space.base.options | {k: v for k, v in spec.options.items() if k == "workload"}
     if is_timed and system.timeouts_grow and "op_timeout" not in stated:
         spec.op_timeout = min(600.0, max(spec.op_timeout, ROUNDS * (spec.recovery_s or 0.0)))
-    any_rate = is_timed and "rate" not in stated and "time_limit" not in stated  # the runs below set both
+    # The runs below set all of these.
+    any_rate = is_timed and not any(field in stated for field in ("rate", "time_limit", "concurrency"))
     if any_rate and system.serves is None and draws.chance(FLOOD_PPM):
         return _flooded(spec, stated)
     if any_rate and system.monotonic_replicas and draws.chance(WRITES_PPM):

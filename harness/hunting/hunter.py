@@ -1,7 +1,7 @@
 """Executes the runs of a hunt until it reaches a limit. A scheduler chooses them.
 
-The hunt discards unfinished runs once it is 2% over its time limit, and reserves time for shrinking only if two runs
-would fit in that time.
+The hunt discards unfinished runs once it is 2% over its time limit, except for its first run on a real cluster. It
+reserves time for shrinking only if two runs would fit in that time.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from harness.campaigns.known_failures import families, settings
 from harness.campaigns.runner import CampaignRunner
 from harness.errors import HarnessError
 from harness.hunting.display import HuntProgress, lines
-from harness.hunting.preparation import Prepared
+from harness.hunting.preparation import OVERTIME_S, Prepared
 from harness.hunting.real_scheduler import RealScheduler
 from harness.hunting.scheduler import Bounds, Scheduler
 from harness.hunting.simulated_scheduler import SimulatedScheduler
@@ -57,6 +57,7 @@ class Hunter(CampaignRunner):
         self._bounds = bounds
         self._until = time.monotonic() + bounds.seconds
         self.interrupted = False
+        self._has_attempted = False
         self.scheduler: Scheduler
         if space.base.simulated:
             self.scheduler = SimulatedScheduler(space, seed, stated, bounds, progress, self.is_wanted, base)
@@ -114,13 +115,16 @@ class Hunter(CampaignRunner):
         return self.scheduler.expected_s(spec) < self.within_s()
 
     def within_s(self) -> float:
-        return self._until + GRACE * self._bounds.seconds - time.monotonic()
+        left_s = self._until + GRACE * self._bounds.seconds - time.monotonic()
+        is_first = self.drawing() is not None and not self._has_attempted
+        return max(left_s, OVERTIME_S) if is_first else left_s
 
     def excuse(self, job: Job, failure: Failure, shared: bool) -> str:
         return self.scheduler.excuse(job, failure, shared)
 
     def _ended(self, job: Job | Batch, result: object) -> None:
         if isinstance(job, Job):
+            self._has_attempted = True
             self.scheduler.attempt_ended(job, result)
         super()._ended(job, result)
 

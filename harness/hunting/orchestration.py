@@ -22,6 +22,7 @@ from harness.hunting.display import HuntProgress
 from harness.hunting.hunter import Hunter
 from harness.hunting.scheduler import Bounds
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
 from harness.storage.store import Store, utc_now
 
 SHRINK_SHARE = 0.25
@@ -140,7 +141,9 @@ def _prepared_hunter(request: HuntRequest, store: Store, observer: HuntObserver)
     bounds = replace(request.bounds, seconds=request.left_s())
     progress = HuntProgress(space, observer.console, bounds.seconds)
     known = of_systems(store, [space.base]) if request.remembers else []
-    return Hunter(space, request.base.seed, request.stated, bounds, store, progress, known, prepared)
+    # A single server or an embedded library is no cluster, so the hunt must not vary its size.
+    stated = request.stated | ({"nodes"} & under_test(space.base).run_defaults.keys())
+    return Hunter(space, request.base.seed, stated, bounds, store, progress, known, prepared)
 
 
 def _failures(

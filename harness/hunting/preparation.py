@@ -41,6 +41,10 @@ from workloads import registry as workloads
 COMPARISON = "convergence"
 CALIBRATION_SHARE = 0.25
 """the share of a hunt's time that the measurement of the recovery time may take"""
+TRIALS_SHARE = 0.25
+"""after this share of a hunt's time, the remaining trials are put off, once a workload is known to work"""
+OVERTIME_S = 120.0
+"""how far the first trial and the first run may exceed a hunt's time, so that even a short hunt tests something"""
 WAITING_SHARE = 0.9
 """the share of that in which the measurement waits for the cluster; the rest is for healing its last fault"""
 MEASURING = "measuring the recovery time (--recovery-s skips this)"
@@ -100,14 +104,18 @@ def prepare(
         space = measured(space) if sut.recovery_s is None else space
         skipped |= _inconclusive(space, leads) if is_open else {}
         return Prepared(_with_leads(_without(space, skipped), leads.values()), skipped=skipped)
-    trials, budget = Trials(pending=[]), _Budget(CALIBRATION_SHARE * (until - time.monotonic()))
+    trials = Trials(pending=[])
+    time_s = until - time.monotonic()
+    budget = _Budget(CALIBRATION_SHARE * time_s)
+    trials_until = time.monotonic() + TRIALS_SHARE * time_s
+    until += OVERTIME_S
     with (
         suppress(CutOffError),
         Meter(scratch_prefix()) as meter,
         cut_off_when(lambda: time.monotonic() > until),
     ):
         if must_try:
-            space, trials = _tried(space, say, on_step, budget)
+            space, trials = _tried(space, say, on_step, budget, trials_until)
         on_step(MEASURING)
         with budget.spending() as waiting_s:
             space = measured(space, say, time.monotonic() + waiting_s)
@@ -227,13 +235,17 @@ def trial_lines(trials: Trials) -> list[str]:
 
 
 def _tried(
-    space: SearchSpace, say: Callable[[str], None], on_step: Callable[[str], None], budget: _Budget
+    space: SearchSpace,
+    say: Callable[[str], None],
+    on_step: Callable[[str], None],
+    budget: _Budget,
+    until: float,
 ) -> tuple[SearchSpace, Trials]:
     """Try the workloads, and return the search space with those that the system serves.
 
     If clusters start slowly, stop as soon as the most telling workloads are known, because each failure needs a new
-    cluster. If the client names its workloads, the others then need no trial. The last cluster is used to measure the
-    recovery time too.
+    cluster. After the monotonic time ``until``, one workload is enough. If the client names its workloads, the
+    others then need no trial. The last cluster is used to measure the recovery time too.
     """
     base, trials = space.base, Trials(pending=list(space.workloads))
     measurements: dict[str, Recovery] = {}
@@ -242,7 +254,9 @@ def _tried(
         return telling([name for name in space.workloads if name not in trials.left_out])
 
     def is_enough() -> bool:
-        return not trials.pending or (trials.starts_slowly and set(best()) <= set(trials.served))
+        if not trials.pending or (trials.served and time.monotonic() > until):
+            return True
+        return trials.starts_slowly and set(best()) <= set(trials.served)
 
     async def finish(planned: Plan, cluster: LiveCluster) -> bool:
         if not is_enough():

@@ -6,6 +6,7 @@ of machines.
 
 from __future__ import annotations
 
+import math
 from collections import Counter, deque
 from collections.abc import Iterable
 from contextlib import suppress
@@ -22,15 +23,15 @@ from harness.campaigns.jobs import Batch, Failure, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import families
 from harness.campaigns.side_by_side import RECENT, SideBySide, most_clusters
-from harness.hunting import sweeps
+from harness.hunting import load, sweeps
 from harness.hunting.display import HuntProgress
-from harness.hunting.first_runs import OPENING, overlooked
+from harness.hunting.first_runs import OPENING, isolating, overlooked, telling
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.preparation import Prepared, trial_lines
 from harness.hunting.run_length import Expiry, needed_s, with_granted_ttl
 from harness.hunting.scheduler import Bounds, Scheduler
 from harness.hunting.services import without_idle
-from harness.hunting.space import SearchSpace, tried
+from harness.hunting.space import SearchSpace, runnable, tried
 from harness.hunting.trials import Trials, try_pending
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -42,6 +43,11 @@ TOO_SHORT = 1.5
 """a workload runs again soon if its run should have been this many times as long"""
 SKIPS_MAX = 1000
 """how many seeds in a row may be skipped because their faults are not available"""
+RUNS_PER_LOAD_RUN = 4
+"""if the user limits the number of runs, at most one in this many is a load run"""
+SECOND_START_S = 60.0
+"""how long a cluster has to start under a fault family under which it has failed to start once"""
+SHORTEST_RUN_S = 3.0
 
 
 class _RiskyFaults:
@@ -52,6 +58,8 @@ class _RiskyFaults:
         """the families under which the system has not started yet"""
         self.dropped: dict[str, str] = {}
         """family -> why it is no longer injected"""
+        self.slow: set[str] = set()
+        """the families under which one start has failed, perhaps only because it was slow"""
         self._on_trial: dict[int, set[str]] = {}
         """number of a run in progress -> its unproven family"""
         self._dropped_beside_others: set[str] = set()
@@ -74,11 +82,14 @@ class _RiskyFaults:
         self.unproven -= self._on_trial.pop(run.number, set())
 
     def drop(self, run: Planned, failure: Failure, *, shared: bool) -> str | None:
-        """Drop and return the family that was on trial in a run whose cluster did not start; None if there was none.
+        """Return the family that was on trial in a run whose cluster did not start; None if there was none.
 
-        ``shared`` says whether other clusters were running.
+        The family is dropped at its second failure. ``shared`` says whether other clusters were running.
         """
         for family in self._on_trial.pop(run.number, ()):
+            if family not in self.slow:
+                self.slow.add(family)
+                return family
             self.dropped[family] = f"the system does not start with these faults enabled: {failure.message}"
             if shared:
                 self._dropped_beside_others.add(family)
@@ -110,16 +121,20 @@ class RealScheduler(Scheduler):
         """how far the next run's seed is from the first, unless its faults are not available"""
         self._sweeps = 0
         self._inserted = 0
-        """how many runs were sweeps or went to overlooked workloads, outside the usual order"""
+        """how many runs were sweeps, load runs or for overlooked workloads, outside the usual order"""
         self._overheads_s: deque[float] = deque(maxlen=RECENT)
         """the time that recent runs spent outside their main phases"""
-        self.first = self._first_run(self._long_enough(drawn(space, seed, self._stated), bounds.seconds))
         self._begun: Counter[str] = Counter()
-        """the number of runs of each workload"""
+        """the number of runs with faults of each workload"""
+        self._turns: Counter[str] = Counter()
+        """the number of runs of any kind of each workload"""
+        self._chooses_load = load.is_possible(space, self._stated)
+        self._load_runs = load.LoadRuns(self._most_load_runs())
+        usual = self._usual_run(0)
+        spec = self._load_run(usual.workload, 0) if bounds.seconds > 2 * self.expected_s(usual) else None
+        self.first = self._first_run(self._completed(self._shortened(spec or usual), bounds.seconds))
         if self.begins_with_first:
-            self._next_offset = 1
-            self._begun[self.first.spec.workload] += 1
-            self._risky.begin(self.first)
+            self._count(self.first, 0, is_inserted=spec is not None)
         self.clusters = SideBySide(
             bounds.clusters,
             prepared.use,
@@ -127,6 +142,19 @@ class RealScheduler(Scheduler):
             self._trials.start_s,
             self.first.spec.nodes,
         )
+
+    def _most_load_runs(self) -> float:
+        if not self._chooses_load or self.space.nemesis:
+            return 0
+        return math.inf if self._bounds.runs is None else self._bounds.runs // RUNS_PER_LOAD_RUN
+
+    def _shortened(self, spec: RunSpec) -> RunSpec:
+        """Shorten the first run if the hunt has too little time for it."""
+        spare_s = self._bounds.seconds - self.expected_s(spec)
+        if spare_s >= 0 or "time_limit" in self._stated:
+            return spec
+        shorter = replace(spec, time_limit=round(max(SHORTEST_RUN_S, spec.time_limit + spare_s), 3))
+        return shorter if runnable(shorter) else spec
 
     def start(self, directory: Path) -> None:
         if why := sweeps.obstacle(self.space):
@@ -147,6 +175,8 @@ class RealScheduler(Scheduler):
                     return self._remaining_trials(search_s)
                 spec = self._run_of(ready, offset)
                 is_inserted = True
+            if loaded := self._load_run(spec.workload, offset):
+                return self._begin(loaded, offset, room_s, is_inserted=True)
             if self._risky.allow(spec):
                 return self._begin(spec, offset, room_s, is_inserted=is_inserted)
         return None
@@ -155,7 +185,15 @@ class RealScheduler(Scheduler):
         # Workloads that are found later must not change the order of the first runs.
         position = offset - self._inserted
         space = self._first_space if position < len(OPENING) else self.space
-        return drawn(space, self._seed + offset, self._stated, position)
+        spec = drawn(space, self._seed + offset, self._stated, position)
+        is_heavy = self._chooses_load and position % load.HEAVY_ONE_IN == load.HEAVY_ONE_IN - 1
+        return load.heavy(space, spec, self._stated) if is_heavy else spec
+
+    def _load_run(self, wanted: str, offset: int) -> RunSpec | None:
+        """Return the load run that is due before a run of the workload ``wanted``, if there is one."""
+        names = self.space.workloads
+        due = self._load_runs.due(wanted, isolating(names), telling(names))
+        return None if due is None else load.load_run(self.space, self._seed + offset, self._stated, *due)
 
     def _run_of(self, workload: str, offset: int) -> RunSpec:
         """Return a run of a workload that the usual order has overlooked."""
@@ -166,7 +204,7 @@ class RealScheduler(Scheduler):
     def _sweep(self, offset: int, room_s: float) -> RunSpec | None:
         """Return a run that sweeps over crash points, if one is due. It is shortened to end in time."""
         barred = self._risky.barred()
-        if "step" in barred or not sweeps.is_due(self.space, self._long_begun, self._sweeps):
+        if "step" in barred or not sweeps.is_due(self.space, self._begun.total(), self._sweeps):
             return None
         power = "power-loss" not in barred | self._risky.unproven
         spec = sweeps.sweep_run(self.space, self._seed + offset, self._stated, self._sweeps, power=power)
@@ -180,14 +218,27 @@ class RealScheduler(Scheduler):
         """Plan and count a run, unless it would take longer than ``room_s``."""
         if self.expected_s(spec) > room_s:
             return None
-        run = self._planned(self._long_enough(spec, room_s))
-        self._begun[spec.workload] += 1
+        run = self._planned(self._completed(spec, room_s))
+        self._long_begun += 1
+        self._count(run, offset, is_inserted=is_inserted)
+        return run
+
+    def _count(self, run: Planned, offset: int, *, is_inserted: bool) -> None:
+        spec = run.spec
+        self._begun[spec.workload] += not load.is_load_run(spec)
+        self._turns[spec.workload] += 1
+        self._load_runs.count(spec, self.expected_s(spec))
         self._sweeps += sweeps.is_sweep(spec)
         self._inserted += is_inserted
-        self._long_begun += 1
         self._next_offset = offset + 1
         self._risky.begin(run)
-        return run
+
+    def _completed(self, spec: RunSpec, room_s: float) -> RunSpec:
+        """Choose a new run's keys, and give it the time that the system needs."""
+        spec = load.contended(spec, self._seed, self._turns[spec.workload])
+        if not self._risky.slow.isdisjoint(families(spec)):
+            spec = replace(spec, options={"init_timeout_s": SECOND_START_S, **spec.options})
+        return self._long_enough(spec, 0.0 if load.is_load_run(spec) else room_s)
 
     def _remaining_trials(self, search_s: float) -> Batch | None:
         """Return the job that tries the pending workloads, or None if it is under way."""
@@ -245,6 +296,8 @@ class RealScheduler(Scheduler):
         if family is None:
             return ""
         self._long_begun -= 1
+        if family not in self._risky.dropped:
+            return f"the cluster did not start with {family} faults enabled; the next try has more time"
         return f"stopped injecting {family} faults because {self._risky.dropped[family]}"
 
     def long_run_ended(self, entry: Entry) -> None:

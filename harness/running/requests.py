@@ -31,6 +31,8 @@ from workloads.port import Call, CallError, CallTimeoutError, Workload
 
 PAUSE_S = 0.25
 """seconds between two rounds of final reads, or two attempts at a request of the set-up"""
+FINAL_CLIENTS_PER_NODE = 4
+"""On a real cluster, only so many clients make the final reads, because each of them reads every key."""
 
 
 class IdleTimeout(msgspec.Struct, frozen=True):
@@ -178,12 +180,13 @@ def _avoiding(away: Collection[str], subject: Subject, gen: Gen) -> Gen:
     nodes = subject.served
     remaining = [node for node in nodes if node not in away]
     spec = subject.spec
-    if not remaining or not (away or spec.short_ns):
+    most = spec.clients() if spec.simulated else FINAL_CLIENTS_PER_NODE * len(remaining)
+    if not remaining or not (away or spec.short_ns or most < spec.clients()):
         return gen
     usable = [t for t in range(spec.clients()) if nodes[t % len(nodes)] not in away]
     # A short run needs one client per node, or two in all if each request goes to every node.
     asks_all = subject.sut.answers(spec.nodes) > 1
-    threads = frozenset(usable[: 2 if asks_all else len(remaining)] if spec.short_ns else usable)
+    threads = frozenset(usable[: 2 if asks_all else len(remaining)] if spec.short_ns else usable[:most])
     if threads:
         return on_threads(threads.__contains__, gen)
     return map_ops(lambda op: msgspec.structs.replace(op, node=remaining[0]), gen)

@@ -169,7 +169,14 @@ def test_calibration_ends_after_its_share_of_the_time(monkeypatch: pytest.Monkey
     assert mentions(said[-1], "assuming", "--recovery-s")
 
 
-def test_preparation_ends_with_the_time() -> None:
+def test_a_hunt_without_time_still_finds_one_workload() -> None:
+    prepared = prepare(msgspec.structs.replace(BASE, nodes=1), time.monotonic())
+    assert prepared.space.workloads == ["g-set"]
+    assert "register" in prepared.trials.pending
+
+
+def test_preparation_ends_with_the_overtime(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(preparation, "OVERTIME_S", 0.0)
     with pytest.raises(UsageError, match="during preparation"):
         prepare(msgspec.structs.replace(BASE, nodes=1), time.monotonic())
 
@@ -181,7 +188,7 @@ def test_workloads_that_are_tried_later_join_the_hunt(call: Call, monkeypatch: p
     made = install(monkeypatch, lambda _: "valid")
     code, out = hunted(call, monkeypatch, "--runs", "30", "--clusters", "1", pending=("g-counter",))
     assert (code, len(made)) == (0, 30), out
-    order = [spec.workload for spec in made]
+    order = [spec.workload for spec in made if spec.nemesis]
     third = next(number for number, name in enumerate(order) if order[:number].count(name) == 2)
     assert set(order[:third]) == set(found.served), "each has a run before any has a third"
 
@@ -202,9 +209,9 @@ def test_a_run_that_was_too_short_for_its_leases_is_followed_by_a_longer_one(
     side_by_side(monkeypatch)
     made = install(monkeypatch, lambda _: "valid")
     space = SearchSpace(msgspec.structs.replace(BASE, time_limit=7), ["register", "g-set", "lease"], FAULTS)
-    assert hunted(call, monkeypatch, "--runs", "6", "--clusters", "1", *flags, space=space)[0] == 0
+    assert hunted(call, monkeypatch, "--runs", "8", "--clusters", "1", *flags, space=space)[0] == 0
     assert max(spec.time_limit for spec in made if spec.workload == "lease") == longest
-    assert max(spec.time_limit for spec in made if spec.workload != "lease") <= min(10, longest)
+    assert max(spec.time_limit for spec in made if spec.workload != "lease") <= min(12, longest)
     asked = [spec.options.get("workload") for spec in made]
     assert flags or {"ttl_ms": 10_000} in asked
 
@@ -222,7 +229,7 @@ def test_the_first_failure_stops_the_other_clusters(call: Call, monkeypatch: pyt
 
 
 @pytest.mark.parametrize("flags", [(), ("--clusters", "1")])
-def test_a_fault_type_under_which_nothing_starts_is_dropped_after_one_try(
+def test_a_fault_type_under_which_nothing_starts_is_dropped_after_two_tries(
     call: Call, monkeypatch: pytest.MonkeyPatch, flags: tuple[str, ...]
 ) -> None:
     tries = []
@@ -236,8 +243,28 @@ def test_a_fault_type_under_which_nothing_starts_is_dropped_after_one_try(
     side_by_side(monkeypatch)
     made = install(monkeypatch, judge)
     code, out = hunted(call, monkeypatch, "--runs", "15", *flags)
-    assert (code, len(tries), len(made)) == (0, 1, 15), out
+    assert (code, len(tries), len(made)) == (0, 2, 15), out
+    assert ["init_timeout_s" in spec.options for spec in tries] == [False, True]
     assert mentions(out, "stopped injecting clock", "does not listen")
+
+
+def test_a_slow_first_start_does_not_switch_a_fault_type_off(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def judge(spec: RunSpec) -> Verdict:
+        if (
+            any(name.startswith("clock") for name in spec.disturbances())
+            and "init_timeout_s" not in spec.options
+        ):
+            raise StartError("node n0 does not listen")
+        return "valid"
+
+    side_by_side(monkeypatch)
+    made = install(monkeypatch, judge)
+    code, out = hunted(call, monkeypatch, "--runs", "20", "--clusters", "1")
+    assert code == 0, out
+    assert "stopped injecting" not in out
+    assert any(name.startswith("clock") for spec in made for name in spec.nemesis)
 
 
 def test_no_run_begins_that_cannot_end_in_time_and_one_that_is_cut_off_does_not_count(

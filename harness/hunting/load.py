@@ -1,0 +1,147 @@
+"""Puts a real system under load, and varies how its clients contend for keys.
+
+Races inside a node, such as those between transactions, need no fault but many requests at once. A *load run*
+therefore has no faults, and its clients send as fast as the system responds. Some runs with faults are heavy too.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Container, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from harness.hunting.space import LIVE_NODES, SearchSpace
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from workloads import drivers
+from workloads import registry as workloads
+
+UNLIMITED_RATE = 1e6
+HEAVY_RATE = 1000.0
+"""The rate of heavy runs with faults. Without a limit, rejections by a dead node would fill the history."""
+HEAVY_ONE_IN = 3
+CLIENTS = (16, 8, 32)
+"""the numbers of clients in a heavy run, for the whole cluster"""
+FIRST_S, LATER_S = 4.0, 12.0
+"""the length of a load run that only begins a workload, and of any other"""
+PATIENCE_S = 5.0
+"""A saturated system is slow, which is no failure. Clients wait this long, and liveness rules allow for as much."""
+QUIET_S = 0.5
+CONTENTION: Mapping[str, Sequence[int]] = {
+    "key_count": (2, 4, 8, 16, 32),
+    "keys": (1, 2, 4, 8, 16),
+    "key_skew": (0, 0, 1, 3),
+    "max_writes_per_key": (2, 4, 8, 32, 128),
+    "ops_per_key": (20, 100, 500),
+    "max_txn_length": (2, 4, 8),
+}
+"""option -> the values that it takes in the workloads whose keys are replaced"""
+REPLACES_KEYS = "key_skew"
+"""the option that only those workloads have"""
+READS_EVERYTHING = ("set-full",)
+HEAVY_READ_PERCENT = 2
+"""Under load, workloads with one of those checkers read seldom, because each read returns all that was written."""
+
+
+def is_possible(space: SearchSpace, stated: Container[str]) -> bool:
+    """Return whether the hunt chooses the load. An application's drivers keep their own pace."""
+    return "rate" not in stated and not space.turns and drivers.NAME not in space.workloads
+
+
+def load_run(space: SearchSpace, seed: int, stated: Container[str], workload: str, seconds: float) -> RunSpec:
+    """Return a run without faults in which the clients saturate the system."""
+    base = space.base
+    own = {
+        "nodes": base.nodes if base.groups else LIVE_NODES,
+        "time_limit": seconds,
+        "quiet": QUIET_S,
+        "op_timeout": PATIENCE_S,
+        "recovery_s": max(PATIENCE_S, base.recovery_s or 0.0),
+    }
+    unstated = {field: value for field, value in own.items() if field not in stated}
+    spec = replace(base, seed=seed, workload=workload, nemesis=[], **unstated)
+    return heavy(space, spec, stated, UNLIMITED_RATE)
+
+
+def heavy(space: SearchSpace, spec: RunSpec, stated: Container[str], rate: float = HEAVY_RATE) -> RunSpec:
+    """Return the run with many clients and a high rate.
+
+    It gets no random latency, because the harness would have to carry every packet.
+    """
+    options = {name: value for name, value in spec.options.items() if name != "latency"}
+    options |= {name: value for name, value in space.base.options.items() if name == "latency"}
+    workload = workloads.get(spec.workload)
+    reads_everything = any(checker in workload.checkers for checker in READS_EVERYTHING)
+    if reads_everything and any(option.name == "read_percent" for option in workload.options):
+        options["workload"] = {"read_percent": HEAVY_READ_PERCENT, **options.get("workload", {})}
+    spec = replace(spec, rate=rate, options=options)
+    if "concurrency" in stated:
+        return spec
+    clients = Streams(spec.seed).stream("load").choice(CLIENTS)
+    return replace(spec, concurrency=f"{max(2, math.ceil(clients / spec.nodes))}n")
+
+
+def contended(spec: RunSpec, hunt_seed: int, turn: int) -> RunSpec:
+    """Return the run with the hunt's choice of keys and transactions, unless the user has set them.
+
+    ``turn`` counts the workload's earlier runs. Real runs are few, so each option takes all its values before it
+    repeats one.
+    """
+    names = [option.name for option in workloads.get(spec.workload).options]
+    if REPLACES_KEYS not in names:
+        return spec
+    chosen = {}
+    for name in filter(CONTENTION.__contains__, names):
+        lap, position = divmod(turn, len(CONTENTION[name]))
+        draws = Streams(hunt_seed).stream(f"contention {spec.workload} {name} {lap}")
+        chosen[name] = draws.shuffle(list(CONTENTION[name]))[position]
+    return replace(spec, options={**spec.options, "workload": chosen | spec.options.get("workload", {})})
+
+
+class LoadRuns:
+    """Decides when a hunt on real clusters makes a load run, and of which workload.
+
+    Each workload begins with one. Further ones get a share of the time, which is greater if the system has
+    transactions. ``most`` limits their number.
+    """
+
+    SHARE = 0.1
+    ISOLATION_SHARE = 0.4
+
+    def __init__(self, most: float) -> None:
+        self._left = most
+        self._begun: list[str] = []
+        """the workload of each load run so far"""
+        self._load_s = 0.0
+        self._other_s = 0.0
+
+    def due(self, wanted: str, isolating: Sequence[str], telling: Sequence[str]) -> tuple[str, float] | None:
+        """Return the workload and length of the load run that must precede a run of ``wanted``, if there is one.
+
+        ``isolating`` are the workloads that test isolation, the best first, and ``telling`` the best for each goal.
+        """
+        if self._left < 1:
+            return None
+        if isolating and isolating[0] not in self._begun:
+            return isolating[0], LATER_S
+        if wanted not in self._begun:
+            return wanted, FIRST_S
+        share = self.ISOLATION_SHARE if isolating else self.SHARE
+        if self._load_s >= share * (self._load_s + self._other_s):
+            return None
+        rotation = [*isolating[:1], *isolating[:1], *isolating] or telling
+        return rotation[len(self._begun) % len(rotation)], LATER_S
+
+    def count(self, spec: RunSpec, expected_s: float) -> None:
+        """Note that a run of any kind has begun."""
+        if not is_load_run(spec):
+            self._other_s += expected_s
+            return
+        self._left -= 1
+        self._begun.append(spec.workload)
+        self._load_s += expected_s
+
+
+def is_load_run(spec: RunSpec) -> bool:
+    return spec.rate == UNLIMITED_RATE and not spec.nemesis
