@@ -20,7 +20,6 @@ OLDER = (
     "checkers/kernels/zones.py:gather",
     "fleet/session.py:ask",
     "harness/campaigns/gate.py:judge",
-    "harness/running/phases.py:take",
     "nodes/gossip/invariants.py:step",
     "nodes/raft/invariants/steps.py:__call__",
     "nodes/raft/invariants/steps.py:_received",

@@ -90,6 +90,20 @@ class LiveRuntime:
     def now(self) -> int:
         return time.monotonic_ns() - self.origin_ns
 
+    @property
+    def has_failed(self) -> bool:
+        """Always false: only the checkers can tell whether a real node has a defect."""
+        return False
+
+    async def rest_until(self, time_ns: int) -> None:
+        await self.sleep_until(time_ns)
+
+    def on_prompt(self, prompt: Callable[[str, bool], bool]) -> None:
+        """Do nothing: in real time, no request can be timed to a node's step."""
+
+    def wrote(self, node: str) -> None:
+        """Do nothing, as for ``on_prompt``."""
+
     async def sleep_until(self, time_ns: int) -> None:
         await asyncio.sleep(max(0, time_ns - self.now()) / 1e9)
 

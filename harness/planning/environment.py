@@ -46,6 +46,23 @@ class Cluster(FaultPort, Runtime, Protocol):
         """Perform any manual repairs that the system needs from its operator after the last fault is healed."""
         ...
 
+    @property
+    def has_failed(self) -> bool:
+        """Whether the cluster itself has seen a defect of the system, which the checkers will report."""
+        ...
+
+    async def rest_until(self, time_ns: int) -> None:
+        """Sleep while no client is active. A cluster may measure its idle traffic meanwhile."""
+        ...
+
+    def on_prompt(self, prompt: Callable[[str, bool], bool]) -> None:
+        """Take ``prompt(node, read)``, with which a fault can have a client send a request at a chosen moment."""
+        ...
+
+    def wrote(self, node: str) -> None:
+        """Note that a client has seen ``node`` acknowledge a write."""
+        ...
+
     def last_words(self, node: str) -> str:
         """Return the last non-blank line of the node's log, or "" if there is none."""
         ...

@@ -34,8 +34,6 @@ class Simulated(Cluster, Protocol):
     replicated_ns: int | None
     """when a ``status`` event last showed that a replica had gained updates"""
 
-    def wrote(self, node: str) -> None: ...
-
 
 class EarlyEnd:
     """Decides when the main phase ends. ``reads`` names the workload's read-only operations."""

@@ -14,24 +14,24 @@ from checkers.faults import faults as recorded_faults
 from harness.errors import UsageError
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
+from harness.planning.run_options import RETRIES
 from harness.planning.spec import SECOND
-from harness.planning.timeouts import allowance_s, quiet_s, set_up_s, settle_s, setup_timeout_s
+from harness.planning.timeouts import set_up_s, settle_s, setup_timeout_s
 from harness.running import requests
 from harness.running.caller import PAUSE_NS, Caller, Wire
 from harness.running.client_threads import POLL_NS, Interpreter
-from harness.running.early_end import EarlyEnd, Simulated, UntilWell, await_backlog
+from harness.running.endings import ending_of
 from harness.running.functions import Functions
 from harness.running.leader_routing import LeaderRouting
 from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
 from harness.running.point_sweep import Sweeping
 from harness.running.point_tally import PointTally
-from harness.running.recovery_wait import await_allowance, repeat_failed_reads, retry_writes
+from harness.running.recovery_wait import repeat_failed_reads, retry_writes
 from harness.running.request_needs import RequestNeeds
 from harness.running.self_checks.audit import Attempts, Outcomes, raise_on, unhealed
 from harness.running.self_checks.ledger import Ledger
-from nemeses.membership import UNFINISHED
-from workloads.generators import time_limit
+from workloads.generators import Gen
 from workloads.generators.timing import TimeLimit
 
 SETUP_PROCESS = 1_000_000_000
@@ -56,123 +56,166 @@ async def take(
     needs: RequestNeeds | None = None,
 ) -> None:
     """Run all phases, from starting the nodes (unless ``start`` is false) to the final reads. Raises HarnessError if
-    a harness self-check fails, and UsageError if the setup fails, unless a simulated system has a defect.
+    a harness self-check fails, and UsageError if the setup fails, unless the cluster has seen a defect.
     """
-    spec = planned.spec
-    attempts = Attempts(cluster)
-    caller = partial(caller_of(planned, cluster), attempts)
-    routing = routing_of(planned, cluster)
-    functions = Functions(planned, cluster, ledger)
-    workload, served = functions.clients(planned)
-    interpreter = Interpreter(
-        workload,
-        cluster,
-        Outcomes(ledger, attempts, workload.reads),
-        served,
-        spec.clients(),
-        lambda process: caller(process=process),
-        planned.streams.stream("generator"),
-        spec.short_ns // SHORT_PAUSES or POLL_NS,
-        routing,
-        needs,
-    )
-    if hasattr(cluster, "on_prompt"):  # only the simulator can time requests to a step
-        cluster.on_prompt(interpreter.prompt)
-        interpreter.on_write = cast("Simulated", cluster).wrote
-    assert planned.families is not None
-    groups = {node: group.name for group in planned.sut.groups for node in group.nodes}
-    sweeping = Sweeping(PointTally(planned.points_file, spec.workload), workload.reads, groups)
-    driver = NemesisDriver(
-        planned.schedule,
-        planned.families,
-        cluster,
-        cluster,
-        ledger,
-        planned.streams,
-        triggers,
-        guard,
-        sweeping,
-    )
-    absent = await driver.prepare()
-    if start:
-        await cluster.start_all()
-    unserved = absent | (set(cluster.nodes) - set(planned.served))
-    setup_call = setup_caller(planned, cluster, attempts)
-    try:
-        await requests.set_up(workload, cluster, setup_call, set_up_s(planned), spec.nodes, unserved)
-    except UsageError:
-        if not getattr(cluster, "has_failed", False):  # only the simulator knows; the checkers then report it
-            raise
-        ledger.nemesis(cluster.now(), "phase", {"name": "main"})  # without operations, which need the setup
-        return
-    is_polled = "settle_s" not in planned.sut.stated
-    if is_polled:
-        present = [node for node in spec.member_names() if node not in unserved]
-        await requests.await_set_up(planned, cluster, setup_call, present)
+    run = _Run(planned, ledger, guard, triggers, cluster, needs)
+    is_set_up = await run.start(start_nodes=start)
     ledger.nemesis(cluster.now(), "phase", {"name": "main"})
-    faults, ended = cluster.mailbox(), cluster.mailbox()
-
-    early = EarlyEnd(workload.reads) if spec.short_ns and not spec.operations else None
-
-    async def play() -> None:
-        end_ns = cluster.now() + int(spec.time_limit * SECOND)
-        try:
-            await driver.run(cluster.now())
-        finally:
-            planned.schedule = driver.schedule
-        if early is not None:
-            await cluster.sleep_until(end_ns)
-            nodes = _remaining(cluster, ledger)
-            allowance_ns = int(allowance_s(planned) * SECOND)
-            await early.wait(cast("Simulated", cluster), interpreter, nodes, spec.short_ns, allowance_ns)
-        faults.put(True)
-
-    async def progress(callback: OnProgress) -> None:
-        while not len(ended):
-            callback(cluster.now(), len(ledger))
-            await cluster.sleep_until(cluster.now() + PROGRESS_NS)
-
-    cluster.spawn(play())
-    functions.begin()
-    if on_progress is not None and not spec.simulated:
-        cluster.spawn(progress(on_progress))
-    main = requests.main(planned, cluster)
-    if early is not None:
-        main = UntilWell(early, main)
-    elif not spec.short_ns:  # the recorded operations of a short run continue after its time limit
-        main = time_limit(int(spec.time_limit * SECOND), main)
-    rest = cast("Until", await interpreter.run(Until(guard.over, main))).gen
-    await cluster.receive(faults, None)
-    gone = away(recorded_faults(ledger.faults))
-    if spec.short_ns:  # its few final requests are not spent on spares
-        gone = gone | set(cluster.nodes).difference(_remaining(cluster, ledger))
-    if routing is not None:
-        routing.end(gone)
-    await cluster.tend()
-    if isinstance(rest, TimeLimit) and not (gone or spec.operations or spec.drivers):
-        await retry_writes(planned, cluster, ledger, interpreter, Until(guard.over, rest.gen))
-    rest_until = getattr(cluster, "rest_until", cluster.sleep_until)  # the simulator measures idle traffic
-    await rest_until(cluster.now() + int((settle_s if early else quiet_s)(planned) * SECOND))
-    if spec.short_ns:
-        await await_backlog(cast("Simulated", cluster), spec.short_ns)
-    await _await_detection(planned, cluster, away(recorded_faults(ledger.faults)))
-    if not spec.short_ns:  # a short run has waited in its main phase
-        await await_allowance(planned, cluster, ledger, gone)
-    if is_polled and not spec.operations:
-        await requests.settle(planned, cluster, interpreter, gone)
+    if not is_set_up:  # operations need the setup; the checkers report why it failed
+        return
+    unsent = await run.main_phase(on_progress)
+    gone = await run.recover(unsent)
     ledger.nemesis(cluster.now(), "phase", {"name": "final"})
-    await cluster.refresh()
-    quiet = cluster.links()
-    if spec.operations or workload.final is not None:
-        await interpreter.run(requests.final(planned, cluster, gone))
-    elif spec.drivers:
-        await interpreter.run(functions.final_calls())
-    if not (spec.operations or spec.drivers):
-        await repeat_failed_reads(planned, cluster, ledger, interpreter, gone, triggers.unready)
-    await functions.finish()
-    ended.put(True)
-    await cluster.refresh()
-    raise_on(unhealed(ledger.faults, await cluster.observe(), quiet, cluster.links()))
+    await run.final_reads(gone)
+
+
+class _Run:
+    """The clients and the nemesis of one run, with a method for each phase."""
+
+    def __init__(
+        self,
+        planned: Plan,
+        ledger: Ledger,
+        guard: Watch,
+        triggers: Triggers,
+        cluster: Cluster,
+        needs: RequestNeeds | None,
+    ) -> None:
+        spec = planned.spec
+        self._planned = planned
+        self._ledger = ledger
+        self._guard = guard
+        self._triggers = triggers
+        self._cluster = cluster
+        self._is_polled = "settle_s" not in planned.sut.stated
+        """whether the nodes are asked until they agree, because the system does not say how long that takes"""
+        self._is_over = False
+        self._attempts = Attempts(cluster)
+        caller = partial(caller_of(planned, cluster), self._attempts)
+        self._routing = routing_of(planned, cluster)
+        self._functions = Functions(planned, cluster, ledger)
+        self._workload, served = self._functions.clients(planned)
+        reads = self._workload.reads
+        self._interpreter = Interpreter(
+            self._workload,
+            cluster,
+            Outcomes(ledger, self._attempts, reads),
+            served,
+            spec.clients(),
+            lambda process: caller(process=process),
+            planned.streams.stream("generator"),
+            spec.short_ns // SHORT_PAUSES or POLL_NS,
+            self._routing,
+            needs,
+        )
+        cluster.on_prompt(self._interpreter.prompt)
+        self._interpreter.on_write = cluster.wrote
+        assert planned.families is not None
+        groups = {node: group.name for group in planned.sut.groups for node in group.nodes}
+        self._driver = NemesisDriver(
+            planned.schedule,
+            planned.families,
+            cluster,
+            cluster,
+            ledger,
+            planned.streams,
+            triggers,
+            guard,
+            Sweeping(PointTally(planned.points_file, spec.workload), reads, groups),
+        )
+        self._ending = ending_of(planned, cluster, ledger, reads)
+
+    async def start(self, *, start_nodes: bool) -> bool:
+        """Start the nodes and set up the workload. Return False if a defect of the system made the setup fail."""
+        planned = self._planned
+        cluster = self._cluster
+        absent = await self._driver.prepare()
+        if start_nodes:
+            await cluster.start_all()
+        unserved = absent | (set(cluster.nodes) - set(planned.served))
+        call = setup_caller(planned, cluster, self._attempts)
+        try:
+            await requests.set_up(
+                self._workload, cluster, call, set_up_s(planned), planned.spec.nodes, unserved
+            )
+        except UsageError:
+            if cluster.has_failed:
+                return False
+            raise
+        if self._is_polled:
+            present = [node for node in planned.spec.member_names() if node not in unserved]
+            await requests.await_set_up(planned, cluster, call, present)
+        return True
+
+    async def main_phase(self, on_progress: OnProgress | None) -> Gen:
+        """Run the clients under faults until the last one has healed. Return the operations that were not sent."""
+        cluster = self._cluster
+        healed = cluster.mailbox()
+
+        async def inject() -> None:
+            await self._inject_faults()
+            healed.put(True)
+
+        cluster.spawn(inject())
+        self._functions.begin()
+        if on_progress is not None:
+            cluster.spawn(self._report_progress(on_progress))
+        main = self._ending.limited(requests.main(self._planned, cluster))
+        rest = cast("Until", await self._interpreter.run(Until(self._guard.over, main)))
+        await cluster.receive(healed, None)
+        return rest.gen
+
+    async def _inject_faults(self) -> None:
+        began_ns = self._cluster.now()
+        try:
+            await self._driver.run(began_ns)
+        finally:
+            self._planned.schedule = self._driver.schedule
+        limit_ns = began_ns + int(self._planned.spec.time_limit * SECOND)
+        await self._ending.after_faults(self._interpreter, limit_ns)
+
+    async def _report_progress(self, on_progress: OnProgress) -> None:
+        while not self._is_over:
+            on_progress(self._cluster.now(), len(self._ledger))
+            await self._cluster.sleep_until(self._cluster.now() + PROGRESS_NS)
+
+    async def recover(self, unsent: Gen) -> frozenset[str]:
+        """Give the system the time to recover and converge. Return the nodes that get no final reads."""
+        planned = self._planned
+        cluster = self._cluster
+        spec = planned.spec
+        gone = self._ending.gone()
+        if self._routing is not None:
+            self._routing.end(gone)
+        await cluster.tend()
+        if isinstance(unsent, TimeLimit) and not (gone or spec.operations or spec.drivers):
+            writes = Until(self._guard.over, unsent.gen)
+            await retry_writes(planned, cluster, self._ledger, self._interpreter, writes)
+        await self._ending.rest()
+        await _await_detection(planned, cluster, away(recorded_faults(self._ledger.faults)))
+        await self._ending.await_recovery(gone)
+        if self._is_polled and not spec.operations:
+            await requests.settle(planned, cluster, self._interpreter, gone)
+        return gone
+
+    async def final_reads(self, gone: frozenset[str]) -> None:
+        """Read the final state, run the last checks, and verify that no fault is still in effect."""
+        planned = self._planned
+        cluster = self._cluster
+        spec = planned.spec
+        await cluster.refresh()
+        links_before = cluster.links()
+        if spec.operations or self._workload.final is not None:
+            await self._interpreter.run(requests.final(planned, cluster, gone))
+        elif spec.drivers:
+            await self._interpreter.run(self._functions.final_calls())
+        if not (spec.operations or spec.drivers):
+            unready = self._triggers.unready
+            await repeat_failed_reads(planned, cluster, self._ledger, self._interpreter, gone, unready)
+        await self._functions.finish()
+        self._is_over = True
+        await cluster.refresh()
+        raise_on(unhealed(self._ledger.faults, await cluster.observe(), links_before, cluster.links()))
 
 
 async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]) -> None:
@@ -191,20 +234,6 @@ async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]
         await cluster.sleep_until(min(deadline_ns, cluster.now() + pause_ns))
 
 
-def _remaining(cluster: Cluster, ledger: Ledger) -> list[str]:
-    """Return the nodes that may serve after the last heal. After an unfinished change of members, any node may."""
-    faults = recorded_faults(ledger.faults)
-    logs = (
-        fault.evidence.get(log, ())
-        for fault in faults
-        if fault.family == "membership"
-        for log in ("changes", "undone")
-    )
-    members = cluster.members if all(map(UNFINISHED.isdisjoint, logs)) else cluster.nodes
-    gone = away(faults)
-    return [node for node in members if node not in gone]
-
-
 def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
     """Return a ``Caller`` factory configured for the system: timeout, retries, signing and reply quorum."""
     system, config = planned.sut, planned.config
@@ -213,7 +242,7 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
         Caller,
         nodes=planned.served if system.groups else cluster.nodes,
         timeout_ns=int(planned.spec.op_timeout * SECOND),
-        sessions=system.sessions and planned.spec.options.get("retries", True),
+        sessions=system.sessions and RETRIES.of(planned.spec),
         answers=(bug and bug.answers) or system.answers(len(cluster.nodes)),
         sign=partial(system.sign, config) if system.sign else None,
         signs_replies=system.signs_replies,

@@ -172,6 +172,8 @@ class Recording:
         planned, recorder = self._planned, self._recorder
         ledger, triggers = Ledger(self._guard), Triggers(planned.roles)
         needs = RequestNeeds(planned.needs) if planned.sut.needs is not None else None
+        if planned.spec.simulated:  # one more task would change the order of its events
+            on_progress = None
         main = partial(phases.take, planned, ledger, self._guard, triggers, on_progress, needs=needs)
         if self._meter is not None:
             main = partial(_metered, self._meter, main)

@@ -1,0 +1,104 @@
+"""How a run gets from its main phase to its final reads: after fixed times, or as soon as the system is well."""
+
+from __future__ import annotations
+
+from typing import cast
+
+from checkers.faults import away
+from checkers.faults import faults as recorded_faults
+from harness.planning.environment import Cluster
+from harness.planning.plan import Plan
+from harness.planning.spec import SECOND
+from harness.planning.timeouts import allowance_s, quiet_s, settle_s
+from harness.running.client_threads import Interpreter
+from harness.running.early_end import EarlyEnd, Simulated, UntilWell, await_backlog
+from harness.running.recovery_wait import await_allowance
+from harness.running.self_checks.ledger import Ledger
+from nemeses.membership import UNFINISHED
+from workloads.generators import Gen, time_limit
+
+
+class Ending:
+    """The usual ending: the main phase lasts ``time_limit``, and a quiet period follows."""
+
+    def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger) -> None:
+        self._planned = planned
+        self._cluster = cluster
+        self._ledger = ledger
+
+    def limited(self, main: Gen) -> Gen:
+        """Return the operations of ``main`` up to the end of the main phase."""
+        return time_limit(int(self._planned.spec.time_limit * SECOND), main)
+
+    async def after_faults(self, interpreter: Interpreter, limit_ns: int) -> None:
+        """Return when the main phase may end. All faults have healed, and the time limit is at ``limit_ns``."""
+
+    def gone(self) -> frozenset[str]:
+        """Return the nodes that get no more requests."""
+        return away(recorded_faults(self._ledger.faults))
+
+    async def rest(self) -> None:
+        """Wait for the quiet period to pass."""
+        await self._rest_for(quiet_s(self._planned))
+
+    async def await_recovery(self, gone: frozenset[str]) -> None:
+        """Give a system whose requests still fail the rest of its allowance."""
+        await await_allowance(self._planned, self._cluster, self._ledger, gone)
+
+    async def _rest_for(self, seconds: float) -> None:
+        await self._cluster.rest_until(self._cluster.now() + int(seconds * SECOND))
+
+
+class ShortEnding(Ending):
+    """The ending of a short run (option ``short``), which watches the replicas instead of waiting for fixed times.
+
+    If the run's operations are written down, they say when its main phase ends.
+    """
+
+    def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[str]) -> None:
+        super().__init__(planned, cluster, ledger)
+        self._simulated = cast("Simulated", cluster)  # ``short_ns`` is 0 in any other environment
+        self._early = None if planned.spec.operations else EarlyEnd(reads)
+
+    def limited(self, main: Gen) -> Gen:
+        return main if self._early is None else UntilWell(self._early, main)
+
+    async def after_faults(self, interpreter: Interpreter, limit_ns: int) -> None:
+        if self._early is None:
+            return
+        await self._cluster.sleep_until(limit_ns)
+        nodes = remaining(self._cluster, self._ledger)
+        allowance_ns = int(allowance_s(self._planned) * SECOND)
+        await self._early.wait(self._simulated, interpreter, nodes, self._planned.spec.short_ns, allowance_ns)
+
+    def gone(self) -> frozenset[str]:
+        """Include the spares, on which the few final requests are not spent."""
+        return super().gone() | set(self._cluster.nodes).difference(remaining(self._cluster, self._ledger))
+
+    async def rest(self) -> None:
+        await self._rest_for(quiet_s(self._planned) if self._early is None else settle_s(self._planned))
+        await await_backlog(self._simulated, self._planned.spec.short_ns)
+
+    async def await_recovery(self, gone: frozenset[str]) -> None:
+        """Do nothing, because the run has waited in its main phase."""
+
+
+def ending_of(planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[str]) -> Ending:
+    """Return the ending that the run asks for. ``reads`` names the workload's read-only operations."""
+    if planned.spec.short_ns:
+        return ShortEnding(planned, cluster, ledger, reads)
+    return Ending(planned, cluster, ledger)
+
+
+def remaining(cluster: Cluster, ledger: Ledger) -> list[str]:
+    """Return the nodes that may serve after the last heal. After an unfinished change of members, any node may."""
+    faults = recorded_faults(ledger.faults)
+    logs = (
+        fault.evidence.get(log, ())
+        for fault in faults
+        if fault.family == "membership"
+        for log in ("changes", "undone")
+    )
+    members = cluster.members if all(map(UNFINISHED.isdisjoint, logs)) else cluster.nodes
+    gone = away(faults)
+    return [node for node in members if node not in gone]
