@@ -31,16 +31,18 @@ with own_packages():
     from checkers import scope
     from checkers.result import NOT_CHECKED, Anomaly, Result, Verdict, merge
     from harness.campaigns.html_report import campaign_report
+    from harness.campaigns.single_run import plan_of
     from harness.campaigns.workload_totals import WorkloadTotals, overall
     from harness.checking.check import checked
     from harness.checking.request import Request
     from harness.checking.verdicts import result_lines
-    from harness.cli import test as test_command
     from harness.diagnosis.case import of_run
     from harness.diagnosis.console import history_headline, run_headline
     from harness.diagnosis.severity import signs, worst_first
     from harness.errors import FAILED, INVALID, OK, USAGE, HarnessError, UsageError, nearest, one_line
+    from harness.planning.fields import HUNT, PYTHON, resolve
     from harness.planning.functions import PARAMETERS
+    from harness.planning.options import warn_of_unused
     from harness.planning.spec import RunSpec
     from harness.report import run_report
     from harness.running.replay import in_original_directory, load_spec
@@ -200,7 +202,8 @@ def run(
     """Execute one run and check it. ``fields`` are those of a campaign's run. Raises UsageError."""
     with own_packages():
         fields |= {"drivers": drivers, "always": always, "eventually": eventually}
-        planned = test_command.plan_of(spec_of(system, invariants, {**fields, "seed": _seed(seed)}))
+        planned = plan_of(spec_of(system, invariants, {**fields, "seed": _seed(seed)}))
+        warn_of_unused([planned.spec])
         folder = _store(store).new(planned.spec.name, planned.spec.seed, latest=_test() is None)
         _note(folder, store)
         with node_data.bounded(_store(store), folder):
@@ -374,7 +377,7 @@ def _with_totals(outcome: Outcome, totals: dict[str, WorkloadTotals]) -> Outcome
 
 
 def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: str = "test") -> RunSpec:
-    """Turn the arguments of a call into the specification that the command would make."""
+    """Turn the arguments of a call into the specification of a run, or of a hunt's base run."""
     if isinstance(system, System):
         shown = system.name
         system = shown if SYSTEMS.get(shown) is system else reference_of(system, system.name)
@@ -385,12 +388,9 @@ def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: st
     named = _references("invariants", invariants)
     functions = {kind: _references(kind, fields[kind]) for kind in PARAMETERS if kind in fields}
     plain = _plain(fields | functions, command)
-    if isinstance(plain.get("nemesis"), str):
-        plain["nemesis"] = test_command.split_names(plain["nemesis"])
     name = slug(Path(str(plain.get("bin") or shown)).stem)
-    if "env" not in plain:
-        plain["env"] = test_command.default_env(system, plain.get("bin"))
-    return test_command.spec_of({"name": name, **plain, "system": system, "invariants": named}, command)
+    stated = {"name": name, **plain, "system": system, "invariants": named}
+    return resolve(stated, HUNT if command == "hunt" else PYTHON, command)
 
 
 def _plain(fields: dict[str, Any], command: str) -> dict[str, Any]:

@@ -19,7 +19,7 @@ from harness.campaigns.gate import Gate
 from harness.campaigns.limits import Limits
 from harness.cli import COMMANDS
 from harness.cli.init_templates import FILES, OWN_PROTOCOL, OWN_WORKLOAD
-from harness.planning.options import MAPPINGS, SCALARS
+from harness.planning.run_options import OPTIONS
 from harness.planning.spec import RunSpec
 from harness.shrinking.regression import regression
 from harness.storage.provenance import PACKAGES
@@ -332,7 +332,7 @@ def test_the_page_on_campaigns_has_every_key() -> None:
     text = (ROOT / "docs" / "campaigns.md").read_text()
     fields = {name for part in (Campaign, Group, Gate, Limits, RunSpec) for name in part.__struct_fields__}
     assert [name for name in sorted(fields - {"format", "seed"}) if f"`{name}`" not in text] == []
-    assert [name for name in (*MAPPINGS, *SCALARS) if f"| `{name}` |" not in text] == []
+    assert [name for name in OPTIONS if f"| `{name}` |" not in text] == []
 
 
 def test_the_page_on_commands_has_every_command() -> None:

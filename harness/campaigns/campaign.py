@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from hashlib import sha256
 from itertools import product
 from pathlib import Path
@@ -18,12 +18,10 @@ from harness.campaigns.limits import Limits
 from harness.campaigns.matrix_labels import settings
 from harness.campaigns.side_by_side import CLUSTERS_MAX
 from harness.errors import UsageError, as_usage_error, nearest
-from harness.planning.functions import with_functions
-from harness.planning.promises import with_fitting_workload
+from harness.planning.fields import CAMPAIGN, EXPECTED_FAILURE, Fields, resolve, with_lists
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
-from harness.planning.system_registry import under_test, with_groups
-from harness.planning.upgrades import with_upgrade
+from harness.planning.system_registry import under_test
 from harness.user_input import decode, load_yaml
 from nemeses import registry as nemeses
 from nemeses.fault import Fault, Trigger
@@ -168,15 +166,6 @@ def load(path: Path) -> Campaign:
     return content
 
 
-def _with_lists(fields: dict[str, Any]) -> dict[str, Any]:
-    """Read a text in place of a list of names as the command line does: ``kill``, ``kill,pause`` or ``none``."""
-    texts = {name: value for name in ("nemesis", "checkers") if isinstance(value := fields.get(name), str)}
-    return fields | {
-        name: [] if text == "none" else [part.strip() for part in text.split(",")]
-        for name, text in texts.items()
-    }
-
-
 def _fields(given: dict[str, Any], place: str, source: str) -> None:
     """Validate the fields of ``given`` one at a time, so that an error can name the invalid field."""
     for name, value in given.items():
@@ -187,7 +176,7 @@ def _fields(given: dict[str, Any], place: str, source: str) -> None:
         if name not in _SPEC_FIELDS:
             raise UsageError(f"{source}: {place}: unknown key {name!r}{nearest(name, _SPEC_FIELDS)}")
         try:
-            decode(_with_lists({name: value}), RunSpec, "", _known)
+            decode(with_lists({name: value}), RunSpec, "", _known)
         except UsageError as e:
             raise UsageError(f"{source}: {place}.{str(e).removeprefix(': ')}") from e
 
@@ -200,7 +189,7 @@ def _cells(matrix: dict[str, Any], place: str, source: str) -> list[dict[str, An
         if not values:
             raise UsageError(f"{source}: {place}.{name}: the list is empty; expected at least one value")
         for value in values:
-            if _DEFAULTS.get(name) == [] and not isinstance(_with_lists({name: value})[name], list):
+            if _DEFAULTS.get(name) == [] and not isinstance(with_lists({name: value})[name], list):
                 raise UsageError(
                     f"{source}: {place}.{name}: expected a list of lists, one for each cell, got {value!r} in it"
                 )
@@ -282,9 +271,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
                 fields["env"] = overrides.env
             if overrides.time_limit is not None:
                 fields["time_limit"] = overrides.time_limit
-            spec = _with_groups(decode(_with_lists(fields), RunSpec, source, _known), fields, expect)
-            with as_usage_error(UsageError, f"{source}: "):
-                spec = with_upgrade(spec)
+            spec = _resolved(fields, expect, source)
             if expect == "valid":
                 spec = _with_thresholds(campaign.gate, spec)
             seeded = (msgspec.structs.replace(spec, seed=seed) for seed in seeds)
@@ -345,14 +332,14 @@ def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[st
     return signs
 
 
-def _with_groups(spec: RunSpec, stated: Container[str], expect: Expect) -> RunSpec:
+def _resolved(fields: Fields, expect: Expect, source: str) -> RunSpec:
+    spec = decode(with_lists(fields), RunSpec, source, _known)
     try:
-        sut = under_test(spec)
+        under_test(spec)
     except UsageError:  # it is reported, with its place in the campaign, when the runs are checked
         return spec
-    spec = with_functions(with_groups(spec, stated, sut), stated, sut)
-    # An expected failure may be the very one that the unfitting workload shows.
-    return with_fitting_workload(spec, stated, sut) if expect == "valid" else spec
+    with as_usage_error(UsageError, f"{source}: "):
+        return resolve(fields, CAMPAIGN if expect == "valid" else EXPECTED_FAILURE)
 
 
 def _signs_of(spec: RunSpec) -> list[str]:

@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from harness.cli import test
 from harness.cli.cluster_table import Row, Status, show
 from harness.cli.common import DEFAULT_STORE, StoreOption, say
 from harness.errors import INVALID, OK, UNKNOWN, UsageError
+from harness.planning.fields import PYTHON, resolve, split_names
+from harness.planning.flags import parse_pairs
+from harness.planning.options import warn_of_unused
 from harness.planning.promises import default_workload
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -42,19 +44,20 @@ def up(
     settings: dict[str, Any],
 ) -> int:
     """Start a cluster. ``fields`` and ``settings`` are the fields and options of its ``RunSpec``, unless empty."""
-    options = test.options(pairs, command="cluster up") | {key: one for key, one in settings.items() if one}
+    options = parse_pairs(pairs, "cluster up: --option") | {key: one for key, one in settings.items() if one}
     sut = under_test(RunSpec(system=system, options=options))
     if sut.can_simulate:
         raise UsageError(f"cluster up: {system} is a protocol of your own; run it with `splitbrain test`")
     usual = {
         "system": str(Path(system).absolute()) if Path(system).suffix in (".py", ".yaml", ".yml") else system,
-        "env": test.default_env(system, None),
         "workload": default_workload(sut),
-        "nemesis": [one for text in nemesis for one in test.split_names(text)],
+        "nemesis": [one for text in nemesis for one in split_names(text)],
         "options": options,
     }
+    spec = resolve(usual | {key: one for key, one in fields.items() if one}, PYTHON, "cluster up")
+    warn_of_unused([spec])
     cluster = supervised(name, store)
-    cluster.up(test.spec_of(usual | {key: one for key, one in fields.items() if one}, "cluster up"))
+    cluster.up(spec)
     show(found := status(cluster))
     which = [] if name == "play" else ["--name", name]
     which += [] if store == Path(DEFAULT_STORE) else ["--store", str(store)]
@@ -96,7 +99,7 @@ def request(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Print the outcome as a history would record it. The exit code is 0 for ok, 1 for fail and 2 for unknown."""
-    body = {**test.options(fields or [], "field", "cluster request"), "type": kind}
+    body = {**parse_pairs(fields or [], "cluster request: field"), "type": kind}
     node, reply = supervised(name, store).request(node, body)
     if reply.pop("type") != "error":
         say(f"{node}: ok {json.dumps(reply, default=repr) if reply else ''}".rstrip())
@@ -123,7 +126,7 @@ def inject(
     name: NameOption = "play",
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    values = test.options(parameters or [], "parameter", "cluster inject")
+    values = parse_pairs(parameters or [], "cluster inject: parameter")
     given = {key: value if type(value) is int else str(value) for key, value in values.items()}
     show(_tabulated(supervised(name, store).ask("inject", [fault], given)))
     return OK

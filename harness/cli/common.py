@@ -69,6 +69,49 @@ PromiseOption = Annotated[
         metavar="NAME=VALUE",
     ),
 ]
+RecoveryOption = Annotated[
+    float | None,
+    typer.Option(
+        "--recovery-s",
+        help="Expected failover time in seconds. Fault durations and liveness timeouts scale with it.",
+        metavar="S",
+    ),
+]
+ChecksOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Python file with lists of functions named `drivers`, `always` and `eventually` (docs/drivers.md).",
+        metavar="FILE",
+    ),
+]
+AtOption = Annotated[
+    str | None,
+    typer.Option(
+        "--at",
+        help="Test the protocol as it is in this git ref or directory, not in the working tree.",
+        metavar="REF",
+    ),
+]
+UpgradeFromOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Start the nodes on the protocol in this git ref or directory, and upgrade them (docs/upgrades.md).",
+        metavar="REF",
+    ),
+]
+AllRunsOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--option",
+        help="Set a workload, system or checker option for all runs; repeatable.",
+        metavar="NAME=VALUE",
+    ),
+]
+JunitOption = Annotated[Path | None, typer.Option(help="Also write JUnit XML to this file.", metavar="FILE")]
+SummaryOption = Annotated[
+    Path | None, typer.Option(help="Also write the Markdown summary to this file.", metavar="FILE")
+]
+NoShrinkOption = Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")]
 VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Print the result of every checker.")]
 
 

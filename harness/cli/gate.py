@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import secrets
-import shlex
 import sys
 from collections.abc import Sequence
 from importlib import import_module
@@ -13,8 +12,19 @@ from traceback import extract_tb
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
+from msgspec.structs import replace
 
-from harness.cli.common import DEFAULT_STORE, STYLES, JobsOption, StoreOption, open_store, say
+from harness.cli.common import (
+    DEFAULT_STORE,
+    STYLES,
+    AllRunsOption,
+    JobsOption,
+    JunitOption,
+    StoreOption,
+    SummaryOption,
+    open_store,
+    say,
+)
 from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.storage.store import Store, write_atomic
 from splitbrain_loader.names import ROOT
@@ -53,50 +63,49 @@ def gate(
     require_tested: Annotated[
         bool, typer.Option("--require-tested", help="Fail if no run executed one of the changed lines.")
     ] = False,
-    option: Annotated[
-        list[str] | None,
-        typer.Option(
-            help="Set a workload, system or checker option for all runs; repeatable.", metavar="NAME=VALUE"
-        ),
-    ] = None,
+    option: AllRunsOption = None,
     jobs: JobsOption = None,
     store: StoreOption = Path(DEFAULT_STORE),
-    junit: Annotated[
-        Path | None, typer.Option(help="Also write JUnit XML to this file.", metavar="FILE")
-    ] = None,
-    summary: Annotated[
-        Path | None, typer.Option(help="Also write the Markdown summary to this file.", metavar="FILE")
-    ] = None,
+    junit: JunitOption = None,
+    summary: SummaryOption = None,
 ) -> int:
     """Compare the working tree with its base, write the reports, and return the exit code."""
     _import_protocols()
-    from harness.cli.test import options  # noqa: PLC0415
     from harness.comparing.metrics import parse_tolerances  # noqa: PLC0415
     from harness.gating import reports  # noqa: PLC0415
     from harness.gating.change import Change, common_commit  # noqa: PLC0415
     from harness.gating.decision import Decision  # noqa: PLC0415
     from harness.gating.gate import Gate, affected  # noqa: PLC0415
     from harness.planning import versions  # noqa: PLC0415
+    from harness.planning.flags import Argument, arguments, command_line, parse_pairs  # noqa: PLC0415
     from splitbrain_io.errors import check_output  # noqa: PLC0415 (after the arguments)
 
     tolerances = parse_tolerances(tolerance or [])
     copies = [(path, flag) for path, flag in ((junit, "--junit"), (summary, "--summary")) if path is not None]
     for path, flag in copies:
         check_output(path, flag)
-    root, specs = _protocols(system or [], options(option or []))
+    options = parse_pairs(option or [], "gate: --option")
+    root, specs = _protocols(system or [], options)
     commit = common_commit(root, base)
     change = Change(root, versions.tree_of(root, commit))
     protocols = list(affected(change, specs))
     seed = secrets.randbelow(1 << 32) if seed is None else seed
-    repeated = {"system": system, "tolerance": tolerance, "option": option}
-    flags = [f"--{flag}={value}" for flag, values in repeated.items() for value in values or ()]
-    flags += [f"--minutes={minutes:g}", f"--seed={seed}", *["--require-tested"] * require_tested]
+    given = [
+        Argument("--base", commit[:10]),
+        *(Argument("--system", name) for name in system or ()),
+        *(Argument("--tolerance", text) for text in tolerance or ()),
+        *arguments({"options": options}),
+        Argument("--minutes", f"{minutes:g}"),
+        Argument("--seed", str(seed)),
+    ]
+    if require_tested:
+        given.append(Argument("--require-tested"))
     decision = Decision(
         ref=base,
         base=commit,
         head=versions.commit_of(root, "HEAD"),
         is_dirty=bool(versions.git(root, "--no-optional-locks", "status", "--porcelain")),
-        command=shlex.join(["splitbrain", "gate", f"--base={commit[:10]}", *flags]),
+        command=command_line(["gate"], given, joined=True),
     )
     where = open_store(store)
     directory = _new_directory(where, commit, seed)
@@ -133,8 +142,9 @@ def _import_protocols() -> None:
 
 def _protocols(names: Sequence[str], options: dict[str, Any]) -> tuple[Path, list[RunSpec]]:
     """Return the repository, and the protocols that are named or else built in. Raises UsageError."""
-    from harness.cli.test import spec_of  # noqa: PLC0415
     from harness.planning import versions  # noqa: PLC0415
+    from harness.planning.fields import PYTHON, resolve  # noqa: PLC0415
+    from harness.planning.options import warn_of_unused  # noqa: PLC0415
     from harness.planning.system_registry import under_test  # noqa: PLC0415
     from nodes.systems import SYSTEMS  # noqa: PLC0415
 
@@ -151,7 +161,7 @@ def _protocols(names: Sequence[str], options: dict[str, Any]) -> tuple[Path, lis
         os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     specs = []
     for name in dict.fromkeys(names or SYSTEMS):
-        spec = spec_of({"system": name, "options": options, "name": Path(name).stem}, "gate")
+        spec = resolve({"system": name, "options": options, "name": Path(name).stem}, PYTHON, "gate")
         if not under_test(spec).can_simulate:
             raise UsageError(
                 f"gate: --system: {name} is no protocol that can be simulated (docs/your-protocol.md)"
@@ -163,6 +173,8 @@ def _protocols(names: Sequence[str], options: dict[str, Any]) -> tuple[Path, lis
             raise UsageError(
                 f"gate: --system: {name} is loaded from {source}, which is no source file of {root}"
             )
+    # The gate also starts real processes, which use options that the simulator does not.
+    warn_of_unused(replace(spec, env=env) for spec in specs for env in ("sim", "process"))
     return root, specs
 
 

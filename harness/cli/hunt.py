@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import secrets
-import shlex
 import time
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
@@ -19,13 +18,19 @@ from harness.campaigns.shrink_failures import Minimized, OnProgress
 from harness.cli.common import (
     DEFAULT_STORE,
     STYLES,
+    AllRunsOption,
+    AtOption,
     BinOption,
     BugOption,
+    ChecksOption,
     EnvOption,
     HostsOption,
     JobsOption,
+    NoShrinkOption,
     PromiseOption,
+    RecoveryOption,
     StoreOption,
+    UpgradeFromOption,
     console,
     open_store,
     say,
@@ -33,21 +38,15 @@ from harness.cli.common import (
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.run import say_known
 from harness.cli.shrink import progress_reporter, say_failure, say_shrinking, say_shrunk
-from harness.cli.test import (
-    AtOption,
-    ChecksOption,
-    RecoveryOption,
-    UpgradeFromOption,
-    default_env,
-    one_of_envs,
-    options,
-    spec_of,
-)
+from harness.cli.test import one_of_envs
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError
 from harness.hunting import display, orchestration
 from harness.hunting.hunter import Hunter
 from harness.hunting.orchestration import SHRINK_SHARE, HuntObserver, HuntRequest, HuntResult, listed_names
 from harness.hunting.scheduler import Bounds
+from harness.planning.fields import HUNT, Fields, resolve
+from harness.planning.flags import Argument, arguments, command_line, parse_pairs
+from harness.planning.spec import VERSION_FIELDS
 from harness.storage.store import slug
 from nemeses.phrases import count
 
@@ -107,6 +106,19 @@ class _Printer(HuntObserver):
         say_failure(failure.run, failure.directory)
 
 
+def _command(request: HuntRequest, fields: Fields) -> str:
+    """Return the command that repeats a hunt whose base run has these ``fields``."""
+    base = request.base
+    limits = {"workload": ",".join(request.workloads), "nemesis": request.nemesis}
+    pinned = {field: getattr(base, field) for field in VERSION_FIELDS}
+    stated = {**fields, **{field: value for field, value in (limits | pinned).items() if value}}
+    if "bin" in stated:
+        del stated["system"]
+    counts = {"--runs": request.bounds.runs, "--short-runs": request.bounds.short_runs}
+    own = [Argument(flag, str(number)) for flag, number in counts.items() if number is not None]
+    return command_line(["hunt"], [*arguments(stated), *own], joined=True)
+
+
 def _say_result(result: HuntResult) -> None:
     """Write the hunt's report, and print its totals and its last line."""
     hunter = result.hunter
@@ -149,15 +161,10 @@ def hunt(
     nodes: Annotated[
         int | None, typer.Option(help="Number of nodes (default: random for each run).", metavar="N")
     ] = None,
-    option: Annotated[
-        list[str] | None,
-        typer.Option(
-            help="Set a workload, system or checker option for all runs; repeatable.", metavar="NAME=VALUE"
-        ),
-    ] = None,
+    option: AllRunsOption = None,
     jobs: JobsOption = None,
     dask: DaskOption = None,
-    no_shrink: Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")] = False,
+    no_shrink: NoShrinkOption = False,
     store: StoreOption = Path(DEFAULT_STORE),
     short_runs: Annotated[
         int | None,
@@ -205,28 +212,27 @@ def hunt(
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     began = time.monotonic()
     seed = secrets.randbelow(1 << 32) if seed is None else seed
-    stated: dict[str, object] = {
+    given = {
         "system": system,
+        "bin": binary,
         "bug": bug,
         "version": version,
         "upgrade_from": upgrade_from,
-        "env": one_of_envs(env, "hunt: --env") if env else default_env(system, binary),
-        "bin": binary,
+        "env": one_of_envs(env, "hunt: --env") if env else None,
         "hosts": None if hosts is None else str(hosts.absolute()),
-        "options": options(option or []),
-        "promises": options(promise or [], "--promise"),
-    }
-    fixed = {
+        "options": parse_pairs(option or [], "hunt: --option"),
+        "promises": parse_pairs(promise or [], "hunt: --promise"),
         "nodes": nodes,
         "recovery_s": recovery_s,
         "rate": rate,
         "concurrency": int(concurrency) if concurrency and concurrency.isdecimal() else concurrency,
         "time_limit": time_limit,
         "checks": checks,
+        "seed": seed,
     }
-    stated |= {field: value for field, value in fixed.items() if value is not None}
-    name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
-    base = spec_of({**stated, "name": name, "seed": seed}, "hunt")
+    fields = {field: value for field, value in given.items() if value is not None}
+    base = resolve(fields, HUNT, "hunt")
+    base.name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
     if runs == 0 and (short_runs == 0 or not base.simulated):
         raise UsageError(
             "hunt: --runs 0 leaves nothing to run. Increase --runs, or use --short-runs with --env sim."
@@ -234,7 +240,7 @@ def hunt(
     seconds = minutes * 60
     request = HuntRequest(
         base=base,
-        stated=frozenset(stated),
+        stated=frozenset(fields),
         bounds=Bounds(
             seconds, runs, first, short_runs, 0.0 if no_shrink else SHRINK_SHARE * seconds, clusters
         ),
@@ -245,22 +251,6 @@ def hunt(
         place=place_of(dask, jobs),
         shrink=not no_shrink,
     )
-    tested = {"system": system} if binary is None else {"bin": binary}
-    again = {
-        **tested,
-        "bug": bug,
-        "env": env,
-        "hosts": hosts,
-        **fixed,
-        "at": base.version,
-        "upgrade_from": base.upgrade_from,
-    }
-    limits = {"workload": request.workloads, "nemesis": request.nemesis}
-    flags = [f"--{flag.replace('_', '-')}={value}" for flag, value in again.items() if value is not None]
-    flags += [f"--{flag}={','.join(names)}" for flag, names in limits.items() if names]
-    flags += [f"--option={given}" for given in option or []]
-    flags += [f"--promise={given}" for given in promise or []]
-    command = shlex.join(["splitbrain", "hunt", *flags, f"--seed={seed}"])
-    result = orchestration.hunt(request, open_store(store), _Printer(seed, command))
+    result = orchestration.hunt(request, open_store(store), _Printer(seed, _command(request, fields)))
     _say_result(result)
     return result.judgement.code

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 import sys
 import sysconfig
 from pathlib import Path
@@ -27,7 +26,10 @@ from harness.cli.common import (
     DEFAULT_STORE,
     STYLES,
     JobsOption,
+    JunitOption,
+    NoShrinkOption,
     StoreOption,
+    SummaryOption,
     console,
     open_store,
     say,
@@ -37,7 +39,8 @@ from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.shrink import say_failures, shrink_failures
 from harness.cli.test import one_of_envs
 from harness.errors import UsageError, as_usage_error, one_line
-from harness.planning.options import check_read
+from harness.planning.flags import Argument, arguments, command_line
+from harness.planning.options import check_read, warn_of_unused
 from harness.planning.plan import checked, is_valid
 from harness.planning.spec import EnvName
 from harness.planning.subject import Subject
@@ -70,18 +73,14 @@ def run(
         float | None, typer.Option(help="Duration of each run's workload, in seconds.", metavar="S")
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
-    junit: Annotated[
-        Path | None, typer.Option(help="Also write JUnit XML to this file.", metavar="FILE")
-    ] = None,
-    summary: Annotated[
-        Path | None, typer.Option(help="Also write the Markdown summary to this file.", metavar="FILE")
-    ] = None,
+    junit: JunitOption = None,
+    summary: SummaryOption = None,
     group: Annotated[
         list[str] | None,
         typer.Option(help="Run only this group of the campaign; repeatable.", metavar="NAME"),
     ] = None,
     resume: Annotated[bool, typer.Option("--resume", help="Resume an interrupted campaign.")] = False,
-    no_shrink: Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")] = False,
+    no_shrink: NoShrinkOption = False,
     clusters: ClustersOption = None,
 ) -> int:
     """Load and execute a campaign. Return 0 if it meets its pass criteria, or else a nonzero exit code."""
@@ -199,6 +198,7 @@ def check_plan(planned: list[Planned], source: str) -> None:
             raise UsageError(f"{source}: {run.group + ': ' if run.group else ''}{e}{hint}") from e
     with as_usage_error(UsageError, f"{source}: "):
         check_read(done.values(), besides=LIMITS)
+    warn_of_unused(subject.spec for subject in done.values())
 
 
 def _without_docker(planned: list[Planned]) -> str:
@@ -215,21 +215,14 @@ def _without_docker(planned: list[Planned]) -> str:
 
 def rerun_command(campaign: Path, overrides: Overrides, store: Path) -> str:
     """Return the shell command that repeats this campaign."""
-    words = ["splitbrain", "run", str(campaign)]
-    given = {
-        "--env": overrides.env,
-        "--seeds": overrides.seeds,
-        "--seed": overrides.seed,
-        "--time-limit": overrides.time_limit,
-    }
-    for flag, value in given.items():
-        if value is not None:
-            words += [flag, str(value)]
-    for name in overrides.groups:
-        words += ["--group", name]
+    fields = {"env": overrides.env, "seed": overrides.seed, "time_limit": overrides.time_limit}
+    given = arguments({field: value for field, value in fields.items() if value is not None})
+    if overrides.seeds is not None:
+        given.append(Argument("--seeds", str(overrides.seeds)))
+    given += [Argument("--group", name) for name in overrides.groups]
     if str(store) != DEFAULT_STORE:
-        words += ["--store", str(store)]
-    return shlex.join(words)
+        given.append(Argument("--store", str(store)))
+    return command_line(["run", str(campaign)], given)
 
 
 def _limit(seconds: float | None) -> float | None:

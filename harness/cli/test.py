@@ -3,25 +3,28 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
 import typer
-import yaml
 
-from harness.campaigns.recovery_calibration import Recoveries
+from harness.campaigns.single_run import plan_of
 from harness.cli.common import (
     DEFAULT_STORE,
+    AtOption,
     BinOption,
     BugOption,
+    ChecksOption,
     EnvOption,
     HostsOption,
     ImageOption,
     PromiseOption,
+    RecoveryOption,
     StoreOption,
+    UpgradeFromOption,
     VerboseOption,
     open_store,
     say,
@@ -30,62 +33,16 @@ from harness.cli.common import (
 )
 from harness.diagnosis.console import run_headline
 from harness.errors import VERDICT_CODES, UsageError, nearest, one_line
-from harness.planning import long_fault
-from harness.planning.functions import with_functions
-from harness.planning.options import check_read
-from harness.planning.plan import Plan, make_plan
-from harness.planning.promises import default_workload, with_fitting_workload
-from harness.planning.random_settings import room_s
-from harness.planning.spec import ENVIRONMENTS, SECOND, EnvName, RunSpec, known
-from harness.planning.system_registry import under_test, with_groups
+from harness.planning.fields import EXACT, TEST, Fields, resolve, split_names
+from harness.planning.flags import parse_pairs
+from harness.planning.options import warn_of_unused
+from harness.planning.spec import ENVIRONMENTS, SECOND, EnvName, RunSpec
 from harness.planning.timeouts import quiet_s
-from harness.planning.upgrades import with_upgrade
-from harness.planning.versions import pinned
 from harness.running.run import execute
 from harness.storage import node_data
 from harness.storage.store import slug
-from harness.systems.compose.project import is_compose
-from harness.user_input import decode, in_words, read_text
-from nemeses.schedule import Schedule, parse_yaml
-from splitbrain_io import strict_yaml
-
-FAULTY_NODES_MIN = 3
-"""A smaller cluster does not get the faults of its system's defaults, as it tolerates none."""
-FLAGS = {field: "--" + field.replace("_", "-") for field in RunSpec.__struct_fields__} | {"version": "--at"}
-
-RecoveryOption = Annotated[
-    float | None,
-    typer.Option(
-        "--recovery-s",
-        help="Expected failover time in seconds. Fault durations and liveness timeouts scale with it.",
-        metavar="S",
-    ),
-]
-
-ChecksOption = Annotated[
-    str | None,
-    typer.Option(
-        help="Python file with lists of functions named `drivers`, `always` and `eventually` (docs/drivers.md).",
-        metavar="FILE",
-    ),
-]
-
-AtOption = Annotated[
-    str | None,
-    typer.Option(
-        "--at",
-        help="Test the protocol as it is in this git ref or directory, not in the working tree.",
-        metavar="REF",
-    ),
-]
-
-UpgradeFromOption = Annotated[
-    str | None,
-    typer.Option(
-        help="Start the nodes on the protocol in this git ref or directory, and upgrade them (docs/upgrades.md).",
-        metavar="REF",
-    ),
-]
+from harness.user_input import in_words, read_text
+from nemeses.schedule import parse_yaml
 
 
 def register(app: typer.Typer) -> None:
@@ -211,79 +168,83 @@ def one_run(
     ] = 0,
     version: AtOption = None,
     upgrade_from: UpgradeFromOption = None,
+    field: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Set a field of the run that has no flag, such as `swarm=2` (docs/campaigns.md); repeatable.",
+            metavar="NAME=VALUE",
+        ),
+    ] = None,
+    exact: Annotated[
+        bool, typer.Option("--exact", help="Apply no default that depends on the system or on other flags.")
+    ] = False,
 ) -> int:
     """Execute one test run, check its history, and return the exit code for the verdict."""
-    env = default_env(system, binary) if env is None else one_of_envs(env, "test: --env")
-    for flag, idle, partner in (
-        ("--hosts", hosts is not None and env != "ssh", "--env ssh"),
-        ("--image", image is not None and env != "docker", "--env docker"),
-        ("--arg", bool(arg) and not binary, "--bin PATH"),
-    ):
-        if idle:
-            raise UsageError(f"test: {flag} requires {partner}")
-    texts = [nemesis] if isinstance(nemesis, str) else nemesis or []
-    promises = options(promise or [], "--promise")
-    usual = defaults_of(system, binary, promises, options(option or []))
-    if workload is None and checks is None:
-        workload = usual["workload"]
-    shown = Path(binary).name if binary else system
-    pace = {"concurrency": concurrency, "rate": rate, "interval": interval, "op_timeout": op_timeout}
-    fields = {
-        "name": slug(name or "-".join(part for part in (shown, bug, workload) if part)),
+    chosen = parse_pairs(option or [], "test: --option")
+    if image is not None:
+        chosen["image"] = image
+    given: dict[str, object] = {
         "system": system,
-        **({} if workload is None else {"workload": workload}),
-        "checks": checks,
-        "checkers": checker or [],
-        "nemesis": [name for text in texts for name in split_names(text)],
-        "heal": heal,
-        **({} if nodes is None else {"nodes": nodes}),
-        "promises": promises,
-        "spares": spares,
-        "liars": liars,
-        **({} if time_limit is None else {"time_limit": time_limit}),
-        "seed": secrets.randbelow(1 << 32) if seed is None else seed,
-        "env": env,
-        "transport": transport,
-        "hosts": None if hosts is None else str(hosts.absolute()),
+        "bin": binary,
+        "args": arg,
         "bug": bug,
         "version": version,
         "upgrade_from": upgrade_from,
-        "bin": binary,
-        "args": arg or [],
-        **{field: value for field, value in pace.items() if value is not None},
+        "workload": workload,
+        "checks": checks,
+        "checkers": checker,
+        "nemesis": _fault_names(nemesis or []),
+        "heal": heal,
+        "nodes": nodes,
+        "spares": spares,
+        "liars": liars,
+        "promises": parse_pairs(promise or [], "test: --promise"),
+        "time_limit": time_limit,
+        "seed": secrets.randbelow(1 << 32) if seed is None else seed,
+        "env": None if env is None else one_of_envs(env, "test: --env"),
+        "transport": transport,
+        "hosts": None if hosts is None else str(hosts.absolute()),
+        "concurrency": concurrency,
+        "rate": rate,
+        "interval": interval,
+        "op_timeout": op_timeout,
         "recovery_s": recovery_s,
         "quiet": quiet,
         "stop_on_violation": stop_on_violation,
-        "options": options(option or []) | ({} if image is None else {"image": image}),
+        "options": chosen,
     }
-    chosen = fields["options"]
-    if "config" in usual and isinstance(chosen, dict) and isinstance(chosen.get("config", {}), dict):
-        chosen["config"] = {**usual["config"], **chosen.get("config", {})}
-    if (any(texts), schedule, heal, time_limit, upgrade_from) == (False, None, "all", None, None) and (
-        nodes is None or nodes >= FAULTY_NODES_MIN
-    ):
-        fields["faults"] = usual.get("faults", [])
-    spec = spec_of(fields, "test")
-    if time_limit is None and recovery_s is not None:
-        spec.time_limit = max(spec.time_limit, room_s(spec.nemesis, recovery_s))
     if schedule is not None:
-        spec = msgspec.structs.replace(spec, faults=load_schedule(schedule, spec).faults)
+        given["faults"] = _scheduled_faults(schedule, heal, has_nemesis=bool(given["nemesis"]))
+    fields = {key: value for key, value in given.items() if value is not None}
+    fields |= parse_pairs(field or [], "test: --field")
+    spec = resolve(fields, EXACT if exact else TEST, "test")
+    for flag, is_idle, partner in (
+        ("--hosts", hosts is not None and spec.env != "ssh", "--env ssh"),
+        ("--image", image is not None and spec.env != "docker", "--env docker"),
+        ("--arg", bool(arg) and not spec.bin, "--bin PATH"),
+    ):
+        if is_idle:
+            raise UsageError(f"test: {flag} requires {partner}")
+    spec.name = slug(name or str(fields.get("name") or _default_name(spec, fields)))
     return make_run(spec, store, verbose=verbose)
 
 
-def plan_of(spec: RunSpec) -> Plan:
-    """Plan a single run. In simulation its faults are scaled to the system's recovery time, as a campaign's are."""
-    spec = with_upgrade(spec)
-    planned = make_plan(spec)  # first, because a recovery time needs valid settings
-    if spec.simulated and (timed := Recoveries().with_recovery_time(spec)) != spec:
-        planned = make_plan(timed)
-    check_read([planned])
-    return planned
+def _fault_names(texts: list[str]) -> list[str] | None:
+    """Return the faults that ``--nemesis`` names, or None if it says nothing."""
+    return [name for text in texts for name in split_names(text)] if any(texts) else None
+
+
+def _default_name(spec: RunSpec, fields: Fields) -> str:
+    """Name a run after its system, its bug and its workload. A file of checks takes the place of the workload."""
+    system = Path(spec.bin).name if spec.bin else spec.system
+    workload = spec.workload if "workload" in fields or "checks" not in fields else None
+    return "-".join(part for part in (system, spec.bug, workload) if part)
 
 
 def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     planned = plan_of(spec)
+    warn_of_unused([spec])
     where = open_store(store)
     folder = where.new(spec.name, spec.seed)
     say(f"seed {spec.seed}; again: splitbrain replay {folder}")
@@ -302,8 +263,8 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     return VERDICT_CODES[outcome.verdict]
 
 
-def load_schedule(path: Path, spec: RunSpec) -> Schedule:
-    """Load a fault schedule from a YAML file. Raises UsageError if it is invalid or ``spec`` also sets a nemesis."""
+def _scheduled_faults(path: Path, heal: str, *, has_nemesis: bool) -> object:
+    """Load the field ``faults`` from a YAML file. Raises UsageError if it is invalid or other flags set faults."""
     try:
         schedule = parse_yaml(read_text(path, "a fault schedule, such as a run's schedule.yaml"), str(path))
     except UsageError as e:
@@ -314,13 +275,13 @@ def load_schedule(path: Path, spec: RunSpec) -> Schedule:
         # only such field is ``format``, which must be 1.
         what = in_words(what, lambda _: ("1",))
         raise UsageError(one_line(f"test: --schedule: {path}{line}: {what}")) from e
-    if spec.heal != "all":
+    if heal != "all":
         raise UsageError(
             "test: --schedule cannot be combined with --heal; set `permanent: true` on faults in the schedule instead"
         )
-    if spec.nemesis:
+    if has_nemesis:
         raise UsageError("test: --schedule and --nemesis are mutually exclusive")
-    return schedule
+    return msgspec.to_builtins(schedule.faults)
 
 
 @contextmanager
@@ -339,66 +300,7 @@ def progress_reporter(spec: RunSpec, quiet_s: float = 0.0) -> Iterator[Callable[
         yield lambda now_ns, lines: show(text(now_ns, lines))
 
 
-def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
-    """Build a RunSpec from command-line values. Fields are validated one by one so that errors name the flag."""
-    for field, value in fields.items():
-        try:
-            decode({field: value}, RunSpec, "", known)
-        except UsageError as e:
-            if field not in FLAGS or field in ("faults", "operations"):  # only the Python API has these
-                raise UsageError(f"{command}{e}") from e
-            _, _, what = str(e).removeprefix(": ").partition(": ")
-            got = "" if what.startswith("unknown") else f", got {value!r}"
-            raise UsageError(f"{command}: {FLAGS[field]}: {what or e}{got}") from e
-    spec = pinned(decode(fields, RunSpec, command, known))
-    sut = under_test(spec)
-    if "time_limit" not in fields and spec.nemesis and long_fault.dispensable(sut):
-        spec.time_limit = long_fault.TIME_LIMIT_S
-    spec = with_functions(with_groups(spec, fields, sut), fields, sut)
-    return spec if command == "hunt" else with_fitting_workload(spec, fields, sut)  # a hunt chooses its own
-
-
-def defaults_of(
-    system: str, binary: str | None, promises: dict[str, Any], given: dict[str, Any]
-) -> Mapping[str, Any]:
-    """Return the system's own defaults for a run (``System.defaults``), with a workload that fits its promises."""
-    sut = under_test(RunSpec(system=system, bin=binary, promises=promises, options=given))
-    return {"workload": default_workload(sut), **sut.defaults}
-
-
-def default_env(system: str, binary: str | None) -> str:
-    """Return the simulator for a system that runs in it, Docker for a Compose file, and processes for any other."""
-    if binary is None and is_compose(system):
-        return "docker"
-    return "sim" if under_test(RunSpec(system=system, bin=binary)).can_simulate else "process"
-
-
 def one_of_envs(name: str, where: str) -> EnvName:
     if name not in ENVIRONMENTS:
         raise UsageError(f"{where}: unknown environment {name!r}{nearest(name, ENVIRONMENTS)}")
     return name
-
-
-def split_names(text: str) -> list[str]:
-    """Split ``partition,kill`` into a list; an empty text or ``none`` means no faults."""
-    names = [part.strip() for part in text.split(",")]
-    if names in ([""], ["none"]):
-        return []
-    if "" in names:
-        raise UsageError(f"test: --nemesis: empty name in {text!r}; expected a comma-separated list of names")
-    return names
-
-
-def options(pairs: list[str], flag: str = "--option", command: str = "test") -> dict[str, Any]:
-    """Parse ``name=value`` pairs. Values are read as YAML: ``8`` is a number, ``true`` a boolean."""
-    found: dict[str, Any] = {}
-    for pair in pairs:
-        name, equals, value = pair.partition("=")
-        if not equals or not name:
-            raise UsageError(f"{command}: {flag}: expected NAME=VALUE, got {pair!r}")
-        try:
-            found[name] = strict_yaml.load(value)
-        except (yaml.YAMLError, ValueError) as e:
-            why = f" ({e.problem})" if isinstance(e, yaml.MarkedYAMLError) and e.problem else ""
-            raise UsageError(f"{command}: {flag} {name}: invalid YAML value {value!r}{why}") from e
-    return found

@@ -21,6 +21,7 @@ from harness.hunting import preparation
 from harness.hunting.display import HuntProgress
 from harness.hunting.hunter import Hunter
 from harness.hunting.scheduler import Bounds
+from harness.planning.options import warn_of_unused
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.storage.store import Store, utc_now
@@ -116,6 +117,7 @@ def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResu
 
     Ctrl-C during the search ends it and sets ``hunter.interrupted``; the failures so far are then not shrunk.
     """
+    warn_of_unused([request.base])
     hunter = _prepared_hunter(request, store, observer)
     hunter.open(resume=False)
     observer.searching(hunter)

@@ -3,8 +3,10 @@
 | module | purpose |
 |---|---|
 | `spec` | `RunSpec`, the specification of one run; the table of environments |
+| `fields` | from a user's fields to a specification, and back; the defaults of each entry point |
+| `flags` | writes fields as the flags of a command |
 | `plan` | resolves the names in a specification, validates it, and generates its fault schedule |
-| `options` | validates a run's `options` mapping |
+| `run_options`, `options` | the type, default and scope of each option; validates a run's options |
 | `subject` | a specification with its names resolved to objects |
 | `system_registry` | finds the system under test by name, entry point or file |
 | `system_under_test` | the one description of a system of any kind |

@@ -7,6 +7,7 @@ from typing import Any
 from harness.planning.functions import expected_checks
 from harness.planning.plan import Plan
 from harness.planning.promises import EVENTUAL, is_level_stated, promised_options
+from harness.planning.run_options import RETRIES
 from harness.planning.subject import role_options
 from harness.planning.system_registry import adapters
 from harness.planning.timeouts import checker_timeouts
@@ -40,7 +41,7 @@ def derived_options(planned: Plan) -> dict[str, Any]:
         **role_options(sut.roles),
         "asks_all": sut.answers(spec.nodes) > 1,
         "answers": not sut.sessions,
-        "retries": spec.options.get("retries", True),
+        "retries": RETRIES.of(spec),
         "simulated": spec.simulated,
         "read_operations": sorted(planned.workload.reads),
         **_quorum_options(planned),

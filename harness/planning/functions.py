@@ -22,8 +22,6 @@ PARAMETERS = {"drivers": "stack, n", "always": "stack, calls", "eventually": "st
 """the fields of a specification that list functions -> the parameters of those functions"""
 DEFAULTS = {"rate": 10.0, "concurrency": 10, "op_timeout": 5.0, "time_limit": 20.0}
 """for a run with drivers. An application is slower than a database, and so are its timeouts"""
-TIMES = {"eventually_s": 30.0, "settling_s": 10.0, "check_timeout_s": 10.0}
-"""the options of checks, with their defaults"""
 
 
 def with_functions(spec: RunSpec, stated: Container[str], sut: SystemUnderTest) -> RunSpec:
@@ -101,8 +99,6 @@ def check_functions(spec: RunSpec, sut: SystemUnderTest) -> None:
     for number, asked in enumerate(spec.operations if spec.workload == drivers.NAME else ()):
         if asked.f not in map(name_of, spec.drivers) or type(asked.value) is not int:
             raise UsageError(f"operations[{number}]: expected a driver's name as `f`, and its n as `value`")
-    for option in TIMES.keys() & spec.options.keys() if not spec.functions else ():
-        raise UsageError(f"options.{option}: it has no effect without drivers or checks")
 
 
 def workload_for(spec: RunSpec, workload: Workload) -> Workload:

@@ -1,34 +1,8 @@
-"""Validates a run's ``options`` mapping up front: every option must be known and have a valid value.
-
-| option | belongs to | read by |
-|---|---|---|
-| `workload` | the workload's generator | `workloads/` |
-| `config` | the system's nodes | `nodes/systems.py`, `harness/systems/` |
-| `checker` | checkers | `checkers/` |
-| `latency` | links without faults | `harness/sim/network.py`, `harness/live/links/stdio_network.py` |
-| `disk` | simulated disks | `harness/sim/node.py` |
-| `wake` | simulated nodes: what they handle first after a pause | `harness/sim/node.py` |
-| `batch_us` | simulated nodes: how long they collect messages and requests for one batch | `harness/sim/node.py` |
-| `malformed` | simulated clients: how many malformed requests they send at the end | `harness/sim/malformed.py` |
-| `short` | simulated runs: whether they end as soon as the system is well again | `harness/running/early_end.py` |
-| `retries` | clients: whether they repeat a request at another node | `harness/running/phases.py` |
-| `burst` | clients: how many requests they send at once | `harness/running/requests.py` |
-| `agree_s` | final reads of third-party systems | `harness/running/requests.py` |
-| `eventually_s`, `settling_s`, `check_timeout_s` | a user's checks | `harness/running/functions.py` |
-| `init_timeout_s` | live nodes' start | `harness/live/cluster.py` |
-| `write_back_s` | disks of third-party systems that may lose power | `harness/live/third_party/processes.py` |
-| `base_image` | containers | `harness/live/containers/image.py` |
-| `links`, `link_faults` | containers | `harness/live/containers/environment.py` |
-| `image` | containers of third-party systems | `harness/live/third_party/pods.py` |
-| `compose` | a Compose file | `harness/systems/compose/project.py` |
-| `reply_pattern` | lost replies | `harness/live/third_party/cluster.py` |
-"""
+"""Validates a run's ``options`` up front, and warns of those that it would not use (run_options.py)."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Container, Iterable
-from typing import Any
+from collections.abc import Container, Iterable
 
 import msgspec
 
@@ -37,62 +11,12 @@ from checkers import registry as checkers
 from checkers.linearizability.engines import engine_named
 from checkers.record import Record
 from harness.errors import UsageError, nearest, one_line
-from harness.planning.functions import TIMES
+from harness.planning.run_options import CHECKER, MAPPING, OPTIONS, WORKLOAD
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
+from harness.planning.system_registry import under_test
+from splitbrain_io.console import say_error
 from workloads.port import Workload
-
-MAPPINGS = ("workload", "config", "checker", "latency", "disk", "compose")
-SIMULATED = ("short", "malformed")
-"""options that would be ignored on a real cluster"""
-
-WAYS = ("inside", "gateway")
-"""Where link faults between containers are injected: inside their network namespaces, or at a gateway."""
-MEANS = ("netem", "proxies")
-"""How link faults are injected inside a container's network namespace."""
-WAKES = ("in-order", "timers-first")
-"""What a simulated node handles first after a pause: all events in arrival order, or its timers."""
-INIT_TIMEOUT_S_MAX = 3600
-AGREE_S_MAX = 3600
-BURST_MAX = 10_000
-
-
-def _is_time(value: Any) -> bool:
-    return isinstance(value, int | float) and not isinstance(value, bool) and 0 < value <= INIT_TIMEOUT_S_MAX
-
-
-def _is_name(value: Any) -> bool:
-    return isinstance(value, str) and bool(value)
-
-
-def _is_pattern(value: Any) -> bool:
-    try:
-        return _is_name(value) and bool(re.compile(value.encode()))
-    except re.error:
-        return False
-
-
-SCALARS: dict[str, tuple[str, Callable[[Any], bool]]] = {
-    "retries": ("true or false", lambda value: isinstance(value, bool)),
-    "short": ("true or false", lambda value: isinstance(value, bool)),
-    "burst": (f"1 to {BURST_MAX} requests", lambda value: type(value) is int and 1 <= value <= BURST_MAX),
-    "batch_us": ("0 to 1000000 microseconds", lambda value: type(value) is int and 0 <= value <= 1_000_000),
-    "malformed": (f"0 to {BURST_MAX} requests", lambda value: type(value) is int and 0 <= value <= BURST_MAX),
-    "wake": (" or ".join(WAKES), lambda value: value in WAKES),
-    "agree_s": (
-        f"0 to {AGREE_S_MAX} seconds",
-        lambda value: type(value) in (int, float) and 0 <= value <= AGREE_S_MAX,
-    ),
-    **dict.fromkeys(TIMES, (f"more than 0 and at most {INIT_TIMEOUT_S_MAX} seconds", _is_time)),
-    "init_timeout_s": (f"more than 0 and at most {INIT_TIMEOUT_S_MAX} seconds", _is_time),
-    "write_back_s": (f"more than 0 and at most {INIT_TIMEOUT_S_MAX} seconds", _is_time),
-    "base_image": ("an image name", _is_name),
-    "links": (" or ".join(WAYS), lambda value: value in WAYS),
-    "link_faults": (" or ".join(MEANS), lambda value: value in MEANS),
-    "reply_pattern": ("a regular expression", _is_pattern),
-    "image": ("an image name", _is_name),
-}
-"""option name -> (description of the valid values, validator)"""
 
 CLIENTS_MAX = 10_000
 """client threads in one run; a larger number is a typing error"""
@@ -101,24 +25,16 @@ CLIENTS_MAX = 10_000
 def check_options(spec: RunSpec, workload: Workload) -> None:
     """Raise UsageError for an unknown option or an invalid option value."""
     for name, value in spec.options.items():
-        if name not in MAPPINGS and name not in SCALARS:
+        if name not in OPTIONS:
             raise UsageError(f"options: unknown option {name!r}{_meant(name, spec, workload)}")
-        if name in MAPPINGS and not isinstance(value, dict):
-            raise UsageError(f"options.{name}: expected a mapping, got {value!r}")
-        if name in SCALARS and not SCALARS[name][1](value):
-            raise UsageError(f"options.{name}: expected {SCALARS[name][0]}, got {value!r}")
+        if not OPTIONS[name].kind.accepts(value):
+            raise UsageError(f"options.{name}: expected {OPTIONS[name].kind.words}, got {value!r}")
         try:
             msgspec.json.encode(value)
         except (TypeError, ValueError) as e:
             raise UsageError(f"options.{name}: expected a JSON-compatible value, got {value!r}") from e
-    for name in SIMULATED if not spec.simulated else ():
-        if spec.options.get(name):
-            raise UsageError(
-                f"options.{name}: this option works only in simulation; set `env` to `sim` instead of "
-                f"`{spec.env}`"
-            )
     _check_checkers(spec, workload)
-    given = spec.options.get("workload", {})
+    given = WORKLOAD.of(spec)
     try:
         workload.generator(given)
         if workload.final is not None:
@@ -140,9 +56,25 @@ def _meant(name: str, spec: RunSpec, workload: Workload) -> str:
         mapping = "workload"
     elif not mapping and inner in of_checkers.declared((*checkers.BUILT_IN, *spec.checkers)):
         mapping = "checker"
-    if mapping in MAPPINGS:
+    if mapping in OPTIONS and OPTIONS[mapping].kind is MAPPING:
         return f"; set it as `{mapping}={{{inner}: VALUE}}`, or under `{mapping}:` in a file"
-    return nearest(name, (*MAPPINGS, *SCALARS))
+    return nearest(name, OPTIONS)
+
+
+def warn_of_unused(runs: Iterable[RunSpec]) -> None:
+    """Print a warning for each option that none of the runs which set it would use. Raises UsageError.
+
+    The runs are taken together because a campaign may set an option that only some of its runs use. An unused
+    option is no error, because released campaigns and programs have some.
+    """
+    is_used: dict[str, bool] = {}
+    for spec in runs:
+        for name in spec.options:
+            if name in OPTIONS and not is_used.get(name):
+                is_used[name] = OPTIONS[name].scope.includes(spec, under_test(spec))
+    for name, used in is_used.items():
+        if not used:
+            say_error(f"warning: options.{name} has no effect: it applies only {OPTIONS[name].scope.words}")
 
 
 def check_read(runs: Iterable[Subject], besides: Container[str] = ()) -> None:
@@ -159,7 +91,7 @@ def check_read(runs: Iterable[Subject], besides: Container[str] = ()) -> None:
             "bite",
             *run.sut.monitors,
         )
-        for name in run.spec.options.get("checker", {}):
+        for name in CHECKER.of(run.spec):
             try:
                 of_checkers.check_read((name,), names)
             except ValueError as e:
@@ -173,7 +105,7 @@ def check_read(runs: Iterable[Subject], besides: Container[str] = ()) -> None:
 
 def _check_checkers(spec: RunSpec, workload: Workload) -> None:
     """Validate the checker options by running each checker on an empty history. Raises UsageError."""
-    given = spec.options.get("checker", {})
+    given = CHECKER.of(spec)
     if not given:
         return
     names = (*workload.checkers, *spec.checkers, *spec.histories.values(), "bite")

@@ -141,7 +141,8 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     @property
     def short_ns(self) -> int:
         """For a short run (option ``short``), the recovery time, to which the harness scales its waits; else 0."""
-        return int((self.recovery_s or INTERVAL_S) * SECOND) if self.options.get("short") else 0
+        is_short = self.simulated and self.options.get("short")
+        return int((self.recovery_s or INTERVAL_S) * SECOND) if is_short else 0
 
     def stored(self) -> dict[str, Any]:
         """Return the content of ``run.yaml``. It omits unset versions, which releases before 0.6.0 would reject."""

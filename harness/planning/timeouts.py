@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from checkers.liveness import quorums
 from checkers.liveness.elections import SETTLE_S
+from harness.planning import run_options
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
 
@@ -15,7 +16,7 @@ SETUP_TIMEOUT_S = 1.0
 """the shortest timeout of a setup request"""
 SET_UP_S = 10.0
 """how long a node may take until it answers the first requests"""
-INIT_TIMEOUT_S = 10.0
+INIT_TIMEOUT_S = run_options.INIT_TIMEOUT_S.default
 """how long a real node may take to start, unless the run states ``init_timeout_s``"""
 START_S = 1.0
 """Time allowed for a node to start serving when healing the last fault restarts it. In simulation, one
@@ -76,7 +77,7 @@ def client_start_s(subject: Subject) -> float:
     """Return the seconds that a new client may need to start its own server; 0 if clients start none."""
     if not subject.sut.clients_start_servers:
         return 0.0
-    return float(subject.spec.options.get("init_timeout_s", INIT_TIMEOUT_S))
+    return float(run_options.INIT_TIMEOUT_S.of(subject.spec))
 
 
 def settle_s(subject: Subject) -> float:
@@ -109,7 +110,8 @@ def agree_s(subject: Subject) -> float:
     """Return the seconds that the replicas of a third-party system get to agree after the quiet period."""
     usual_s = max((AGREEING.get(name, AGREE_S) for name in subject.workload.checkers), default=AGREE_S)
     usual_s = max(usual_s, 2 * (subject.spec.recovery_s or 0.0))  # a deposed leader may have to be rebuilt
-    return float(subject.spec.options.get("agree_s", usual_s))
+    stated_s = run_options.AGREE_S.of(subject.spec)
+    return float(usual_s if stated_s is None else stated_s)
 
 
 def set_up_s(subject: Subject) -> float:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from harness.errors import UsageError
 from harness.planning.random_streams import Streams
 from harness.planning.spec import INTERVAL_S, RunSpec
-from harness.planning.versions import label, pinned
+from harness.planning.versions import label
 from nemeses import registry as nemeses
 from nemeses import upgrade
 from nemeses.aiming import Aim
@@ -24,15 +24,14 @@ def is_upgrade(name: str) -> bool:
     return name.partition(":")[0] == upgrade.NAME and nemeses.built_in(upgrade.NAME)
 
 
-def with_upgrade(spec: RunSpec) -> RunSpec:
-    """Return a user's run with resolved versions, and with the fault that ``upgrade_from`` implies.
+def lacks_upgrade(spec: RunSpec) -> bool:
+    """Return whether a run has ``upgrade_from``, but neither the fault ``upgrade`` nor a list of faults."""
+    return spec.upgrade_from is not None and not spec.faults and not any(map(is_upgrade, spec.nemesis))
 
-    A list of faults stays as it was written.
-    """
-    spec = pinned(spec)
-    if spec.upgrade_from is None or spec.faults or any(map(is_upgrade, spec.nemesis)):
-        return spec
-    return replace(spec, nemesis=[*spec.nemesis, upgrade.NAME])
+
+def with_upgrade(spec: RunSpec) -> RunSpec:
+    """Return a user's run with the fault that ``upgrade_from`` implies. A list of faults stays as it was written."""
+    return replace(spec, nemesis=[*spec.nemesis, upgrade.NAME]) if lacks_upgrade(spec) else spec
 
 
 def upgrade_faults(spec: RunSpec, aims: Sequence[Aim], limit_ms: int, streams: Streams) -> list[Fault]:

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
-import msgspec
 import numpy as np
 
 from checkers.columns import NEMESIS
@@ -18,7 +16,9 @@ from harness.diagnosis.case import of_run
 from harness.diagnosis.faults import family_words
 from harness.diagnosis.operations import Operations, last_time
 from harness.diagnosis.run_summary import starvation
-from harness.planning.spec import RunSpec
+from harness.errors import UsageError
+from harness.planning.fields import command_of
+from harness.planning.spec import RunSpec, known
 from harness.report import assets, render
 from harness.report.tested import tested
 from harness.storage import run_reader
@@ -26,15 +26,13 @@ from harness.storage.provenance import recorded_system
 from harness.storage.redaction import Redactor
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER
+from harness.user_input import decode
 from nemeses.phrases import mapping
+from splitbrain_loader.references import is_local
 
 _STAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)\d\dZ")
-_DEFAULTS = {
-    field: value
-    for field, value in msgspec.to_builtins(RunSpec()).items()
-    if field in ("transport", "hosts", "liars", "concurrency", "rate", "interval", "quiet", "op_timeout")
-}
-"""settings that the replay command contains only if they differ from these defaults"""
+COMMAND_MAX = 4_000
+"""a longer command, which would list a run's operations, is left to `replay`"""
 
 
 def run_report(folder_: Path) -> Path:
@@ -86,58 +84,32 @@ def shown_path(folder: Path) -> str:
         return resolved.as_posix()
 
 
-def _settings(spec: Mapping[str, Any]) -> Iterator[str]:
-    """Yield flags of ``splitbrain test`` for settings that differ from the defaults."""
-    for field, default in _DEFAULTS.items():
-        if (value := spec.get(field, default)) != default:
-            yield f"--{field.replace('_', '-')} {shlex.quote(_number(value))}"
-    if spec.get("stop_on_violation"):
-        yield "--stop-on-violation"
-    arguments, options = spec.get("args"), spec.get("options")
-    for text in arguments if isinstance(arguments, list) else ():
-        yield f"--arg {shlex.quote(str(text))}"
-    for name, value in options.items() if isinstance(options, dict) else ():
-        yield f"--option {shlex.quote(f'{name}={prose.compact(value)}')}"
+def _repeating_command(run: Run) -> str | None:
+    """Return the ``splitbrain test`` command that makes the same run; None if no command can.
 
-
-def _checks(spec: Mapping[str, Any]) -> list[str]:
-    """Return the flag for the run's drivers and checks, if they all come from one file."""
-    references = (str(one) for kind in ("drivers", "always", "eventually") for one in spec.get(kind) or ())
-    files = [*{reference.rpartition(":")[0] for reference in references}]
-    return ["--checks", shlex.quote(files[0])] if len(files) == 1 and files[0].endswith(".py") else []
-
-
-def _test_flags(spec: Mapping[str, Any], path: str) -> Iterator[str]:
-    """Yield the flags with which ``splitbrain test`` repeats the run that is stored in ``path``."""
-    given = {"bin": spec["bin"]} if spec.get("bin") else {"system": spec.get("system", RunSpec().system)}
-    given |= {"bug": spec.get("bug"), "workload": spec.get("workload", "register")}
-    yield from (f"--{name} {shlex.quote(str(value))}" for name, value in given.items() if value)
-    yield from _checks(spec)
-    if spec.get("nemesis"):
-        yield f"--nemesis {shlex.quote(','.join(map(str, spec['nemesis'])))}"
-    if spec.get("faults"):
-        yield f"--schedule {path}/schedule.yaml"
-    if not spec.get("groups"):
-        yield f"--nodes {spec.get('nodes', 5)}"
-    for name, value in mapping(spec.get("promises")).items():
-        yield f"--promise {shlex.quote(f'{name}={prose.compact(value)}')}"
-    yield f"--time-limit {_number(spec.get('time_limit', 10))}"
-    yield f"--seed {spec.get('seed', 1)} --env {spec.get('env', 'sim')}"
-    yield from _settings(spec)
+    That is so if ``run.yaml`` is damaged, or if it refers to objects that only one process had.
+    """
+    try:
+        spec = decode({key: value for key, value in run.spec.items() if key != "made_by"}, RunSpec, "", known)
+    except UsageError:
+        return None
+    if not run.spec or any(map(is_local, (spec.system, *spec.invariants, *spec.functions))):
+        return None
+    command = command_of(spec, f"{shown_path(run.folder)}/schedule.yaml")
+    return command if len(command) <= COMMAND_MAX else None
 
 
 def commands(run: Run) -> list[tuple[str, str]]:
     """Return (description, shell command) pairs that reproduce or recheck the run."""
-    path, workload = (
-        shlex.quote(shown_path(run.folder)),
-        shlex.quote(str(run.spec.get("workload", "register"))),
+    path = shlex.quote(shown_path(run.folder))
+    workload = shlex.quote(str(run.spec.get("workload", "register")))
+    found = [("Replay the run and compare the results", f"splitbrain replay {path}")]
+    if repeating := _repeating_command(run):
+        found.append(("Repeat the run from the command line", repeating))
+    found.append(
+        ("Check the recorded history again", f"splitbrain check {path}/history.jsonl --workload {workload}")
     )
-    repeat = "Repeat the run from the command line (settings that have no flag are in run.yaml)"
-    return [
-        ("Replay the run and compare the results", f"splitbrain replay {path}"),
-        *([(repeat, f"splitbrain test {' '.join(_test_flags(run.spec, path))}")] if run.spec else []),
-        ("Check the recorded history again", f"splitbrain check {path}/history.jsonl --workload {workload}"),
-    ]
+    return found
 
 
 def _number(n: object) -> str:

@@ -20,7 +20,8 @@ from checkers.history import NEMESIS, Op
 from checkers.runs.assertions import CHECK, Conclusion, Failure
 from harness.errors import UserCodeError
 from harness.planning.environment import Cluster
-from harness.planning.functions import TIMES, functions_of
+from harness.planning.functions import functions_of
+from harness.planning.run_options import CHECK_TIMEOUT_S, EVENTUALLY_S, SETTLING_S
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
 from harness.planning.timeouts import final_reads_ns
@@ -57,8 +58,7 @@ class Functions:
         self._spec, self._places = subject.spec, subject.places
         self._cluster, self._history = cluster, history
         self._drivers = functions_of(self._spec, "drivers")
-        self._times = {name: self._spec.options.get(name, usual) for name, usual in TIMES.items()}
-        self._pause_s = min(PAUSE_S, self._times["settling_s"] / 4)
+        self._pause_s = min(PAUSE_S, SETTLING_S.of(self._spec) / 4)
         self._final_ns = final_reads_ns(subject)
         self._calls: dict[int, Call] = {}
         self._failed_drivers: set[str] = set()
@@ -94,7 +94,7 @@ class Functions:
         """Return the generator that calls each driver again after the last fault."""
         calls = delay(FINAL_GAP_NS, final_calls(list(self._drivers), len(self._calls)))
         return IdleTimeout(
-            max(self._final_ns, int(self._times["eventually_s"] * SECOND)), self._cluster.now(), calls
+            max(self._final_ns, int(EVENTUALLY_S.of(self._spec) * SECOND)), self._cluster.now(), calls
         )
 
     def begin(self) -> None:
@@ -130,7 +130,7 @@ class Functions:
         concluded.put(True)
 
     async def _eventually(self, name: str, check: Callable[..., Any], concluded: Any) -> None:
-        limit_s, settling_s, now = self._times["eventually_s"], self._times["settling_s"], self._now_s
+        limit_s, settling_s, now = EVENTUALLY_S.of(self._spec), SETTLING_S.of(self._spec), self._now_s
         deadline, passes, first_pass = now() + limit_s, 0, 0.0
         while True:
             began = now()
@@ -151,7 +151,7 @@ class Functions:
 
     async def _check(self, name: str, check: Callable[..., Any]) -> Attempt:
         calls = list(self._calls.values())
-        attempt = await _attempt(name, check, self._stack(0), calls, self._times["check_timeout_s"])
+        attempt = await _attempt(name, check, self._stack(0), calls, CHECK_TIMEOUT_S.of(self._spec))
         if attempt.result is False:
             return Attempt(error=AssertionError(), failure=Failure("it returned False"))
         return attempt

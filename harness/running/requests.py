@@ -19,6 +19,7 @@ from checkers.history import Op
 from checkers.runs.stats import ANSWERS, refused
 from harness.errors import UsageError, one_line
 from harness.planning.environment import Cluster
+from harness.planning.run_options import BURST
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
 from harness.planning.timeouts import AGREEING, SET_UP_S, agree_s, final_reads_ns
@@ -159,7 +160,7 @@ def main(subject: Subject, runtime: Runtime) -> Gen:
     spec = subject.spec
     if spec.operations:
         return script((asked for asked in spec.operations if not asked.final), runtime.now())
-    gap_ns, burst = int(SECOND / spec.rate), spec.options.get("burst", 1)
+    gap_ns, burst = int(SECOND / spec.rate), BURST.of(spec)
     gen = subject.workload.generator(subject.workload_options)
     return stagger(gap_ns, gen) if burst == 1 else bursts(burst, burst * gap_ns, gen)
 

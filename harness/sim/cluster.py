@@ -11,6 +11,7 @@ from msgspec.structs import astuple
 from checkers.liveness.positions import SCALES, position
 from harness.errors import HarnessError, UsageError, as_usage_error
 from harness.planning.random_streams import Streams
+from harness.planning.run_options import BATCH_US, WAKE
 from harness.planning.spec import SECOND, RunSpec
 from harness.planning.subject import fair_damage
 from harness.running.caller import expel, farewell
@@ -205,8 +206,8 @@ class SimCluster:
                 self._pace,
                 disk,
                 self._reply,
-                timers_first=spec.options.get("wake") == "timers-first",
-                batch_ns=spec.options.get("batch_us", 0) * 1_000,
+                timers_first=WAKE.of(spec) == "timers-first",
+                batch_ns=BATCH_US.of(spec) * 1_000,
                 traps=self._traps,
                 measured=not spec.short_ns,
             )

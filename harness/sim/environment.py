@@ -10,6 +10,7 @@ from typing import Any, BinaryIO
 
 from harness.errors import UsageError
 from harness.planning.environment import Cluster, Environment, Observer
+from harness.planning.run_options import MALFORMED
 from harness.planning.subject import Subject
 from harness.sim import probes
 from harness.sim.cluster import SimCluster, check_options
@@ -70,7 +71,7 @@ def drive(
     async def whole() -> None:
         await main(cluster)
         cluster.conclude()
-        if count := subject.spec.options.get("malformed"):
+        if count := MALFORMED.of(subject.spec):
             await send_malformed(subject, cluster, count)
 
     with seldom_collecting():

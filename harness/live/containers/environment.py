@@ -53,7 +53,7 @@ from harness.live.remote.port import RemoteError
 from harness.live.settings import latency
 from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.environment import Environment
-from harness.planning.options import WAYS
+from harness.planning.run_options import LINKS
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 from nemeses.upgrade import NEW
@@ -81,7 +81,7 @@ def check(subject: Subject) -> None:
 
 
 def _way(spec: RunSpec) -> str:
-    return str(spec.options.get("links") or WAYS[0 if os.geteuid() == 0 else 1])
+    return LINKS.of(spec) or ("inside" if os.geteuid() == 0 else "gateway")
 
 
 class Containers:

@@ -7,11 +7,11 @@ import pytest
 
 from checkers.faults import faults
 from harness.campaigns.hunt_coverage import POINT_FAULTS, ShortRuns
-from harness.cli.test import spec_of
 from harness.hunting.display import lines
 from harness.hunting.execute_short_runs import batch
 from harness.hunting.generate_dense_run import dense_run
 from harness.hunting.space import search_space, tried
+from harness.planning.fields import HUNT, resolve
 from harness.planning.plan import checked, make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
@@ -24,7 +24,7 @@ RATES = {"grant": 50.0, "install": 0.2}
 
 
 def space_of(name, bug=None):
-    return search_space(spec_of({"system": str(PROTOCOLS / f"{name}.py"), "bug": bug}, "hunt"))
+    return search_space(resolve({"system": str(PROTOCOLS / f"{name}.py"), "bug": bug}, HUNT))
 
 
 def test_rare_and_frequent_messages_are_hit_alike():

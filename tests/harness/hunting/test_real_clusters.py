@@ -13,7 +13,6 @@ from checkers.history import Op
 from checkers.result import Verdict
 from harness.campaigns.failover_trial import FailoverTrial, Recovery
 from harness.campaigns.recovery_calibration import NO_FAILOVER_S
-from harness.cli.test import defaults_of
 from harness.errors import UsageError
 from harness.hunting import preparation, trials
 from harness.hunting.generate_long_run import drawn
@@ -22,6 +21,7 @@ from harness.hunting.space import SearchSpace, calibrated, search_space
 from harness.hunting.trials import Trials
 from harness.live.cut_off import CutOffError
 from harness.live.errors import StartError
+from harness.planning.fields import TEST, resolve
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.resource_use import Use
@@ -144,7 +144,7 @@ def test_a_client_names_its_workloads(call: Call) -> None:
     named = CLIENT.replace('requests = {"read", "write", "add"}', "__splitbrain__ = {'workloads': ['g-set']}")
     Path("sets.py").write_text(named)
     assert search_space(msgspec.structs.replace(BASE, system="sets.py")).workloads == ["g-set"]
-    assert defaults_of("sets.py", None, {}, {})["workload"] == "g-set"
+    assert resolve({"system": "sets.py"}, TEST).workload == "g-set"
     refused(call("test", "--system", "sets.py", "--workload", "g-counter"), "g-counter", "g-set")
     Path("typo.py").write_text(named.replace("['g-set']", "['gset']"))
     refused(call("hunt", "--system", "typo.py"), "workloads", "'g-set'")

@@ -208,13 +208,14 @@ def test_the_command_from_parts_has_the_settings_that_are_not_the_usual_ones(tmp
     ]
 
 
-def test_the_command_names_the_file_of_the_drivers_and_checks(tmp_path):
+def test_the_command_names_the_drivers_and_checks(tmp_path):
     synthetic.make(tmp_path, "cycle", 200)
     spec = yaml.safe_load((tmp_path / "run.yaml").read_text())
     functions = {"drivers": ["my checks.py:order"], "eventually": ["my checks.py:charged"]}
     (tmp_path / "run.yaml").write_text(yaml.safe_dump(spec | functions))
     command = next(part for part in report(tmp_path).text if part.startswith("splitbrain test "))
-    assert "--checks 'my checks.py'" in command
+    assert 'drivers=["my checks.py:order"]' in shlex.split(command)
+    assert 'eventually=["my checks.py:charged"]' in shlex.split(command)
 
 
 def test_the_diagram_has_room_for_long_node_names(tmp_path):
@@ -237,7 +238,7 @@ def test_faults_by_hand_are_named_and_played_again(tmp_path):
     text = report(tmp_path).text
     assert "kill:all (explicit schedule)" in text
     command = next(part for part in text if part.startswith("splitbrain test "))
-    assert f" --schedule {shlex.quote(str(tmp_path.resolve()))}/schedule.yaml " in command
+    assert f" --schedule {shlex.quote(str(tmp_path.resolve()))}/schedule.yaml" in command
 
 
 def test_data_of_a_system_cannot_become_markup(tmp_path):
