@@ -16,6 +16,7 @@ from harness.hunting import code_coverage, execute_short_runs
 from harness.hunting.display import HuntProgress
 from harness.hunting.frontier import Frontier
 from harness.hunting.generate_long_run import drawn
+from harness.hunting.retries import GROUP
 from harness.hunting.scheduler import Bounds, Scheduler
 from harness.hunting.space import SearchSpace, tried
 from harness.planning.spec import RunSpec
@@ -88,6 +89,9 @@ class SimulatedScheduler(Scheduler):
         return self._bounds.runs + (self._short_max or 0) // BATCH
 
     def next_repeat(self) -> Planned | None:
+        # A hunt makes one run however little time it has. With leads, that is the retry of the first.
+        if self._planned_runs == 0 and (retry := self.retries.take(0)):
+            return self._planned(retry, GROUP)
         return self._planned(self._repeats.popleft(), SHORT) if self._repeats else None
 
     def _new_work(self, search_s: float) -> Planned | Batch | None:

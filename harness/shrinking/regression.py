@@ -6,8 +6,7 @@ from pathlib import Path
 from textwrap import indent
 from typing import Any
 
-import msgspec
-
+from harness.planning.fields import fields_of
 from harness.planning.spec import RunSpec
 from workloads import registry as workloads
 
@@ -45,10 +44,7 @@ def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
     The test runs it ``repeats`` times, because a real cluster may not fail every time. It also requires a working
     system: that run must show no other anomaly, and the workload must be valid without faults.
     """
-    defaults = msgspec.to_builtins(RunSpec())
-    given = {name: value for name, value in msgspec.to_builtins(spec).items() if value != defaults[name]}
-    given.pop("name", None)
-    given["seed"] = spec.seed  # even the default, which pytest's options can change
+    given = fields_of(spec)
     what = f"{spec.system} with {spec.bug}" if spec.bug else spec.bin or spec.system
     called = spec.bug or Path(spec.bin or spec.system).stem
     name = "".join(c if c.isalnum() else "_" for c in f"{called}_{sign.partition(':')[2]}")
