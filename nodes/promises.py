@@ -110,3 +110,7 @@ class Promises(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """whether all replicas end up agreeing on a write whose outcome is unknown; None: they do"""
     skip: Sequence[str] = ()
     """the checkers that do not apply"""
+    fresh_reads: bool | None = None
+    """whether every read of a set or counter is up to date; None: if ``consistency`` is ``linearizable``, or in a
+    hunt that holds the system's registers to linearizability
+    """

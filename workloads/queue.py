@@ -20,20 +20,27 @@ NOTHING_THERE = 20
 EMPTY_TIMES = 3
 """a thread believes that the queue is empty after this many empty replies in a row"""
 REFUSED_TIMES = 30
+DELIVERIES_MAX = 2
 PAUSE_NS = 100_000_000
 """The delay after an empty or failed dequeue, which gives the queue time to redeliver abandoned messages."""
 
 
 class Drain(msgspec.Struct, frozen=True):
-    """A generator that dequeues until the queue is empty, or until no node answers."""
+    """A generator that dequeues until the queue is empty, or until no node answers.
+
+    In case a faulty queue never runs empty, it stops after ``DELIVERIES_MAX`` times the messages that may exist.
+    """
 
     empty: int = 0
     refused: int = 0
     since_ns: int = 0
     """the earliest time of this thread's next request"""
+    delivered: int = 0
 
     def op(self, ctx: Context) -> Emission:
         if self.empty == EMPTY_TIMES or self.refused == REFUSED_TIMES:
+            return None
+        if self.delivered > DELIVERIES_MAX * ctx.asked:
             return None
         if not ctx.free:
             return PENDING, self
@@ -45,8 +52,10 @@ class Drain(msgspec.Struct, frozen=True):
         if op.type == "invoke":
             return self
         if op.type != "ok":
-            return Drain(0, self.refused + 1, op.time + PAUSE_NS)
-        return Drain() if op.value is not None else Drain(self.empty + 1, 0, op.time + PAUSE_NS)
+            return Drain(0, self.refused + 1, op.time + PAUSE_NS, self.delivered)
+        if op.value is None:
+            return Drain(self.empty + 1, 0, op.time + PAUSE_NS, self.delivered)
+        return Drain(delivered=self.delivered + 1)
 
 
 class QueueClient:

@@ -37,6 +37,10 @@ RESEND_ONE_IN = 8
 PAUSE_NS, PAUSE_NS_MAX = 100 * MS, 5_000 * MS
 LIST_AFTER, GIVE_UP_AFTER = 10, 80
 """In the final phase, the numbers of consecutive empty claims after which a worker lists the tasks, and gives up."""
+WASTED_MAX = 30
+"""In the final phase, a worker gives up after this many claims in a row that led to nothing."""
+TASKS_PER_REQUEST = 4
+"""no request of the main phase adds more tasks"""
 LEASE_MS_MAX = 3_600_000
 OPTIONS = (
     Option("backlog", 50, 1, 10_000, "maximum number of unfinished tasks"),
@@ -241,6 +245,8 @@ class Finisher(msgspec.Struct, frozen=True):
     - ``empty``: the number of consecutive attempts that yielded no task. If the workload never lists tasks, the
       worker stops when this reaches ``LIST_AFTER``.
     - ``late``: the number of results that arrived too late. Each doubles the lease, to allow for a slow network.
+    - ``claims``, ``wasted``: the tasks that it has received, and how many in a row it could not finish or give back.
+      Both are limited, in case a faulty system hands out tasks without end.
     """
 
     options: dict[str, int]
@@ -250,9 +256,15 @@ class Finisher(msgspec.Struct, frozen=True):
     late: int = 0
     since_ns: int = 0
     over: bool = False
+    claims: int = 0
+    wasted: int = 0
+
+    def _gives_up(self, ctx: Context) -> bool:
+        is_endless = self.wasted > WASTED_MAX or self.claims > TASKS_PER_REQUEST * (ctx.asked + WASTED_MAX)
+        return self.empty > GIVE_UP_AFTER or is_endless
 
     def op(self, ctx: Context) -> Emission:
-        if self.over or self.empty > GIVE_UP_AFTER:
+        if self.over or self._gives_up(ctx):
             return None
         if not ctx.free:
             return PENDING, self
@@ -286,11 +298,18 @@ class Finisher(msgspec.Struct, frozen=True):
             first = first[1:]
         late = self.late + (op.type == "fail" and self.task is not None)
         if op.type == "ok" and op.f == "claim" and op.value is not None:
-            return Finisher(self.options, first, (op.value["name"], op.value["token"]), late=late)
+            task = op.value["name"], op.value["token"]
+            return Finisher(
+                self.options, first, task, late=late, claims=self.claims + 1, wasted=self.wasted + 1
+            )
         if op.type == "ok" and op.f not in ("claim", "tasks"):
-            return Finisher(self.options, first, self.task if op.f == "renew" else None, late=late)
+            held, wasted = (self.task, self.wasted) if op.f == "renew" else (None, 0)
+            return Finisher(self.options, first, held, late=late, claims=self.claims, wasted=wasted)
         over = op.type == "ok" and op.f == "tasks" and _nothing_left(op.value)
-        return Finisher(self.options, first, None, self.empty + 1, late, ctx.time + self._pause_ns, over)
+        since_ns = ctx.time + self._pause_ns
+        return Finisher(
+            self.options, first, None, self.empty + 1, late, since_ns, over, self.claims, self.wasted
+        )
 
     @property
     def _pause_ns(self) -> int:

@@ -14,6 +14,7 @@ keys; ``commit``, which takes a map from key to offset; and ``committed``, which
   successful.
 - After ``subscribe``, keys may be rebalanced at any time, so polls are compared only within an operation.
 - Polls in unsuccessful transactions still reveal offsets, but do not advance the consumer's position.
+- The final polls must deliver every acknowledged message (kafka_delivery.py).
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from typing import Any, NamedTuple
 
 from checkers.collections.kafka_commits import Commits
 from checkers.collections.kafka_cycles import CYCLES, Precedence
+from checkers.collections.kafka_delivery import Delivery, Undelivered
 from checkers.collections.kafka_log import (
     POLL,
     SEND,
@@ -35,6 +37,7 @@ from checkers.collections.kafka_log import (
     uncommitted_polls,
 )
 from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option, option_value
+from checkers.faults import phase_of
 from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result, Tolerated
@@ -43,6 +46,11 @@ from checkers.scope import tolerating
 from checkers.txn.isolation import of_transactions
 
 VERBS = {SEND: "sent", POLL: "polled"}
+UNSEEN = "unseen"
+UNSEEN_HINT = (
+    "If delivery takes longer, raise the option `agree_s`. If the log need not deliver them, set the checker "
+    "option `allow: [int-send-skip, unseen]`"
+)
 MESSAGE_FUNCTIONS = frozenset({"send", "poll", "txn"})
 
 
@@ -90,6 +98,12 @@ class Kafka(Running):
             "whether a log's order also orders the sends, which is needed to find G0",
             False,
         ),
+        Option(
+            "quiet",
+            BOOLEAN,
+            "whether every acknowledged message must be polled, even if no consumer ends with an empty poll",
+            False,
+        ),
     )
     anomalies = Anomalies(
         AnomalyType("inconsistent-offsets", "two messages were reported at one offset"),
@@ -98,6 +112,7 @@ class Kafka(Running):
             "lost-write",
             "an acknowledged message was never polled, though one at the same or a later offset was",
         ),
+        AnomalyType(UNSEEN, "acknowledged messages were not delivered, even to the final polls"),
         AnomalyType("G1a", "a message was polled although its send had failed"),
         AnomalyType("unwritten-message", "a message was polled that nobody had sent"),
         AnomalyType("precommitted-read", "a transaction polled a message that it was sending itself"),
@@ -135,6 +150,7 @@ class Kafka(Running):
         self._indeterminate: dict[int, tuple[Witness, list[Message]]] = {}
         """index of an invocation of unknown outcome -> the operation, and its sends with a known offset"""
         self._commits = Commits(self._report_commit_anomaly)
+        self._delivery = Delivery()
         self._precedence = Precedence(ww=self.option("ww_deps"))
         self._counts = dict.fromkeys(("sends", "polls", "messages_polled", "polls_subscribed"), 0)
 
@@ -146,6 +162,10 @@ class Kafka(Running):
 
     # --- observing ------------------------------------------------------------------------------------------
 
+    def disturbed(self, op: Op, position: int) -> None:  # noqa: ARG002
+        if (phase := phase_of(op)) is not None:
+            self._delivery.begin_phase(phase)
+
     def began(self, op: Op, position: int) -> None:
         if op.f in MESSAGE_FUNCTIONS:
             self._precedence.began(op, position)
@@ -156,6 +176,7 @@ class Kafka(Running):
             self._commits.began(op)
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:  # noqa: ARG002
+        self._delivery.ended(invoke, op)
         if invoke.f in MESSAGE_FUNCTIONS:
             self._precedence.ended(invoke, op, end)
             self._record_send_outcomes(invoke, op)
@@ -220,6 +241,7 @@ class Kafka(Running):
         by = Witness(invoke, op)
         found = messages(op)
         _check_answer(invoke, op, found)
+        self._delivery.succeeded(by, found)
         sending = {(m.key, identity(m.value)) for m in found if m.kind == SEND}
         self._counts["polls"] += any(m.kind == POLL for m in found) or invoke.f == "poll"
         for message in found:
@@ -364,6 +386,7 @@ class Kafka(Running):
                 tell(f"{pair.prefix}{kind}-skip", [pair.first.by, pair.then.by], text)
         for log in self._logs.values():
             self._report_lost_writes(log, tell)
+            self._report_undelivered(log, tell)
         cycles, counts = self._precedence.cycles(self._logs)
         for cycle in cycles:
             tell(cycle.name, cycle.by, cycle.text)
@@ -391,6 +414,30 @@ class Kafka(Running):
                 )
                 tell("lost-write", [Witness(send.invoke, send.done), by], text)
 
+    def _report_undelivered(self, log: Log, tell: Callable[..., None]) -> None:
+        """Report the messages that the final polls did not deliver, unless they are all lost writes already."""
+        lacking = self._delivery.undelivered(log)
+        if lacking is None and self.option("quiet"):
+            sends = _unseen(log)
+            fate = "no poll returned them"
+            polls = []
+        elif lacking is not None:
+            sends = lacking.sends
+            fate = _describe_undelivered(lacking)
+            polls = [lacking.poll]
+        else:
+            return
+        if log.polled_to is not None and (lacking is None or lacking.by_all):
+            passed = log.polled_to[0]
+            sends = [send for send in sends if (at := log.offset(send.value)) is None or at > passed]
+        if sends and (done := sends[0].done) is not None:
+            text = (
+                f"key {log.key}: the log acknowledged {plural(len(sends), 'message')} "
+                f"({listing([_value(send.value) for send in sends])}), the first to {who(done)} at "
+                f"{moment(done)}, but {fate}. {UNSEEN_HINT}"
+            )
+            tell(UNSEEN, [Witness(sends[0].invoke, done), *polls], text)
+
     def _report_commit_anomaly(self, kind: str, by: Witness, text: str) -> None:
         self._report(kind, [by], f"{_describe_operation(by)} {text}")
 
@@ -410,11 +457,8 @@ class Kafka(Running):
         cycles = self._run_final_checks(
             lambda kind, by, text: self._record_anomaly(found, tolerated, kind, by, text)
         )
-        unseen = {
-            key: count
-            for key, log in self._logs.items()
-            if (count := sum(1 for n, send in log.sends.items() if send.type == "ok" and n not in log.polls))
-        }
+        unseen = {key: count for key, log in self._logs.items() if (count := len(_unseen(log)))}
+        unchecked = 0 if found.counts or tolerated.keys() & {UNSEEN, "lost-write"} else sum(unseen.values())
         coverage = {
             "keys": len(self._logs),
             **self._counts,
@@ -435,7 +479,9 @@ class Kafka(Running):
             for kind in self.anomalies.types
             if kind.name in tolerated
         )
-        return tolerating(result, *allowed)
+        what = "an acknowledged message was never polled, but no consumer polled to the end of its log"
+        never_polled = Tolerated("never-polled", 0 if unknown else unchecked, what, {"quiet": True})
+        return tolerating(result, *allowed, never_polled)
 
     def guarantee_for(self, options: Mapping[str, Any]) -> str:
         """Return the guarantee, with the anomalies that ``allow`` exempts besides the default ones."""
@@ -445,6 +491,16 @@ class Kafka(Running):
             if allowed
             else self.guarantee
         )
+
+
+def _unseen(log: Log) -> list[Send]:
+    """Return the acknowledged sends whose messages no poll has returned."""
+    return [send for name, send in log.sends.items() if send.type == "ok" and name not in log.polls]
+
+
+def _describe_undelivered(lacking: Undelivered) -> str:
+    fate = "no poll returned them" if lacking.by_all else "only other consumers received them"
+    return f"{fate}. The final poll by {_describe_operation(lacking.poll)} found nothing more"
 
 
 def _offset(log: Log, message: Message) -> int | None:

@@ -13,6 +13,7 @@ from checkers.running import Findings
 
 ADDS = frozenset({"add", "broadcast"})
 UNACKNOWLEDGED = "unacknowledged-divergence"
+UNDURABLE = "undurable-read"
 
 
 class Element(NamedTuple):
@@ -80,7 +81,11 @@ def lost(
 
 
 def _assumption(kind: str) -> str:
-    return f". Its add had not been acknowledged. {ASSUMED_CONVERGENCE}" if kind == UNACKNOWLEDGED else ""
+    return (
+        f". Its add had not been acknowledged. {ASSUMED_CONVERGENCE}"
+        if kind in (UNACKNOWLEDGED, UNDURABLE)
+        else ""
+    )
 
 
 def describe_missing(read: Operation) -> str:

@@ -8,7 +8,8 @@ the final reads must. Outcomes of an element:
 |---|---|
 | stable | the last reads have it; *stale* if an earlier one lacked it although it was known |
 | lost | acknowledged, and missing from the last reads |
-| unacknowledged-divergence | the same, but it was known only from a read |
+| unacknowledged-divergence | known only from a read, and missing from the last reads of some nodes |
+| undurable-read | known only from a read, and missing from the last reads of all nodes |
 | resurrected | read after its removal without being re-added (if eventually consistent: by a final read) |
 | never-read | not known, or nothing was read afterwards |
 | unexpected | read before any add of it had begun; failed adds do not count |
@@ -24,11 +25,12 @@ from functools import partial
 from typing import Any
 
 import numpy as np
+from msgspec.structs import replace
 
 from checkers import options as shared
 from checkers.collections import set_explanations
 from checkers.collections.set_columns import NEVER, REMOVES, Sets
-from checkers.collections.set_explanations import ADDS, UNACKNOWLEDGED
+from checkers.collections.set_explanations import ADDS, UNACKNOWLEDGED, UNDURABLE
 from checkers.columns import Int64, columnar
 from checkers.declarations import Anomalies, AnomalyType, Severity, option_value
 from checkers.formatting import quantiles_ms
@@ -59,9 +61,16 @@ class SetFull:
         AnomalyType("duplicated", "an element was returned more often than it was added", Severity.MINOR),
         AnomalyType(
             UNACKNOWLEDGED,
-            "elements whose adds were never acknowledged were read, but are missing from final reads",
+            "elements whose adds were never acknowledged were read, but are missing from some nodes' final reads",
             Severity.MINOR,
             "A write of unknown outcome ends on all nodes or on none.",
+        ),
+        AnomalyType(
+            UNDURABLE,
+            "a read returned elements that were not yet durable: their adds were never acknowledged, and they "
+            "were lost afterwards",
+            Severity.MINOR,
+            "An element that a read has returned is never lost.",
         ),
     )
 
@@ -128,7 +137,12 @@ class _SetAnalysis:
             what = "an element was missing from a read that began after it was known"
             result = tolerating(result, shared.stale_reads(self.counts["stale"], what))
         if not self._converge_all:
-            result = tolerating(result, shared.diverged(self.counts.get(UNACKNOWLEDGED, 0)))
+            undurable = replace(
+                shared.diverged(self.counts.get(UNDURABLE, 0)),
+                type=UNDURABLE,
+                what="an element whose add was never acknowledged was read, and then lost",
+            )
+            result = tolerating(result, shared.diverged(self.counts.get(UNACKNOWLEDGED, 0)), undurable)
         return result
 
     def _classify_elements(self) -> None:
@@ -160,7 +174,7 @@ class _SetAnalysis:
         counts["never-read"] = int(never.sum())
         self._report_missing("lost", np.flatnonzero(lost), lacking)
         if (missing & ~lost).any():
-            self._report_missing(UNACKNOWLEDGED, np.flatnonzero(missing & ~lost), lacking)
+            self._report_unacknowledged(np.flatnonzero(missing & ~lost), lacking)
         for number in self._count_and_sample("stale", np.flatnonzero(wait > 0), judged=self._linearizable):
             set_explanations.stale(self._found, sets.element(number))
         if counts["removed"]:
@@ -177,12 +191,27 @@ class _SetAnalysis:
         is empty.
         """
         self.counts[kind] = self.counts.get(kind, 0) + len(numbers)
-        if not judged or not len(numbers) or (kind == UNACKNOWLEDGED and not self._converge_all):
+        if not judged or not len(numbers) or (kind in (UNACKNOWLEDGED, UNDURABLE) and not self._converge_all):
             return []
         before = self._found.counts.get(kind, 0)
         self._found.counts[kind] = before + len(numbers)
         few: list[int] = numbers[: max(0, KEPT_MAX - before)].tolist()
         return few
+
+    def _report_unacknowledged(self, elements: Int64, lacking: Int64) -> None:
+        """Report elements that were read and then missing, by whether any node's last read still has them."""
+        sets = self._sets
+        last = [read for reads in (sets.final or {}).values() for read in reads.values()]
+        if not last:
+            last = [
+                *{(key, sets.read(at).node): at for at, key in enumerate(sets.reads.key.tolist())}.values()
+            ]
+        is_kept = np.zeros(len(sets.key), bool)
+        for read in last:
+            is_kept[sets.items[sets.start[read] : sets.start[read + 1]]] = True
+        for kind, chosen in ((UNACKNOWLEDGED, is_kept[elements]), (UNDURABLE, ~is_kept[elements])):
+            if chosen.any():
+                self._report_missing(kind, elements[chosen], lacking)
 
     def _report_missing(self, kind: str, elements: Int64, lacking: Int64) -> None:
         """Report missing elements, starting with those missing from every node."""

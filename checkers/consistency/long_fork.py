@@ -4,6 +4,8 @@ Snapshot isolation forbids this, parallel snapshot isolation (Sovran et al., SOS
 at most once; a read transaction reads a group of keys. Under snapshot isolation, the sets of writes that two reads
 saw must be nested: one contains the other. Reads are compared with others of the same group of keys.
 
+Readers also agree if they all miss a write, so each node's final read of a key must show its acknowledged write.
+
 An operation's value is a list of ["r", key, value] and ["w", key, value]; a plain ``read`` or ``write`` of one key
 counts as a list of length one.
 """
@@ -16,11 +18,15 @@ from typing import Any, NamedTuple
 
 from checkers import options as shared
 from checkers.declarations import Anomalies, AnomalyType
+from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, identity, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.micro_ops import R, micro_ops, outcome
 from checkers.result import Result
-from checkers.running import Running, conclude
+from checkers.running import Findings, Running, conclude
+
+SAME_ORDER = "All readers see independent writes in the same order."
+NONE_LOST = "The final reads show every acknowledged write."
 
 
 class _Read(NamedTuple):
@@ -37,12 +43,17 @@ class LongFork(Running):
     name = "long-fork"
     functions = frozenset({"read", "write", "txn"})
     summary = "Do two readers see two independent writes in opposite orders?"
-    guarantee = "All readers see independent writes in the same order."
+    guarantee = f"{SAME_ORDER} {NONE_LOST}"
     checked_results = True
     initial_state = "nil"
     accepts = (shared.INITIAL,)
     anomalies = Anomalies(
-        AnomalyType("long-fork", "two reads of the same keys each saw a write that the other did not"),
+        AnomalyType(
+            "long-fork",
+            "two reads of the same keys each saw a write that the other did not",
+            guarantee=SAME_ORDER,
+        ),
+        AnomalyType("lost-write", "an acknowledged write is missing from a final read", guarantee=NONE_LOST),
         AnomalyType(
             "unwritten-value",
             "a read saw a value that was never written to the key, or whose write failed or had not begun",
@@ -62,6 +73,14 @@ class LongFork(Running):
         self._reads = 0
         self._early = 0
         self._late = 0
+        self._acknowledged: dict[Hashable, tuple[Op, Op]] = {}
+        """key -> the invocation and completion of its write"""
+        self._is_final = False
+        self._missing: dict[tuple[Hashable, str | None], tuple[Any, Op, Op]] = {}
+        """(key, node) -> the key, and the node's last final read of it, if that lacked the acknowledged write"""
+
+    def disturbed(self, op: Op, position: int) -> None:  # noqa: ARG002
+        self._is_final |= phase_of(op) == FINAL
 
     def began(self, op: Op, position: int) -> None:  # noqa: ARG002
         for kind, key, value in micro_ops(op):
@@ -84,7 +103,9 @@ class LongFork(Running):
             if written is None or written[1] is not invoke:
                 continue
             readers = self._unsettled.pop(name, [])
-            if op.type == "fail":
+            if op.type == "ok":
+                self._acknowledged[name] = invoke, op
+            elif op.type == "fail":
                 self._writes[name] = written[0], invoke, True
                 for reader in readers:
                     self._judge_value(*reader)
@@ -103,6 +124,10 @@ class LongFork(Running):
         for name, (key, value) in found.items():
             if value is not None and name not in self._twice:
                 self._judge_value(invoke, op, key, value)
+            if self._is_final and name in self._acknowledged:
+                self._missing.pop((name, invoke.node), None)
+                if value is None and self._acknowledged[name][1].index < invoke.index:
+                    self._missing[name, invoke.node] = key, invoke, op
         seen = frozenset(name for name, (_, value) in found.items() if value is not None)
         self._early += not seen
         self._late += len(seen) == len(found)
@@ -153,6 +178,21 @@ class LongFork(Running):
         ops = (one.invoke.index, one.done.index, two.invoke.index, two.done.index, *writes)
         self.found.keep("long-fork", ops, text)
 
+    def _with_lost_writes(self) -> Findings:
+        """Return the anomalies so far, and one for each write that a node's last read lacks."""
+        found = self.found.copy()
+        by_key = {name: read for (name, _), read in self._missing.items() if name not in self._twice}
+        for name, (key, invoke, op) in by_key.items():
+            if found.room("lost-write"):
+                asked, done = self._acknowledged[name]
+                text = (
+                    f"key {canonical(key).decode()} was written by {who(done)} at {moment(done)}, but the final "
+                    f"read by {who(op)} at {moment(op)} found it unwritten. If replicas take longer to catch up, "
+                    "raise the option `agree_s`"
+                )
+                found.keep("lost-write", (asked.index, done.index, invoke.index, op.index), text)
+        return found
+
     def result(self) -> Result:
         coverage = {
             "reads": self._reads,
@@ -172,4 +212,6 @@ class LongFork(Running):
                 "no read could reveal a fork, because every read saw either all or none of the writes "
                 "to its keys"
             )
-        return conclude(self.name, self.anomalies, self.found, coverage, unknown)
+        result = conclude(self.name, self.anomalies, self._with_lost_writes(), coverage, unknown)
+        result.guarantee = self.guarantee if self._is_final else SAME_ORDER
+        return result

@@ -41,7 +41,7 @@ import msgspec
 
 from checkers import options as shared
 from checkers.coordination.task_plan import NEVER, PLANNING, Plan, listed, new_tasks
-from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option
+from checkers.declarations import BOOLEAN, NUMBER, Anomalies, AnomalyType, Option
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import CLOCK, FINAL, PHASE, Fault
 from checkers.formatting import canonical, identity, listing, plural, seconds, who
@@ -184,13 +184,14 @@ class Tasks(Running):
     summary = "Is each task finished once, by its current holder, and after its dependencies?"
     guarantee = (
         "Each task is completed once, after its dependencies are done. Only the current holder can complete "
-        "it. A dead worker's tasks are released."
+        "it. A dead worker's tasks are released. Every task comes from a client, and every claim from a worker."
     )
     checked_results = True
     accepts = (
         shared.SETTLE_S.using("how long the cluster may need to elect a leader after a heal", SETTLE_S),
         shared.PATIENCE_S.using("no election takes less than a sixteenth of this; by default, `settle_s`"),
         Option("grace_ms", NUMBER, "how long after its end a lease may still hold its task", 0),
+        Option("prefilled", BOOLEAN, "whether the board may hold tasks from before the history", False),
     )
     anomalies = Anomalies(
         AnomalyType("claimed-too-early", "a task was assigned before one of its dependencies was done"),
@@ -201,6 +202,7 @@ class Tasks(Running):
         AnomalyType("finished-twice", "two results were accepted for the same task"),
         AnomalyType("reopened", "a finished task was later treated as unfinished"),
         AnomalyType("lost-task", "an added task was later missing, or was purged before it was finished"),
+        AnomalyType("phantom-task", "a worker was given a task that was never added"),
         AnomalyType("held-by-nobody", "a task was listed with a claim that had never been granted"),
         AnomalyType("token-not-monotonic", "fencing tokens did not increase from one holder to the next"),
         AnomalyType("two-holders", "the responses gave two clients the same lock or task at the same time"),
@@ -322,6 +324,10 @@ class Tasks(Running):
     def _record_claim(self, task: _Task, claim: _Claim, begin: int) -> None:
         last = task.last
         given = f"{who(claim.done)} claimed the task at {seconds(claim.done.time)} with token {claim.token}"
+        if self._adds and not self._adds[identity(task.name)] and not self.option("prefilled"):
+            hint = "If the board starts with tasks, set the checker option `prefilled`"
+            text = f"{given}, but nobody had added it. {hint}"
+            self._report("phantom-task", task, text, claim.invoke, claim.done)
         self._check_claim_order(task, claim, begin, given)
         self._check_cancelled(task, begin, given, claim.invoke, claim.done)
         self._check_backoff(task, claim, given)

@@ -14,6 +14,7 @@ from typing import Any
 from checkers import options as shared
 from checkers.declarations import BOOLEAN, TEXT, Anomalies, AnomalyType, Option, OptionType
 from checkers.history import Op
+from checkers.linearizability.absent_keys import with_absent_keys
 from checkers.linearizability.budget import Budget, effort
 from checkers.linearizability.engine_choice import NAME, judge
 from checkers.linearizability.engines import engine_named
@@ -145,6 +146,8 @@ class Linearizability:
             budget = effort(counted, megabytes)
         forced = self.engine or options.get("engine")
         engines = (str(forced),) if forced is not None else model.engines
+        if model is MODELS["kv"]:
+            return with_absent_keys(record.history, lambda history: judge(history, model, engines, budget))
         return judge(record.history, model, engines, budget)
 
 

@@ -7,6 +7,9 @@ from an outage. Two kinds of refusal are not evidence of an outage:
   This is a conflict, and counts as service.
 - ``CONTENDED``: a refusal while a rival's request is pending, or of a holder whose lock, lease or task may have
   expired. This shows neither service nor an outage.
+
+A holder's request is not excused while its grant is too recent to have expired. Nor is a refused ``acquire`` or
+``grant`` if the system has shown that it reports a taken lock with the error code of a conflict.
 """
 
 from __future__ import annotations
@@ -17,10 +20,13 @@ from typing import NamedTuple
 
 from checkers.formatting import identity
 from checkers.history import Op
-from checkers.runs.stats import refused
+from checkers.runs.stats import answers, refused
 from checkers.stepwise import MS
 
 TAKES = frozenset({"acquire", "grant"})
+RETURNS = frozenset({"release", "done", "fail", "postpone", "cancel"})
+SURELY_HELD = 0.9
+"""the share of a lease's duration in which it is taken to be held, whatever the clocks' rates"""
 HELD, CONTENDED = "held", "a lock may have been taken or have expired"
 
 
@@ -34,6 +40,14 @@ class _Hold(NamedTuple):
     certain: bool
 
 
+class _Grant(NamedTuple):
+    """A lock, lease or task that ``process`` asked for at ``since``, and holds for at least ``ttl`` ns from then."""
+
+    process: int | str
+    since: int
+    ttl: float
+
+
 class Contention:
     """A tracker of who may hold each lock or lease. ``grace``: how long a lease may outlive its TTL, in ns."""
 
@@ -41,6 +55,8 @@ class Contention:
         self._grace = grace
         self._healed = 0
         self._holds: dict[Hashable, dict[int | str, _Hold]] = {}
+        self._grants: dict[Hashable, _Grant] = {}
+        self._has_conflict_code = False
 
     def healed(self, time: int) -> None:
         """Record when a fault was healed, because a new leader may then restart every lease's TTL."""
@@ -51,6 +67,8 @@ class Contention:
         if op.type != "fail" or not refused(op.error):
             return ""
         if invoke.f in TAKES:
+            if self._has_conflict_code:
+                return ""
             holds = self._holds.get(identity(invoke.key), {}).values()
             if any(invoke.time <= max(h.since, self._healed) + h.ttl + self._grace for h in holds):
                 return HELD
@@ -59,10 +77,34 @@ class Contention:
         is_holder = invoke.f == "release" or (
             isinstance(value, dict) and ("token" in value or "lease" in value)
         )
-        return CONTENDED if is_holder else ""
+        return CONTENDED if is_holder and not self._is_held(invoke, op) else ""
+
+    def _is_held(self, invoke: Op, op: Op) -> bool:
+        """Return whether a request came from a holder whose grant, made after the last heal, cannot have expired."""
+        grant = self._grants.get(identity(invoke.key))
+        if grant is None or grant.process != op.process:
+            return False
+        return self._healed <= grant.since and op.time < grant.since + grant.ttl
+
+    def _follow_grants(self, invoke: Op, op: Op) -> None:
+        """Record a successful grant, renewal or return. A lock of unknown duration must outlast a failover."""
+        if invoke.f in TAKES:
+            ttl = _ttl(op, invoke)
+            lasts = self._grace / 2 if ttl == math.inf else ttl * SURELY_HELD
+            self._grants[identity(invoke.key)] = _Grant(op.process, invoke.time, lasts)
+        elif invoke.f == "claim" and isinstance(op.value, dict) and isinstance(invoke.value, dict):
+            if isinstance(lease_ms := invoke.value.get("lease_ms"), int | float):
+                grant = _Grant(op.process, invoke.time, lease_ms * MS * SURELY_HELD)
+                self._grants[identity(op.value.get("name"))] = grant
+        elif invoke.f in RETURNS:
+            self._grants.pop(identity(invoke.key), None)
 
     def ended(self, invoke: Op, op: Op) -> None:
         """Add a completed operation."""
+        if op.type == "ok":
+            self._follow_grants(invoke, op)
+        elif invoke.f in TAKES and answers(op):
+            self._has_conflict_code = True
         if op.type == "fail" or not (invoke.f in TAKES or invoke.f in ("renew", "release")):
             return
         key = identity(invoke.key)

@@ -6,7 +6,7 @@ The trace is read only if some requests failed for long.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from typing import Any
 
 from checkers import options as shared
@@ -32,8 +32,9 @@ from checkers.liveness.quorums import KINDS, REAL_TIME_S, STEPS, Health
 from checkers.liveness.streaks import Streak, Streaks, is_served
 from checkers.liveness.timeline import Timeline
 from checkers.record import Record, TraceEvent
-from checkers.result import SHORT_FAULTS, Anomaly, Result
+from checkers.result import SHORT_FAULTS, Anomaly, Result, Tolerated
 from checkers.running import Running
+from checkers.scope import tolerating
 from checkers.stepwise import KEPT_MAX, MS, SECOND, Disturbances, span
 
 NEEDS = OptionType(
@@ -186,7 +187,7 @@ class Progress(Running):
         elif why := self._why_unknown(streaks, rule, health, faults):
             result = Result("unknown", self.name, why=why, coverage=coverage)
         else:
-            result = self._valid(faults, coverage)
+            result = tolerating(self._valid(faults, coverage), *self._unserved(streaks, faults))
         return with_exemptions(result, *rule.exemptions(self._operations, self._end - self._begin))
 
     def _valid(self, faults: Timeline, coverage: dict[str, Any]) -> Result:
@@ -200,6 +201,18 @@ class Progress(Running):
             "`time_limit`"
         )
         return Result("valid", self.name, why=why, coverage=coverage, reason=SHORT_FAULTS)
+
+    def _unserved(self, streaks: list[Streak], faults: Timeline) -> Iterator[Tolerated]:
+        """Describe each type of request that was never served again by working nodes, but too rare for a proof."""
+        for streak in streaks:
+            late = [
+                failure
+                for failure in streak.failures
+                if faults.calm < failure.sent - self._allowance <= failure.others and not failure.excuse
+            ]
+            if streak.is_open and _is_operation(streak) and len(late) >= OVERDUE_MIN:
+                what = f"{streak.kind} failed until the end, but too rarely to prove an outage"
+                yield Tolerated("unserved", len(late), what, example="raise `rate` or `time_limit` to decide")
 
     def _health(self, faults: Timeline) -> Health:
         health = Health(self.options, self._allowance // STEPS)

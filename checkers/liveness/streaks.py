@@ -104,6 +104,8 @@ class Streaks:
         elif is_transaction(invoke.value):
             for f, key, _ in invoke.value:
                 narrow["reads" if KINDS[f] == R else "writes", needs, None, identity(key)] = key
+        elif invoke.f == "send":
+            narrow |= {(kind, needs, None, identity(key)): key for key in _log_keys(invoke)}
         if invoke.node is not None and not self._asks_all:
             scopes.append((kind, needs, invoke.node, None))
             narrow[_operation(invoke), needs, invoke.node, None] = invoke.key
@@ -175,6 +177,12 @@ class Streaks:
 
 def _operation(invoke: Op) -> str:
     return f"`{invoke.f}` requests"
+
+
+def _log_keys(send: Op) -> list[Any]:
+    """Return the keys of the logs to which a send appends."""
+    micros = send.value if isinstance(send.value, list | tuple) else ()
+    return [micro[1] for micro in micros if isinstance(micro, list | tuple) and len(micro) == 3]
 
 
 def only_reads(op: Op, reads: Container[str]) -> bool:

@@ -163,3 +163,15 @@
     - [2, ok, send, null, [[send, q, [0, b]]]]
     - [0, ok, txn, null, [[send, k, [0, a]], [poll, {}]]]
   change: {5: [0, ok, txn, null, [[send, k, [0, a]], [poll, {q: [[0, b]]}]]]}
+- anomaly: unseen
+  ops:
+    - [0, invoke, send, null, [[send, k, a]]]
+    - [0, ok, send, null, [[send, k, [0, a]]]]
+    - [0, invoke, send, null, [[send, k, b]]]
+    - [0, ok, send, null, [[send, k, [1, b]]]]
+    - [nemesis, info, phase, null, {name: final}]
+    - [1, invoke, poll, null, [[poll, [k]]]]
+    - [1, ok, poll, null, [[poll, {k: [[0, a], [1, b]]}]]]
+    - [1, invoke, poll, null, [[poll, [k]]]]
+    - [1, ok, poll, null, [[poll, {}]]]
+  change: {6: [1, ok, poll, null, [[poll, {k: [[0, a]]}]]]}

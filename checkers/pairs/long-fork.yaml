@@ -19,3 +19,13 @@
     - [1, ok, read, null, [[r, 0, 1], [r, 1, null]]]
     - [0, ok, write, null, [[w, 0, 1]]]
   change: {3: [0, fail, write, null, [[w, 0, 1]]]}
+- anomaly: lost-write
+  ops:
+    - [0, invoke, write, null, [[w, 0, 1]]]
+    - [0, ok, write, null, [[w, 0, 1]]]
+    - [1, invoke, read, null, [[r, 0, null], [r, 1, null]]]
+    - [1, ok, read, null, [[r, 0, 1], [r, 1, null]]]
+    - [nemesis, info, phase, null, {name: final}]
+    - [1, invoke, read, null, [[r, 0, null], [r, 1, null]]]
+    - [1, ok, read, null, [[r, 0, 1], [r, 1, null]]]
+  change: {6: [1, ok, read, null, [[r, 0, null], [r, 1, null]]]}

@@ -55,3 +55,14 @@
     - [n0, member, {member: n1, state: suspect, incarnation: 3, from: n2}, {time_ms: 400}]
     - [n0, member, {member: n1, state: alive, incarnation: 4, from: n1}, {time_ms: 500}]
   trace_change: {3: [n0, member, {member: n1, state: suspect, incarnation: 2, from: n2}, {time_ms: 400}]}
+- anomaly: wrong-member-list
+  options: {settle_s: 1}
+  ops:
+    - [nemesis, info, phase, null, {name: final}, {time_ms: 3000}]
+    - [0, invoke, read, null, null, {time_ms: 3001, node: n0}]
+    - [0, ok, read, null, {n0: alive, n1: alive}, {time_ms: 3002, node: n0}]
+  trace:
+    - [n0, started, {}]
+    - [n1, started, {}]
+    - [n0, member, {member: n1, state: alive, incarnation: 1, from: n1}, {time_ms: 800}]
+  change: {2: [0, ok, read, null, {n0: alive}, {time_ms: 3002, node: n0}]}

@@ -45,6 +45,18 @@
     - [1, invoke, read, null, null, {node: n1}]
     - [1, ok, read, null, [1], {node: n1}]
     - [nemesis, info, phase, null, {name: final}]
+    - [1, invoke, read, null, null, {node: n1}]
+    - [1, ok, read, null, [1], {node: n1}]
+    - [2, invoke, read, null, null, {node: n2}]
+    - [2, ok, read, null, [1], {node: n2}]
+  change: {8: [2, ok, read, null, [], {node: n2}]}
+- anomaly: undurable-read
+  ops:
+    - [0, invoke, add, null, 1]
+    - [0, info, add, null, 1]
+    - [1, invoke, read, null, null, {node: n1}]
+    - [1, ok, read, null, [1], {node: n1}]
+    - [nemesis, info, phase, null, {name: final}]
     - [2, invoke, read, null, null, {node: n2}]
     - [2, ok, read, null, [1], {node: n2}]
   change: {6: [2, ok, read, null, [], {node: n2}]}

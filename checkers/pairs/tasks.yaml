@@ -216,3 +216,10 @@
     - [2, invoke, claim, null, {holder: w2, lease_ms: 500}]
     - [2, ok, claim, null, {name: a, token: 2}, {time_ms: 120}]
   change: {5: [2, ok, claim, null, {name: a, token: 2}, {time_ms: 60}]}
+- anomaly: phantom-task
+  ops:
+    - [0, invoke, add, a, {after: []}]
+    - [0, ok, add, a, {after: []}]
+    - [1, invoke, claim, null, {holder: w, lease_ms: 1000}]
+    - [1, ok, claim, null, {name: a, token: 1}]
+  change: {3: [1, ok, claim, null, {name: b, token: 1}]}

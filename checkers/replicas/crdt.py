@@ -8,6 +8,8 @@ pn-counter.
 With the option ``monotonic_replicas``, every read is also checked against earlier operations at its node
 (regressions.py): ``vanished-update`` and ``returned-value``.
 
+No read, final or not, may return a value of a set or register that no client has sent (``phantom-element``).
+
 The "convergence" checker tests whether replicas agree, and how soon. This checker keeps all updates in memory,
 because the merge needs them.
 """
@@ -37,6 +39,7 @@ from checkers.stepwise import MS
 LWW = "lww-register"
 SETS = frozenset({"g-set", "or-set", "mv-register"})
 """types whose reads are lists without an order"""
+MONOTONIC = "A node's reads never go back to an earlier state."
 
 
 class _Key(msgspec.Struct):
@@ -51,6 +54,8 @@ class _Key(msgspec.Struct):
     shown: Shown = {}
     final: dict[str, Step] = {}
     regressions: Regressions | None = None
+    first_reads: dict[Hashable, tuple[Any, Step]] = {}
+    """each value that was read -> the value, and the first read that returned it"""
 
 
 class Crdt(Running):
@@ -76,11 +81,21 @@ class Crdt(Running):
             False,
         ),
         shared.UNACKNOWLEDGED_CONVERGE,
+        Option(
+            "prefilled",
+            BOOLEAN,
+            "whether reads before the final ones may show data from before the history",
+            False,
+        ),
     )
     anomalies = Anomalies(
         AnomalyType("missing-update", "an acknowledged update is missing from the final state"),
         AnomalyType("resurrected-element", "an element reappeared after it was removed"),
-        AnomalyType("phantom-element", "the final state contains an element that was never added"),
+        AnomalyType(
+            "phantom-element",
+            "a read returned a value that was never added or written",
+            guarantee="Nodes hold only the values that clients have sent.",
+        ),
         AnomalyType("counter-overshoot", "a counter was higher than the sum of all attempted increments"),
         AnomalyType("counter-undershoot", "a counter was lower than the sum of the acknowledged increments"),
         AnomalyType("lww-wrong-winner", "a read of a register did not return the last value written to it"),
@@ -89,8 +104,12 @@ class Crdt(Running):
             "a read returned a value that a node had already seen when it acknowledged a newer write",
         ),
         AnomalyType("superseded-value", "a read returned a value that a later write should have replaced"),
-        AnomalyType(VANISHED, "a node's read lacked an update that it had acknowledged or returned"),
-        AnomalyType(RETURNED, "a node returned a value that it had already dropped"),
+        AnomalyType(
+            VANISHED,
+            "a node's read lacked an update that it had acknowledged or returned",
+            guarantee=MONOTONIC,
+        ),
+        AnomalyType(RETURNED, "a node returned a value that it had already dropped", guarantee=MONOTONIC),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
@@ -156,11 +175,18 @@ class Crdt(Running):
             return
         self._reads += 1
         if node is not None and (isinstance(op.value, list | tuple) or self._asked == LWW):
-            shown = key.shown.setdefault((node, self._lives.get(node, 0)), {})
-            for element in op.value if self._asked != LWW else (op.value,):
-                shown.setdefault(identity(element), end)
+            self._note_values(key, Step(node, invoke, begin, op, end))
         if node is not None and self._final is not None and begin > self._final:
             key.final[node] = Step(node, invoke, begin, op, end)
+
+    def _note_values(self, key: _Key, read: Step) -> None:
+        """Record the values that a replica, or any replica, has returned for the first time."""
+        shown = key.shown.setdefault((read.node, self._lives.get(read.node, 0)), {})
+        for value in read.done.value if self._asked != LWW else (read.done.value,):
+            name = identity(value)
+            if name not in shown:
+                shown[name] = read.end
+                key.first_reads.setdefault(name, (value, read))
 
     def _follow(self, regressions: Regressions, step: Step) -> None:
         if step.invoke.f != "read":
@@ -230,6 +256,7 @@ class Crdt(Running):
                 )
             else:
                 self._judge(kind, found)
+                self._report_phantoms(kind, found)
         excused, unacknowledged = self._report_regressions(found)
         exemption = Exemption(
             excused, self._reads, "read", "a node went back in time after a fault of its disk"
@@ -269,6 +296,29 @@ class Crdt(Running):
                     **({} if key is None else {"key": key}),
                 )
         return len(excused), unacknowledged
+
+    def _report_phantoms(self, kind: str, found: Findings) -> None:
+        """Report the values that were read but never sent. The merges report those in the final reads."""
+        if self.option("prefilled") or kind not in (LWW, *SETS):
+            return
+        for key in self._keys.values():
+            sent = (update.invoke for update in key.updates.values())
+            known = {identity(op.value) for op in sent if op.f != "remove"}
+            known.update(map(identity, (None, self.options.get("initial"))))
+            for final in key.final.values():
+                known.update(map(identity, [final.done.value] if kind == LWW else listed(final.done.value)))
+            for name, (value, read) in key.first_reads.items():
+                if name not in known and found.room("phantom-element"):
+                    found.keep(
+                        "phantom-element",
+                        [read.invoke.index, read.done.index],
+                        ("" if key.key is None else f"key {canonical(key.key).decode()}: ")
+                        + f"{who(read.done)} read {canonical(value).decode()} at {moment(read.done)}, but no "
+                        "request that may have succeeded had sent it. If the system starts with data, set the "
+                        "checker option `prefilled`",
+                        nodes=[read.node],
+                        **({} if key.key is None else {"key": key.key}),
+                    )
 
     def _judge(self, kind: str, found: Findings) -> None:
         merge = MERGES[kind][0]

@@ -1,12 +1,13 @@
 """Do nodes know which of their peers are alive? ("membership")
 
 The checker compares the members' views of one another (``member`` events, docs/formats.md) with the actual process
-starts and stops. The first two anomalies apply at the end of the run, after ``settle_s`` without faults.
+starts and stops. The first three anomalies apply at the end of the run, after ``settle_s`` without faults.
 
 | anomaly | what was seen |
 |---|---|
 | live-seen-dead | a running member is considered dead |
 | dead-seen-alive | a stopped member is considered alive |
+| wrong-member-list | a final read omits a running member or has one as gone, or a read has a stranger as alive |
 | back-from-the-dead | a stale message made a dead member appear alive again |
 | older-incarnation | a member's view of a peer went back to a lower incarnation number |
 | false-positive | healthy members were declared dead more than ``false_positives_max`` times |
@@ -33,7 +34,9 @@ from checkers.declarations import NUMBER, TEXTS, Anomalies, AnomalyType, Option,
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import EXECUTION, HONESTY, LIFE, MESSAGES, STABILITY, TIMELY_MESSAGES, Fault, away
 from checkers.formatting import how_often, listing, seconds
+from checkers.history import Op
 from checkers.record import TraceEvent
+from checkers.replicas.member_lists import MemberLists
 from checkers.result import Anomaly, Result, Tolerated
 from checkers.scope import tolerating
 from checkers.stepwise import MS, SECOND, FaultAware, Stepwise, integer, names, number
@@ -155,6 +158,7 @@ class Membership(FaultAware):
     anomalies = Anomalies(
         AnomalyType("live-seen-dead", "a member was running, but other members considered it dead"),
         AnomalyType("dead-seen-alive", "a member had stopped, but other members considered it alive"),
+        AnomalyType(MemberLists.ANOMALY, "a node gave a client a wrong list of the members"),
         AnomalyType(
             "back-from-the-dead", "a stopped member was marked as alive again after being declared dead"
         ),
@@ -188,8 +192,13 @@ class Membership(FaultAware):
         self._announced: dict[str, tuple[int, int]] = {}
         """member -> (incarnation, time) when it last declared itself alive"""
         self._events = 0
+        self._lists = MemberLists()
 
     # --- input: history and trace events ------------------------------------------------------------------
+
+    def observe(self, op: Op) -> None:
+        super().observe(op)
+        self._lists.observe(op)
 
     def observe_trace(self, event: TraceEvent) -> None:
         self._last_event = max(self._last_event, event.time)
@@ -359,6 +368,7 @@ class Membership(FaultAware):
             unsettled = {name for name, p in processes.items() if name in gone or p.time > end - self._settle}
             settled = {name: p for name, p in processes.items() if name not in unsettled}
             found = self._in_the_end(settled, end, end - self._settle if recent else None)
+            found = found or self._wrong_lists(settled, is_calm=not recent)
         found += self._lapses()
         hasty = [claim for claim in self._claims.values() if claim is not None and self._is_hasty(claim)]
         found += [self._hasty(claim) for claim in hasty if claim.size >= self._standstill_nodes]
@@ -508,6 +518,23 @@ class Membership(FaultAware):
                     )
                 )
         return found
+
+    def _wrong_lists(self, settled: dict[str, _Process], *, is_calm: bool) -> list[Anomaly]:
+        """Check what clients were told. Under a permanent fault, rumours may make a single read wrong."""
+        if self._liars:
+            return []
+        running = [name for name, process in settled.items() if process.up]
+        agreed = {
+            observer: [
+                member
+                for member in running
+                if (view := self._views.get(observer, {}).get(member)) is not None
+                or member not in self._joiners
+                if view is None or (view.state not in GONE and view.time < self._lists.final_since)
+            ]
+            for observer in (running if is_calm else ())
+        }
+        return self._lists.anomalies({*self._lives, *names(self.options, "nodes")}, agreed)
 
     def _mistaken(
         self, member: str, process: _Process, wrong: dict[str, _View | None], who: str, end: int

@@ -16,7 +16,15 @@ from checkers.result import Anomaly
 from harness.diagnosis.operations import Operation, Operations, end_time, history_indexes, responding_node
 
 ADDS, READS = ("add", "broadcast"), ("read", "get")
-LOSSES = ("lost", "missing-update", "unacknowledged-divergence", "stale", "lost-write", "vanished-update")
+LOSSES = (
+    "lost",
+    "missing-update",
+    "unacknowledged-divergence",
+    "undurable-read",
+    "stale",
+    "lost-write",
+    "vanished-update",
+)
 """Anomaly types for missing data. They cite the write first, then the reads that lack it."""
 RESURRECTIONS = ("resurrected", "resurrected-element")
 """anomalies in which removed data was read again"""

@@ -23,7 +23,7 @@ from harness.diagnosis.suspicion import Evidence, Suspicion
 from harness.storage import run_reader
 from harness.storage.messages_file import read_messages
 
-FINAL = frozenset({"lost", "missing-update", "divergence", "unacknowledged-divergence"})
+FINAL = frozenset({"lost", "missing-update", "divergence", "unacknowledged-divergence", "undurable-read"})
 """anomalies that the final reads show"""
 
 

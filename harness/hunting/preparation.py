@@ -29,6 +29,7 @@ from harness.live.cluster import LiveCluster
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.leftovers import scratch_prefix
 from harness.planning.plan import Plan, make_plan
+from harness.planning.promises import with_fresh_reads
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.running.resource_use import Meter, Use
@@ -103,7 +104,8 @@ def prepare(
         space = _without(space, skipped)
         space = measured(space) if sut.recovery_s is None else space
         skipped |= _inconclusive(space, leads) if is_open else {}
-        return Prepared(_with_leads(_without(space, skipped), leads.values()), skipped=skipped)
+        space = _with_fresh_reads(_without(space, skipped))
+        return Prepared(_with_leads(space, leads.values()), skipped=skipped)
     trials = Trials(pending=[])
     time_s = until - time.monotonic()
     budget = _Budget(CALIBRATION_SHARE * time_s)
@@ -122,8 +124,15 @@ def prepare(
     if time.monotonic() > until:
         raise UsageError("hunt: --minutes: time ran out during preparation; allow more minutes")
     has_run = must_try or base.recovery_s is None
-    space = _with_leads(space, trials.leads)
+    space = _with_leads(_with_fresh_reads(space, trials.pending), trials.leads)
     return Prepared(space, replace(trials, leads=[], logs={}), meter.use if has_run else None)
+
+
+def _with_fresh_reads(space: SearchSpace, pending: Sequence[str] = ()) -> SearchSpace:
+    """Demand as much of sets and counters, which may still be ``pending``, as of the registers that are served."""
+    later = [name for name in pending if "linearizability" not in workloads.get(name).checkers]
+    base = with_fresh_reads(space.base, under_test(space.base), [*space.workloads, *later])
+    return replace(space, base=base)
 
 
 def _with_leads(space: SearchSpace, of_trials: Iterable[Lead]) -> SearchSpace:

@@ -78,6 +78,7 @@ def _assumed(planned: Plan) -> list[str]:
         "half_connected": sut.protocol is not None and sut.half_connected and "half_connected" not in given,
         "recovery_s": not (spec.recovery_s or planned.stated_recovery_s or "allowance_s" in given),
         "consistency": not is_level_stated(sut.promises, planned.checkers) and "model" not in given,
+        "fresh_reads": spec.promises.get("fresh_reads") is True,  # a hunt states it for its runs
     }
     return [name for name, is_assumed in defaults.items() if is_assumed]
 

@@ -33,6 +33,8 @@ REQUIRES = {
 TRANSACTIONAL = frozenset({"bank", "long-fork", "list-append", "rw-register"})
 """the checkers to which a promised ``isolation`` applies"""
 AT_ANY_LEVEL = frozenset({"list-append", "rw-register"})
+MAY_BE_STALE = frozenset({"set-full", "pn-counter"})
+"""the checkers that demand up-to-date reads only under a promise"""
 GENERAL = frozenset({"stats", "availability", "progress"})
 """the checkers of every workload, which do not look at what requests return"""
 
@@ -201,19 +203,47 @@ def promised_options(promises: Promises, chosen: Collection[str]) -> dict[str, A
         options["model"] = model
     if level == LEVELS[LINEARIZABLE]:
         options["linearizable"] = True
+    if promises.fresh_reads is not None:
+        options["linearizable"] = promises.fresh_reads
     if promises.unacknowledged_converge is not None:
         options["unacknowledged_converge"] = promises.unacknowledged_converge
     return options
 
 
+def with_fresh_reads(spec: RunSpec, sut: SystemUnderTest, hunted: Iterable[str]) -> RunSpec:
+    """Hold sets and counters to linearizability if one of the ``hunted`` workloads holds registers to it.
+
+    What the system or the user has stated is kept.
+    """
+    chosen = {checker for name in hunted for checker in applicable(sut, workloads.get(name))}
+    own = sut.checker_options(len(spec.node_names()), spec.options.get("config", {}))
+    is_stated = (
+        sut.promises.consistency is not None
+        or sut.promises.fresh_reads is not None
+        or "linearizable" in {**own, **spec.options.get("checker", {})}
+    )
+    if is_stated or "linearizability" not in chosen or MAY_BE_STALE.isdisjoint(chosen):
+        return spec
+    return msgspec.structs.replace(spec, promises={**spec.promises, "fresh_reads": True})
+
+
 def with_assumptions(results: Iterable[Result], assumed: Collection[str]) -> list[Result]:
     """Add to each failure that rests on an ``assumed`` consistency model how to state another."""
-    hint = (
-        "if the system promises less, state that with Promises(consistency=...) or --promise consistency=..."
-    )
     return [
         msgspec.structs.replace(result, why=f"{result.why}; {hint}" if result.why else hint)
-        if result.verdict == "invalid" and result.checker in REQUIRES and "consistency" in assumed
+        if result.verdict == "invalid" and (hint := _hint(result, assumed))
         else result
         for result in results
     ]
+
+
+def _hint(failure: Result, assumed: Collection[str]) -> str:
+    if failure.checker in REQUIRES and "consistency" in assumed:
+        return "if the system promises less, state that with Promises(consistency=...) or --promise consistency=..."
+    may_be_stale = failure.checker == "pn-counter" or any(one.type == "stale" for one in failure.anomalies)
+    if may_be_stale and "fresh_reads" in assumed:
+        return (
+            "if reads of sets and counters may be stale, state that with Promises(fresh_reads=False) or "
+            "--promise fresh_reads=false"
+        )
+    return ""

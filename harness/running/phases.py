@@ -27,7 +27,7 @@ from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
 from harness.running.point_sweep import Sweeping
 from harness.running.point_tally import PointTally
-from harness.running.recovery_wait import repeat_failed_reads, retry_writes
+from harness.running.recovery_wait import repeat_failed_reads, repeat_lagging_reads, retry_writes
 from harness.running.request_needs import RequestNeeds
 from harness.running.self_checks.audit import Attempts, Outcomes, raise_on, unhealed
 from harness.running.self_checks.ledger import Ledger
@@ -212,6 +212,7 @@ class _Run:
         if not (spec.operations or spec.drivers):
             unready = self._triggers.unready
             await repeat_failed_reads(planned, cluster, self._ledger, self._interpreter, gone, unready)
+            await repeat_lagging_reads(planned, cluster, self._ledger, self._interpreter, gone)
         await self._functions.finish()
         self._is_over = True
         await cluster.refresh()

@@ -1,6 +1,7 @@
 """Keeps a run from ending before failing requests have had the allowance to recover (docs/liveness.md).
 
-Nothing happens here unless requests failed, and were not served again after the last fault.
+Nothing happens here unless requests failed, and were not served again after the last fault, or the final reads
+lack acknowledged writes.
 """
 
 from __future__ import annotations
@@ -10,14 +11,18 @@ from itertools import takewhile
 
 import msgspec
 
+from checkers import registry as checkers
 from checkers.history import NEMESIS, Op
 from checkers.liveness.outages import OVERDUE_MIN
 from checkers.liveness.quorums import CONTESTED, STEPS
 from checkers.liveness.streaks import Streaks, is_served, only_reads
+from checkers.record import Record
+from harness.planning.checker_options import options_of
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.planning.subject import role_options
-from harness.planning.timeouts import allowance_s
+from harness.planning.timeouts import LAGGING, agree_s, allowance_s
+from harness.running import requests
 from harness.running.client_threads import Interpreter
 from harness.running.self_checks.ledger import Ledger
 from harness.runtime import Runtime
@@ -103,6 +108,31 @@ async def repeat_failed_reads(
             for op in reads[:clients]
         )
         await interpreter.run(script(again, runtime.now()))
+
+
+async def repeat_lagging_reads(
+    planned: Plan, runtime: Runtime, ledger: Ledger, interpreter: Interpreter, gone: Collection[str]
+) -> None:
+    """Repeat the final reads, at growing intervals for up to ``agree_s``, while they lack acknowledged writes."""
+    if planned.workload.final is None:
+        return
+    deadline = runtime.now() + int(agree_s(planned) * SECOND)
+    pause = int(requests.PAUSE_S * SECOND)
+    while runtime.now() < deadline and any(_lags(planned, ledger, name) for name in planned.checkers):
+        await runtime.sleep_until(min(deadline, runtime.now() + pause))
+        await interpreter.run(requests.final(planned, runtime, gone))
+        pause *= 2
+
+
+def _lags(planned: Plan, ledger: Ledger, checker: str) -> bool:
+    """Return whether all that the checker finds so far may be due to a lagging replica."""
+    if checker not in LAGGING:
+        return False
+    try:
+        result = checkers.create(checker).check(Record(ledger.ops, options=options_of(planned)))
+    except ValueError:  # the run's own check reports a malformed history
+        return False
+    return {anomaly.type for anomaly in result.anomalies} == {LAGGING[checker]}
 
 
 def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str], *, narrow: bool) -> list[Op]:

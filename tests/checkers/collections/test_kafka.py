@@ -93,7 +93,8 @@ def test_every_anomaly_is_counted_as_by_hand() -> None:
         kafka = Kafka({"allow": list(Kafka.anomalies)})
         kafka.observe_all(ops)
         counted = kafka.result().coverage["tolerated"]
-        assert {one.type: one.count for one in kafka.result().tolerated} == counted
+        allowed = (one for one in kafka.result().tolerated if "allow" in one.options)
+        assert {one.type: one.count for one in allowed} == counted
         expected = again(ops)
         assert {k: counted.get(k, 0) for k in PLAIN} == {k: expected[k] for k in PLAIN}, seed
         total += expected
