@@ -1,0 +1,1 @@
+"""The guarantee table: each workload is run on a correct service, and on that service broken in general ways."""
