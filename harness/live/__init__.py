@@ -6,7 +6,8 @@ them.
 | `drive` | one run: opens the cluster, runs a coroutine on it, cleans up, merges the traces |
 | `cut_off` | ends runs early, when a command's time is over |
 | `interfaces` | the fault interfaces that each kind of cluster has |
-| `cluster` | a live cluster, which implements `FaultPort` and `Runtime` |
+| `cluster` | the one class of real clusters, which implements the fault interfaces and `Runtime` |
+| `operators` | what a system needs beyond the start of its nodes: set-up, restarts, repairs |
 | `runtime` | runs the harness's coroutines on asyncio |
 | `trace` | traces of members: followed live, merged at the end |
 | `node_logs` | reads and follows the logs of nodes |

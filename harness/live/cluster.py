@@ -1,11 +1,11 @@
-"""A cluster of real processes. It implements ``FaultPort`` (nemeses/port.py) and ``Runtime`` (harness/runtime.py)."""
+"""The cluster of every real run. It implements the fault interfaces (nemeses/port.py) and ``Runtime``."""
 
 from __future__ import annotations
 
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Any
 
@@ -16,7 +16,7 @@ from harness.live import settings
 from harness.live.errors import OutOfReachError, StartError
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem
-from harness.live.links.linkfaults import LinkFaults
+from harness.live.links.linkfaults import LinkFaults, Replies
 from harness.live.links.recorded_network import RecordedNetwork
 from harness.live.links.stdio_network import Network
 from harness.live.links.tcp_proxies import LinkProxies
@@ -27,9 +27,12 @@ from harness.live.members.listener import Listener
 from harness.live.members.machine_faults import Machine
 from harness.live.members.maelstrom_services import services
 from harness.live.members.member import Member
-from harness.live.members.router import Router, parse_error
+from harness.live.members.router import Router
+from harness.live.members.startup import StartRules, Startup, until_serving
 from harness.live.node_logs import watch_sizes
+from harness.live.operators import Operator
 from harness.live.runtime import LiveRuntime, cancel_all, line
+from harness.live.third_party.points import Points
 from harness.live.trace import Event, Follower, Line
 from harness.planning.random_streams import Streams
 from harness.planning.spec import SECOND
@@ -40,7 +43,10 @@ from harness.running.membership_changes import Roster
 from harness.storage.logs import write_times
 from harness.storage.messages_file import REPLY, REQUEST
 from harness.systems.port import UNANSWERED, UNSERVED
+from harness.systems.user_client import run_in_thread
+from nemeses.crash_points import FOLLOWER, LEADER, RECOVERY, SERVICE, Answer, Arrival
 from nemeses.disk import LOST
+from nemeses.lose_reply import ReplyLoss
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
 from nodes.description import minority
 from nodes.panics import EXCEPTION
@@ -59,9 +65,12 @@ POLL_S = 0.005
 class LiveCluster(LiveRuntime):
     """The real nodes of a run, on a network that the harness controls.
 
-    ``hear`` is called with each trace event.
+    The environment supplies the ``members``. ``able`` names the faults that they are prepared for, and ``hear`` is
+    called with each trace event.
+
     Nodes communicate through ``proxies`` if given; otherwise the harness forwards their messages. The optional
-    ``firewall`` creates partitions, and the optional ``netem`` delays and drops packets.
+    ``firewall`` creates partitions, ``netem`` delays and drops packets, ``replies`` drops replies, and ``points``
+    holds threads at crash points. ``rules`` and ``operators`` say how the system is started and kept running.
     """
 
     def __init__(
@@ -73,6 +82,11 @@ class LiveCluster(LiveRuntime):
         proxies: Wires | None = None,
         firewall: Firewall | None = None,
         netem: Netem | None = None,
+        *,
+        rules: StartRules | None = None,
+        operators: Sequence[Operator] = (),
+        points: Points | None = None,
+        replies: Replies | None = None,
     ) -> None:
         spec, streams, system = subject.spec, subject.streams, subject.system
         self.nodes = spec.node_names()
@@ -83,14 +97,14 @@ class LiveCluster(LiveRuntime):
         self.may_lie = subject.sut.may_lie(spec.nodes)
         self._roster = Roster(self, spec, subject.membership)
         self.own = system is not None
-        self.traced = self.own
-        """whether each incarnation of a node writes a trace, as the project's own nodes do"""
+        self.traced = self.own or subject.adapter is not None
+        """whether each incarnation of a node has a trace, written by the node or by its probes"""
         self.means: dict[str, str] = {}
         """family of faults -> the mechanism that injects them, if there are several; the run's record shows it"""
         self.world: list[Event] = []
         self.folders = {member.name: member.folder for member in members}
         latency = settings.latency(spec)
-        self._init_timeout_s = settings.init_timeout_s(spec)
+        self.startup = Startup(rules or StartRules(settings.init_timeout_s(spec)), members, self._init)
         super().__init__(self._request)
         self._states = {member.name: member for member in members}
         self.versions = version_names(spec) if spec.upgrade_from is not None else {}
@@ -108,14 +122,19 @@ class LiveCluster(LiveRuntime):
             proxies.latency = latency
             proxies.arrived = self._router.arrived
         self.counts_all_messages = bool(spec.bin) and self.network is self._carrier
-        self._firewall = firewall
+        self._replies = replies
+        self._points = points or Points()
+        self._points.role = self.role
+        self._operators = operators
+        for operator in operators:
+            operator.cluster = self
         self._link_faults = LinkFaults(self.network, firewall, netem)
         self._power = {name: streams.stream("power", name) for name in self.nodes}
         self._follower = Follower(hear, subject.roles)
         self._control_id = 0
-        self._operators = {CONTROL}
+        self._own_clients = {CONTROL}
         """the clients that are the harness itself"""
-        listener = Listener(self._router.on_line, self._on_exit, self._note, self.fail)
+        listener = Listener(self._router.on_line, self._on_exit, self.note, self.fail)
         for state in members:
             state.attach(listener)
             ask = partial(self._control, state, seconds=READING_S)
@@ -131,39 +150,62 @@ class LiveCluster(LiveRuntime):
             write=state.channel.write,
             send=partial(self._send, name),
             reply=partial(self.replied, name),
-            trace=partial(self._note, name),
+            trace=partial(self.note, name),
         )
 
     # --- lifecycle ----------------------------------------------------------------------------------------
 
     async def start_all(self) -> None:
-        """Start every node, and start the run's clock once all have answered ``init``. Raises StartError."""
+        """Start every node, and start the run's clock once the cluster is set up. Raises StartError."""
+        for operator in self._operators:
+            await operator.prepare()
         awake = [state for name, state in self._states.items() if self._roster.may_start(name)]
         tasks = [asyncio.ensure_future(self._start_first(state)) for state in awake]
         try:
             await asyncio.gather(*tasks)
         finally:
             await cancel_all(tasks)
-        self.begin()
         if self.traced:
             self.spawn(self._follow())
+        for operator in self._operators:
+            await operator.set_up()
+        self.begin()
 
     async def _start_first(self, state: Member) -> None:
-        """Start a node for the first time. An exception in the protocol is a finding, so the run goes on."""
-        try:
-            await self._start(state)
-        except StartError:
-            if self._follower.panicked.get(state.name) != EXCEPTION:
-                raise
+        """Start a node for the first time, and again if it exits and the rules say so. Raises StartError."""
+        rules = self.startup.rules
+        deadline = time.monotonic() + rules.timeout_s
+        while True:
+            try:
+                await self._spawn(state)
+                return await self._initialise_or_kill(state)
+            except StartError:
+                if self._follower.panicked.get(state.name) == EXCEPTION:
+                    return None  # an exception in the protocol is a finding, so the run goes on
+                has_crashed = state.exited.is_set() and not state.killing
+                if rules.retry_s is None or not has_crashed or time.monotonic() + rules.retry_s > deadline:
+                    raise
+                await asyncio.sleep(rules.retry_s)
+
+    async def tend(self) -> None:
+        """Wait until the system has recovered from the last fault, and have the operators repair it."""
+        await asyncio.gather(
+            until_serving(self._states.values(), self.startup.rules.timeout_s),
+            *(operator.await_recovery() for operator in self._operators),
+        )
+        for operator in self._operators:
+            await operator.repair()
 
     async def close(self) -> None:
         """Kill every node and release its resources."""
         await self.cancel()
         for name, state in self._states.items():
             if not self.own and state.initialised and state.spoke_ns and state.unanswered:
-                self._note(name, "silent", {"received": state.unanswered}, state.spoke_ns)
+                self.note(name, "silent", {"received": state.unanswered}, state.spoke_ns)
         await asyncio.gather(*(state.close() for state in self._states.values()))
         self._follower.close()
+        for operator in self._operators:
+            await operator.close()
 
     async def watch_logs(self) -> None:
         """Date the lines of the logs that local processes write. Containers date their own."""
@@ -180,6 +222,7 @@ class LiveCluster(LiveRuntime):
         """Return run statistics: message counts, starts per node, and the fault-injection mechanisms used."""
         counts = self.links()
         return {
+            **{name: value for operator in self._operators for name, value in operator.figures().items()},
             "delivered": sum(c.delivered for c in counts.values()),
             "refused": sum(c.refused for c in counts.values()),
             "garbage": {name: state.garbage for name, state in self._states.items() if state.garbage},
@@ -192,77 +235,46 @@ class LiveCluster(LiveRuntime):
             self._follower.poll()
             await asyncio.sleep(POLL_S)
 
-    async def _start(self, state: Member) -> None:
-        """Start the node's process and wait for its ``init_ok``. On failure, kill it and raise StartError."""
-        await self._spawn(state)
-        try:
-            await self._await_init(state)
-        except BaseException:
-            state.gone()
-            await state.kill()
-            raise
-        finally:
-            state.first_garbage = None
-
     async def _spawn(self, state: Member) -> None:
         """Start a new process for the node. Raises StartError if that fails."""
         await state.spawn()
         if self.traced:
             self._follower.started(state.name, state.folder / f"trace-{state.incarnation}.jsonl")
 
-    async def _await_init(self, state: Member) -> None:
-        """Send ``init`` and await the reply. Raises StartError on refusal, exit, invalid output or timeout."""
-        name = state.name
-        members, spares = self.nodes[: self.size], self.nodes[self.size :]
-        body = {
-            "type": "init",
-            "node_id": name,
-            "node_ids": members,
-            **({"spares": spares} if spares else {}),
-        }
-        client = client_name(INIT_PROCESS + len(self._operators))
-        self._operators.add(client)
-        answer = asyncio.ensure_future(self.call(client, name, body, 1, int(self._init_timeout_s * SECOND)))
-        exited = asyncio.ensure_future(state.exited.wait())
-        garbage = state.first_garbage
-        assert garbage is not None
-        try:
-            waits: set[asyncio.Future[Any]] = {answer, exited, garbage}
-            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-            trouble = self._trouble(state, answer, garbage)
-        finally:
-            await cancel_all((answer, exited))
-        if trouble is not None:
-            raise StartError(f"node {name} {trouble}")
-        self._router.admit(name)
+    async def _initialise(self, state: Member) -> None:
+        """Wait for the node's ``init_ok``, and apply the faults that outlast a restart. Raises StartError."""
+        await self.startup.await_init(state)
+        if state.up:  # it may have exited right after its answer
+            self._router.admit(state.name)
         if not self.own:
-            self._note(name, "started", {})
+            self.note(state.name, "started", {})
         if self.own and "clock" in self.capabilities:
             await self._set_clock(state)
         await state.machine.started()
         await state.byzantine.started()
 
-    def _trouble(
-        self, state: Member, answer: asyncio.Future[dict[str, Any]], garbage: asyncio.Future[bytes]
-    ) -> str | None:
-        """Return why the node failed to start, or None if it answered ``init_ok``."""
-        if answer.done() and not isinstance(answer.exception(), CallTimeoutError):
-            reply = answer.result()
-            return None if reply.get("type") == "init_ok" else f"rejected init: {reply.get('text') or reply}"
-        if garbage.done():
-            line = garbage.result()
-            printed = f"printed {line[:60]!r} instead of a message ({parse_error(line)})"
-            expected = (
-                "src, dest and body"
-                if line[:1] == b"{"
-                else "one JSON message per line on stdout, and logs on stderr"
-            )
-            return f"{printed}; expected {expected}"
-        if state.exited.is_set():
-            words = state.channel.last_words()
-            last = f"last line on stderr: {words}" if words else "nothing on stderr"
-            return f"exited immediately with status {state.runner.exit_status}; {last}"
-        return f"did not respond to init within {self._init_timeout_s:g} s"
+    async def _initialise_or_kill(self, state: Member) -> None:
+        try:
+            await self._initialise(state)
+        except BaseException:
+            state.gone()
+            await state.kill()
+            raise
+
+    async def _initialise_eventually(self, state: Member, incarnation: int) -> None:
+        while state.up and state.incarnation == incarnation and not state.initialised:
+            # On StartError the node is either still starting (retry) or has exited (already in the trace).
+            with suppress(StartError):
+                await self._initialise(state)
+
+    async def _init(self, node: str, seconds: float) -> dict[str, Any]:
+        """Send ``init`` to a node and return the reply. Raises CallTimeoutError."""
+        body = {"type": "init", "node_id": node, "node_ids": self.nodes[: self.size]}
+        if spares := self.nodes[self.size :]:
+            body["spares"] = spares
+        client = client_name(INIT_PROCESS + len(self._own_clients))
+        self._own_clients.add(client)
+        return await self.call(client, node, body, 1, int(seconds * SECOND))
 
     async def _control(self, state: Member, body: dict[str, Any], seconds: float) -> dict[str, Any]:
         """Send a control request from the harness to a node and return the reply. Raises CallTimeoutError."""
@@ -279,15 +291,15 @@ class LiveCluster(LiveRuntime):
         state = self._states[node]
         if self.recorded is not None:
             self.recorded.keep(REQUEST, client, node, data)
-        if client in self._operators:
+        if client in self._own_clients:
             self._router.hand(node, data)
         elif (refusal := self._roster.refusal(node)) is not None:
-            self.refuse(node, refusal, but=self._operators)
+            self.refuse(node, refusal, but=self._own_clients)
         elif self.own or state.initialised:
             self._router.deliver(node, data)
         else:
             text = f"{node} is down" + (f": it {state.end}" if state.end else "")
-            self.refuse(node, {"type": "error", "code": UNSERVED, "text": text}, but=self._operators)
+            self.refuse(node, {"type": "error", "code": UNSERVED, "text": text}, but=self._own_clients)
 
     def _replied(self, node: str, client: str, body: dict[str, Any]) -> None:
         if self.recorded is not None:
@@ -308,27 +320,58 @@ class LiveCluster(LiveRuntime):
             state.end = f"exited with status {status}: {state.channel.last_words()}".rstrip(": ")
         if not self.own:
             text = f"{node} {state.end or 'was killed'}"
-            self.refuse(node, {"type": "error", "code": UNANSWERED, "text": text}, but=self._operators)
+            self.refuse(node, {"type": "error", "code": UNANSWERED, "text": text}, but=self._own_clients)
         if state.losing_power:
             return  # ``power_loss`` writes the event to the trace, once it knows how much data was lost
         if by_itself:
             if node not in self._follower.panicked:
                 joining = {} if self.own or node in self._roster.members else {"joining": True}
-                self._note(node, "panic", {"why": state.end, **joining})
+                self.note(node, "panic", {"why": state.end, **joining})
             self._ended_by_itself(state)
         else:
-            self._note(node, "killed", {"exit_status": status})
+            self.note(node, "killed", {"exit_status": status})
 
     def _ended_by_itself(self, state: Member) -> None:
+        for operator in self._operators:
+            if (delay_s := operator.restart_delay_s(state)) is not None:
+                self.spawn(self._restart(state.name, delay_s))
+                return
         # If the node crashed on a disk fault that has already been healed, nothing else will restart it.
         if state.machine.outlived:
             self.spawn(self.start(state.name))
 
-    async def serve(self, workload: str) -> None:
-        """Get ready for the requests of another workload. Only clients of third-party systems need to know."""
+    async def _restart(self, node: str, after_s: float) -> None:
+        await asyncio.sleep(after_s)
+        await self.start(node)
 
-    async def tend(self) -> None:
-        """Do nothing: built-in systems recover from faults without manual repair."""
+    async def serve(self, workload: str) -> None:
+        """Get ready for the requests of another workload."""
+        await asyncio.gather(*(state.channel.serve(workload) for state in self._states.values()))
+
+    # --- for operators and users' code --------------------------------------------------------------------
+
+    def exit_reason(self, node: str) -> str:
+        """Return how a node exited by itself, or "" if it runs or was killed."""
+        return self._states[node].end
+
+    def address(self, node: str, port: int) -> str:
+        """Return the ``host:port`` at which this machine reaches a node's port. Any thread may call this."""
+        try:
+            for operator in self._operators:
+                operator.check_address(node, port)
+        except UsageError as e:
+            self._loop.call_soon_threadsafe(self.fail, e)  # a driver's exception alone would not end the run
+            raise
+        endpoint = self._states[node].channel.endpoint(port)
+        if endpoint is None:
+            raise UsageError(f"{node}: only the nodes of third-party systems have addresses for drivers")
+        return "{}:{}".format(*endpoint)
+
+    def exec(self, node: str, argv: Sequence[str]) -> str:
+        """Run a program beside a node, and return its output. Any thread may call this, and it blocks."""
+        if not self.up(node):
+            raise ConnectionError(f"{node} is down")
+        return self._states[node].runner.exec(list(argv))
 
     def member(self, node: str) -> Member:
         return self._states[node]
@@ -344,7 +387,8 @@ class LiveCluster(LiveRuntime):
     def last_words(self, node: str) -> str:
         return self._states[node].channel.last_words()
 
-    def _note(self, node: str, kind: str, data: dict[str, Any], at_ns: int = 0) -> None:
+    def note(self, node: str, kind: str, data: dict[str, Any], at_ns: int = 0) -> None:
+        """Add an event about a node to the trace. It happens now, unless ``at_ns`` gives its monotonic time."""
         state = self._states[node]
         self.world.append(Event(at_ns or time.monotonic_ns(), node, state.incarnation, 1 << 60, kind, data))
 
@@ -367,6 +411,27 @@ class LiveCluster(LiveRuntime):
 
     async def release(self, handle: int) -> None:
         await self._link_faults.release(handle)
+
+    async def lose_replies(self, loss: ReplyLoss) -> None:
+        assert self._replies is not None  # the fault is offered only with the means
+        await self._replies.lose(loss)
+
+    async def deliver_replies(self, loss: ReplyLoss) -> None:
+        assert self._replies is not None
+        await self._replies.deliver(loss)
+
+    async def hold(self, decide: Callable[[Arrival], Answer], is_over: Callable[[], bool]) -> Arrival | None:
+        return await self._points.hold(decide, is_over)
+
+    def role(self, node: str) -> str:
+        """Return the role by which crash points are told apart."""
+        state = self._states[node]
+        if not (state.initialised and state.channel.has_recovered):
+            return RECOVERY
+        leader = self.leader()
+        if leader is None:
+            return SERVICE
+        return LEADER if leader == node else FOLLOWER
 
     async def leave(self, node: str) -> None:
         await farewell(self, self.nodes, node)
@@ -395,9 +460,12 @@ class LiveCluster(LiveRuntime):
         return self._states[node].initialised and not self._states[node].holds
 
     async def admit(self, node: str, members: Sequence[str]) -> None:
-        del members
-        await self.kill(node)
-        await self.start(node)
+        """Restart a node so that it joins ``members``."""
+        with ExitStack() as joining:
+            for operator in self._operators:
+                joining.enter_context(operator.admitting(node, members))
+            await self.kill(node)
+            await self.start(node)
 
     async def kill(self, node: str) -> None:
         state = self._states[node]
@@ -414,7 +482,7 @@ class LiveCluster(LiveRuntime):
             if not state.up:
                 return
             if state.holds > state.machine.short:
-                self._note(node, "resumed", {})
+                self.note(node, "resumed", {})
             if state.holds:
                 state.holds = 0
                 await state.runner.resume()
@@ -425,6 +493,9 @@ class LiveCluster(LiveRuntime):
         self._roster.kept_down.add(node)
         if self._states[node].incarnation:
             await self.kill(node)
+
+    def is_kept_down(self, node: str) -> bool:
+        return node in self._roster.kept_down
 
     async def power_loss(self, node: str) -> None:
         """Kill the node and discard what it has not synced (nodes/power.py)."""
@@ -444,20 +515,27 @@ class LiveCluster(LiveRuntime):
                 ended_ns = time.monotonic_ns()
                 lost = await state.runner.lose_power(self._power[node])
                 state.lost_bytes += lost
-                self._note(node, "power_lost", {"lost_bytes": lost}, ended_ns)
+                self.note(node, "power_lost", {"lost_bytes": lost}, ended_ns)
 
     async def start(self, node: str) -> None:
         """Start a dead node. If it does not come up it stays dead, and the trace records a panic of the node."""
         state = self._states[node]
+        wait_s = self.startup.rules.restart_wait_s
         async with state.changing:
             if state.up or not self._roster.may_start(node):
                 return
             try:
-                await self._start(state)
+                await self._spawn(state)
+                if wait_s is None:
+                    await self._initialise_or_kill(state)
             except OutOfReachError:
                 return  # the node stays down; its unreachable host has already been reported
             except StartError as e:
-                self._note(node, "panic", {"why": str(e)})
+                self.note(node, "panic", {"why": str(e)})
+                return
+        if wait_s is not None:
+            self.spawn(self._initialise_eventually(state, state.incarnation))
+            await until_serving([state], wait_s)
 
     async def pause(self, node: str) -> None:
         """Pause the node unless it is dead. Pauses nest: each one needs its own ``resume``."""
@@ -469,7 +547,7 @@ class LiveCluster(LiveRuntime):
             if state.holds == 1:
                 await state.runner.pause()
                 state.stalled += self.under_way(node)
-                self._note(node, "paused", {})
+                self.note(node, "paused", {})
 
     async def resume(self, node: str) -> None:
         """Undo one pause. The node continues when all its pauses are undone."""
@@ -479,7 +557,7 @@ class LiveCluster(LiveRuntime):
                 return
             state.holds -= 1
             if not state.holds:
-                self._note(node, "resumed", {})
+                self.note(node, "resumed", {})
                 await state.runner.resume()
 
     async def set_clock(self, node: str, offset_ns: int, rate_ppm: int) -> None:
@@ -488,7 +566,7 @@ class LiveCluster(LiveRuntime):
         state.clock = (offset_ns, rate_ppm)
         if state.up or state.runner.fake_clock is not None:
             await self._set_clock(state)
-            self._note(node, "clock", {"offset_ns": offset_ns, "rate_ppm": rate_ppm})
+            self.note(node, "clock", {"offset_ns": offset_ns, "rate_ppm": rate_ppm})
 
     async def _set_clock(self, state: Member) -> None:
         offset_ns, rate_ppm = state.clock
@@ -512,7 +590,7 @@ class LiveCluster(LiveRuntime):
     async def damage(self, node: str, damage: Damage) -> int:
         changed = await self._states[node].machine.damage(self._fair(damage))
         if damage.how == LOST and changed:
-            self._note(node, "disk_lost", {"lost_bytes": changed})
+            self.note(node, "disk_lost", {"lost_bytes": changed})
         return changed
 
     async def mend(self, node: str) -> None:
@@ -528,8 +606,12 @@ class LiveCluster(LiveRuntime):
         self._states[node].runner.program.install(version)
 
     async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:
-        del act
-        raise UsageError(f"{node}: custom faults can only act on nodes of third-party systems")
+        endpoint = self._states[node].channel.endpoint()
+        if endpoint is None:
+            raise UsageError(
+                f"{node}: a custom fault needs a third-party node with a port; aim it at another group"
+            )
+        return await run_in_thread(lambda: act(*endpoint))
 
     async def lie(self, node: str, lie: Lie) -> None:
         await self._states[node].byzantine.tell(lie)

@@ -12,5 +12,5 @@ addresses, names and packet filters.
 | `stack` | starts that project with Docker Compose |
 | `cleanup` | removes it, even if the harness was killed |
 | `service` | one replica of a service as a node |
-| `cluster` | a cluster of such nodes |
+| `cluster` | assembles and operates a cluster of such nodes |
 """

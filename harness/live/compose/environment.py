@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harness.errors import UsageError, as_usage_error
 from harness.live.cluster import Hear, LiveCluster
-from harness.live.compose.cluster import ComposeCluster
+from harness.live.compose.cluster import compose_cluster
 from harness.live.compose.stack import created
 from harness.live.containers.engine import require_local
 from harness.live.containers.environment import Exits
@@ -50,7 +50,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     base, folder = spec.options.get("base_image"), await asyncio.to_thread(folder.absolute)
     async with created(current, spec.groups, folder, base, needs_tun=needs_tun(subject)) as (stack, client):
         with closing(Exits(client, asyncio.get_running_loop())) as exits:
-            yield ComposeCluster(subject, folder, COMPOSE.prepared(subject), stack, exits.watch, hear)
+            yield compose_cluster(subject, folder, COMPOSE.prepared(subject), stack, exits.watch, hear)
 
 
 ENVIRONMENT = Environment(lambda _: COMPOSE, check, partial(drive, opened))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
@@ -11,6 +12,11 @@ from harness.live.compose.stack import Stack
 from harness.live.containers.container import Slot
 from harness.live.containers.engine import TROUBLE, one_line
 from harness.systems.compose.inputs import variables
+
+BACK_OFF_S = 0.1
+BACK_OFF_MAX_S = 5.0
+STABLE_S = 10.0
+"""As with the engine, the wait before a restart doubles until a container has run for ``STABLE_S``."""
 
 
 class Service(Slot):
@@ -32,6 +38,7 @@ class Service(Slot):
         self._segments: int | None = None
         """how many TCP segments the pod had received when the present pause was last observed"""
         self._stalled = 0
+        self._crashes: list[float] = []
 
     def provide(self, incarnation: int) -> Any:
         del incarnation
@@ -48,6 +55,18 @@ class Service(Slot):
             if before is not None:
                 self._stalled += max(0, received - before)
         return self._stalled
+
+    def note_crash(self, status: int | None) -> float | None:
+        """Note an exit that the harness did not cause. Return the seconds until a restart, if there is one."""
+        now = time.monotonic()
+        recent = sum(now - crash < STABLE_S for crash in self._crashes)
+        self._crashes.append(now)
+        limit = self.policy.get("MaximumRetryCount")
+        may_retry = bool(status) and (not limit or len(self._crashes) <= limit)
+        name = self.policy["Name"]
+        if name in ("always", "unless-stopped") or (name == "on-failure" and may_retry):
+            return min(BACK_OFF_MAX_S, BACK_OFF_S * 2.0**recent)
+        return None
 
     async def state(self) -> dict[str, Any]:
         """Return the container's state, as the engine has it."""

@@ -42,8 +42,6 @@ class ClientProxies:
 
     def __init__(self, dial: Dial) -> None:
         self.losses: list[ReplyLoss] = []
-        self.reached: set[str] = set()
-        """the nodes to which a client has connected"""
         self._dial = dial
         self._loop = asyncio.get_running_loop()
         self._lock = threading.Lock()
@@ -88,7 +86,6 @@ class ClientProxies:
         try:
             replies, server = await self._dial(node, port)
             writers.append(server)
-            self.reached.add(node)
             await asyncio.gather(_copy(requests, server, exchange.asked), _copy(replies, client, check_reply))
         except (OSError, EOFError, asyncio.CancelledError):  # asyncio would log a cancelled handler
             for writer in writers:

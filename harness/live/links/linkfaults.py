@@ -4,11 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
+from typing import Protocol
 
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem
 from harness.live.links.wires import Wires
+from nemeses.lose_reply import ReplyLoss
 from nemeses.port import Link, LinkCount, LinkRule
+
+
+class Replies(Protocol):
+    """The means of dropping replies, which depends on how messages travel."""
+
+    async def lose(self, loss: ReplyLoss) -> None:
+        """Begin to drop the replies that ``loss`` selects."""
+        ...
+
+    async def deliver(self, loss: ReplyLoss) -> None:
+        """Undo ``lose``."""
+        ...
 
 
 class LinkFaults:

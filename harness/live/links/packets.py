@@ -72,7 +72,7 @@ class Packets(Wires):
         self._turn = asyncio.Lock()
         self.replies = LostReplies()
 
-    async def settle(self) -> None:
+    async def settled(self) -> None:
         """Update the nodes' routes so that only links with faults or added latency go through the harness. Raises
         UsageError.
         """

@@ -6,6 +6,7 @@
 | `runner` | the interface for where a node runs |
 | `program` | the interface for what a runner starts, and the command of a protocol's node |
 | `channel` | the interface for how a node is spoken to, and the channels over stdio and TCP |
+| `startup` | waits for the start of a node |
 | `listener` | what runners and channels report to the cluster |
 | `last_words` | finds the reason for an exit in a log |
 | `machine_faults` | faults of a member's machine: disk, processor, memory |

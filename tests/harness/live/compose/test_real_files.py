@@ -14,8 +14,8 @@ import pytest
 
 import splitbrain
 from harness.errors import UsageError
+from harness.live.cluster import LiveCluster
 from harness.live.compose import sharing
-from harness.live.compose.cluster import ComposeCluster
 from harness.live.compose.images import NAME, Images
 from harness.systems.compose import project
 from tests.harness.live.compose.test_stack import MOUNT, engine, get, play, rewrite, stack
@@ -44,7 +44,7 @@ def building(stack: Path, engine: Any) -> Iterator[Path]:
         engine.images.remove(tag)
 
 
-async def shell(cluster: ComposeCluster, node: str, script: str) -> str:
+async def shell(cluster: LiveCluster, node: str, script: str) -> str:
     return (await asyncio.to_thread(cluster.exec, node, ["sh", "-c", script])).strip()
 
 
@@ -100,7 +100,7 @@ def test_services_share_files_through_overlapping_mounts(stack: Path) -> None:
     )
     before = set(stack.parent.rglob("*"))
 
-    async def main(cluster: ComposeCluster) -> None:
+    async def main(cluster: LiveCluster) -> None:
         await shell(cluster, "one", "echo a >/app/media/f; echo b >/uploads/f; echo c >/log/f")
         await cluster.kill("two")
         await cluster.start("two")
@@ -128,7 +128,7 @@ def test_a_stack_with_its_own_name_server_and_limits_runs_under_another_default_
     networks = {"default": {"ipam": {"config": [{"subnet": "198.19.251.0/24"}]}}}
     stack.write_text(json.dumps({"services": services, "networks": networks}))
 
-    async def main(cluster: ComposeCluster) -> None:
+    async def main(cluster: LiveCluster) -> None:
         script = "ulimit -Hc; for n in 1 2 3 4 5; do getent ahostsv4 mail.test && break; sleep 1; done"
         assert (await shell(cluster, "app", script)).split()[:2] == ["0", "192.0.2.7"]
 
@@ -143,7 +143,7 @@ def test_assertions_arrive_if_the_engine_does_not_share_the_run(
     def confined(source: Path, target: str) -> Any:
         return mount(tmp_path / "absent" if source.is_relative_to(store) else source, target)
 
-    async def main(cluster: ComposeCluster) -> None:
+    async def main(cluster: LiveCluster) -> None:
         assert await get(cluster, "app", "counted")
         assert (tmp_path / "nodes" / "app" / "assertions.jsonl").resolve().is_relative_to(tmp_path / "cache")
 

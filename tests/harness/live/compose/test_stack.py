@@ -22,7 +22,7 @@ import pytest
 import splitbrain
 from harness.errors import UsageError
 from harness.live import drive
-from harness.live.compose.cluster import ComposeCluster
+from harness.live.cluster import LiveCluster
 from harness.live.compose.environment import opened
 from harness.live.containers.engine import LABEL
 from harness.planning.plan import checked
@@ -64,7 +64,7 @@ def rewrite(stack: Path, **services: dict[str, Any]) -> None:
     )
 
 
-def play(stack: Path, main: Callable[[ComposeCluster], Awaitable[None]], **options: Any) -> Any:
+def play(stack: Path, main: Callable[[LiveCluster], Awaitable[None]], **options: Any) -> Any:
     async def started(cluster: Any) -> None:
         await cluster.start_all()
         await main(cluster)
@@ -73,7 +73,7 @@ def play(stack: Path, main: Callable[[ComposeCluster], Awaitable[None]], **optio
     return drive.run(opened, subject, stack.parents[1], started)
 
 
-async def get(cluster: ComposeCluster, node: str, path: str) -> str:
+async def get(cluster: LiveCluster, node: str, path: str) -> str:
     def ask() -> str:
         try:
             with urlopen(f"http://{cluster.address(node, 8000)}/{path}", timeout=10) as response:
@@ -84,7 +84,7 @@ async def get(cluster: ComposeCluster, node: str, path: str) -> str:
     return await asyncio.to_thread(ask)
 
 
-async def reach_outside(cluster: ComposeCluster, node: str) -> bool:
+async def reach_outside(cluster: LiveCluster, node: str) -> bool:
     """Return whether a node can connect to a server that this test starts on the gateway of the node's network."""
     routes = await asyncio.to_thread(cluster.exec, node, ["cat", "/proc/net/route"])
     gateway = socket.inet_ntoa(int(routes.splitlines()[1].split()[2], 16).to_bytes(4, sys.byteorder))
@@ -98,7 +98,7 @@ async def reach_outside(cluster: ComposeCluster, node: str) -> bool:
 
 
 def test_services_have_their_names_and_networks_and_recover_from_every_fault(stack: Path) -> None:
-    async def main(cluster: ComposeCluster) -> None:
+    async def main(cluster: LiveCluster) -> None:
         assert set(cluster.nodes) == {"front", "store", "edge0", "edge1"}
         assert await get(cluster, "front", "get/vault/8000/") == "vault"
         assert await get(cluster, "edge0", "get/store/8000/") == "gaierror"
@@ -154,7 +154,7 @@ def test_only_an_allowed_service_reaches_the_outside_and_isolate_protects_a_dire
     listening = {"expose": [8000]}
     rewrite(stack, free=listening, kept={**listening, "volumes": [MOUNT, "./state:/state", "./absent:/new"]})
 
-    async def main(cluster: ComposeCluster) -> None:
+    async def main(cluster: LiveCluster) -> None:
         assert [await reach_outside(cluster, node) for node in ("free", "kept")] == [True, False]
         script = "cat /state/file; echo test >/state/file; touch /new/file"
         assert await asyncio.to_thread(cluster.exec, "kept", ["sh", "-c", script]) == "real"
