@@ -26,6 +26,12 @@ def encoding_of(head: bytes) -> tuple[str, int]:
     return "utf-16-le" if zeros == [1, 3] else "utf-16-be" if zeros == [0, 2] else "utf-8", 0
 
 
+def as_text(data: bytes) -> str:
+    """Decode a file without its byte order mark. Invalid bytes become replacement characters."""
+    encoding, start = encoding_of(data)
+    return data[start:].decode(encoding, "replace")
+
+
 def as_utf8(data: bytes) -> bytes:
     """Return a text in UTF-8 without a byte order mark. Raises UnicodeDecodeError for invalid UTF-16 or UTF-32."""
     encoding, start = encoding_of(data)

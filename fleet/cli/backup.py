@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import codecs
 import sys
 from datetime import UTC, datetime
 from pathlib import Path
@@ -220,7 +221,7 @@ def _load(file: str) -> Backup:
         data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
     except OSError as e:
         raise refused_file(file, e, "a file from `fleet export`") from e
-    return backups.decode(data, "standard input" if file == "-" else file)
+    return backups.decode(data.removeprefix(codecs.BOM_UTF8), "standard input" if file == "-" else file)
 
 
 def _first_name(local: Local, strategy: str) -> str:

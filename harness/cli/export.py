@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from io import BytesIO
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -16,7 +16,13 @@ from harness.errors import UsageError, nearest, refused_file
 from harness.storage.store import Store, write_atomic
 from splitbrain_io.printable import printable
 
+if TYPE_CHECKING:
+    from harness.storage.secret_scan import Suspect
+
 FORMATS = ("edn", "elle-json", "porcupine", "jsonl", "columns")
+
+SUSPECTS, SHOWN_MAX = "suspects.txt", 20
+"""the file that lists every possible secret in the archive, and how many the console shows"""
 
 _MODULES = {"porcupine": "porcupine-kv"}
 """format -> name of its writer, where the two differ"""
@@ -87,6 +93,10 @@ def export(
     return 0
 
 
+def _described(suspect: Suspect) -> str:
+    return printable(f"{suspect.file}:{suspect.line}: a possible secret was kept ({suspect.kind})")
+
+
 def _export_issue(run: str, store: Store, output: Path | None) -> int:
     """Write the Markdown and the archive for a failed run, or for its minimized version if it has one."""
     from harness.cli.replay import run_folder  # noqa: PLC0415 (only --issue needs them)
@@ -103,12 +113,21 @@ def _export_issue(run: str, store: Store, output: Path | None) -> int:
             archive = Archive(failure.run, spec)
         text = issue.markdown(failure, archive)
         output.mkdir(parents=True, exist_ok=True)
-        write_atomic(output / ARCHIVE, archive.packed(text))
+        packed = archive.packed(text)
+        suspects = archive.suspects(packed)
+        write_atomic(output / ARCHIVE, packed)
         write_atomic(output / MARKDOWN, text)
+        (output / SUSPECTS).unlink(missing_ok=True)
+        if suspects:
+            write_atomic(output / SUSPECTS, "".join(f"{_described(one)}\n" for one in suspects))
     except OSError as e:
         raise UsageError(f"export: {e.filename or output}: {e.strerror}") from e
     for line in (*archive.notes, *archive.warnings):
         say(line, "yellow")
+    for suspect in suspects[:SHOWN_MAX]:
+        say(f"Check {_described(suspect)}", "yellow")
+    if len(suspects) > SHOWN_MAX:
+        say(f"Check {len(suspects) - SHOWN_MAX:,} more; all are in {output / SUSPECTS}", "yellow")
     say(f"issue: {output / MARKDOWN}")
     say(f"archive: {output / ARCHIVE}, with {', '.join(archive.listing()) or 'no files of yours'}")
     say("read both before you publish them: a secret that looks like ordinary text cannot be recognized")

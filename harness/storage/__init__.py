@@ -10,6 +10,8 @@
 | `launch` | `launch.json`, the command and configuration files of a real node |
 | `logs` | the nodes' log lines with their times, and the line templates of a campaign's runs |
 | `redaction` | removes secrets and local paths from text |
+| `credentials`, `replacer` | find credentials by their context, and replace many strings at once |
+| `secret_scan` | finds possible secrets in a finished archive |
 | `user_files`, `archive` | the files that a run needs; packs them with the run, for another machine |
 | `trace_file` | reads `trace.jsonl` |
 | `history_cache` | `history.npz`, a columnar copy of the history |

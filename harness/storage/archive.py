@@ -8,30 +8,36 @@ import re
 import sys
 import tarfile
 from collections import Counter
+from collections.abc import Iterable
 from contextlib import suppress
 from hashlib import sha256
 from io import BytesIO
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from harness.planning.spec import RunSpec
-from harness.storage import logs
+from harness.storage import logs, secret_scan
+from harness.storage.credentials import Credential, credentials
 from harness.storage.launch import read_launches
-from harness.storage.redaction import COMMON, CREDENTIAL, Redactor, secrets_among
+from harness.storage.redaction import COMMON, RANDOM, Redactor, recorded_secrets, secrets_among
+from harness.storage.replacer import Replacer
 from harness.storage.run_reader import Run
+from harness.storage.secret_scan import Suspect
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, file_sha256
 from harness.storage.user_files import UserFiles, absolute
 from harness.systems.compose.project import SUFFIXES
 from nemeses.phrases import mapping
+from splitbrain_io.text_files import as_text
 from splitbrain_loader import instructions
 
 ARCHIVE, MARKDOWN, TOP = "reproduction.tar.gz", "issue.md", "reproduction"
 CONFIG_SUFFIXES = ("", *SUFFIXES, ".conf", ".cnf", ".cfg", ".ini", ".properties", ".sh")
 """files in which a value without quotes is a literal"""
-RANDOM = re.compile(r"(?=.*[\d!@#%^*+]).{6,}|.{20,}")
-"""values that are unlikely to be words of a program"""
+MARGIN = 8192
+"""how much is dropped of a line that a log's limit has cut"""
 LOG_BYTES, LISTED_MAX, MTIME = 4 << 20, 12, 946684800
 
 
@@ -47,6 +53,7 @@ class Archive:
         self.notes: list[str] = []
         self.warnings: list[str] = []
         self.members: dict[str, bytes] = {}
+        self._kept: list[Suspect] = []
         self._executable: set[str] = set()
         self.launches = read_launches(run.folder)
         here = Path.cwd()
@@ -68,10 +75,13 @@ class Archive:
         """the programs that the project expects within its directory, and their places in the archive"""
         texts = {path: text for path, data in files.found.items() if (text := _decoded(data)) is not None}
         described = run.folder / RUN_FILE
-        self._dummies = self._find_secrets({**texts, described: described.read_text("utf-8")})
+        records = _records(run.folder)
+        self.redactor.learn(value for text in records.values() for value in recorded_secrets(text))
+        dummies = self._find_secrets({**texts, described: described.read_text("utf-8")}, described)
+        self._with_dummies = Replacer(dummies)
         for path, data in files.found.items():
             self._add_file(path, data, texts.get(path))
-        self._add_run(run)
+        self._add_run(run, records)
         self.notes += [f"Left out {self._name(path)}: {why}." for path, why in files.left_out.items()]
 
     def listing(self) -> list[str]:
@@ -106,34 +116,46 @@ class Archive:
     def _member(self, path: Path) -> str:
         return os.path.normpath(f"project/{self._name(path)}")
 
-    def _find_secrets(self, texts: dict[Path, str]) -> dict[str, str]:
+    def suspects(self, packed: bytes) -> list[Suspect]:
+        """Return the lines of the packed archive that may still hold a secret, in order."""
+        return sorted({*self._kept, *secret_scan.suspects(packed)})
+
+    def _find_secrets(self, texts: dict[Path, str], described: Path) -> dict[str, str]:
         """Map secret values to dummies. One value gets one dummy in all files, so that they still agree."""
         secrets = [v for v in secrets_among(self.redactor.variables).values() if not COMMON.fullmatch(v)]
-        literals = [(path, found) for path, text in texts.items() for found in _literals(path, text)]
-        counts = Counter(found["value"] or found["in_url"] for _, found in literals)
-        for path, found in literals:
-            value = found["value"] or found["in_url"]
-            is_password = found["in_url"] or re.search(
-                "pass|secret", found[0].removesuffix(value), re.IGNORECASE
-            )
-            is_only_that = len(value) > 5 and counts[value] == sum(
-                text.count(value) for text in texts.values()
-            )
-            if RANDOM.fullmatch(value) or (is_password and is_only_that):
-                secrets.append(value)
-                self.redactor.variables.setdefault(f"SECRET_{len(secrets)}", value)
-            elif is_password:
-                line = found.string.count("\n", 0, found.start()) + 1
-                self.warnings.append(f"Check {self._name(path)}:{line}: a possible password was kept.")
-        return {value: _dummy(value, number) for number, value in enumerate(dict.fromkeys(secrets), 1)}
+        literals = {path: _literals(path, text) for path, text in texts.items()}
+        counts = Counter(one.value for found in literals.values() for one in found)
+        finder = Replacer(dict.fromkeys(counts, ""))
+        uses = Counter(value for text in texts.values() for _, value in finder.find(text))
+        for one in chain.from_iterable(literals.values()):
+            is_only_that = len(one.value) > 5 and counts[one.value] == uses[one.value]
+            if (RANDOM.fullmatch(one.value) and not one.value.isdigit()) or (
+                one.is_password and is_only_that
+            ):
+                secrets.append(one.value)
+        self.redactor.learn(secrets)
+        dummies = {value: _dummy(value, number) for number, value in enumerate(dict.fromkeys(secrets), 1)}
+        for path, found in literals.items():
+            if path != described:  # it is written anew, with other line numbers
+                self._note_kept(
+                    self._member(path), texts[path], (one for one in found if one.value not in dummies)
+                )
+        return dummies
+
+    def _note_kept(self, member: str, text: str, kept: Iterable[Credential]) -> None:
+        line = 1
+        position = 0
+        for one in kept:
+            line += text.count("\n", position, one.start)
+            position = one.start
+            self._kept.append(Suspect(member, line, "Password" if one.is_password else "Token"))
 
     def _portable(self, text: str, start: Path) -> str:
         """Replace secrets by dummies, paths in the project by ones relative to ``start``, and programs by names."""
         for name in self.programs:
             if absolute(name) not in self.links and self.redactor.paths(name) != name:
                 text = _with_path(text, Path(name), Path(name).name)
-        for value in sorted(self._dummies, key=len, reverse=True):
-            text = text.replace(value, self._dummies[value])
+        text = self._with_dummies(text)
         folders = {self._root, *(path.parent for path in self.files.found)} if str(self._root) in text else ()
         for path in sorted(folders, key=lambda one: -len(str(one))):
             if len(path.parts) > 2 and str(path) in text:
@@ -143,7 +165,7 @@ class Archive:
 
     def _add_file(self, path: Path, data: bytes, text: str | None) -> None:
         name = self._name(path)
-        if text is None and any(value.encode() in data for value in self._dummies):
+        if text is None and any(self._with_dummies.find(as_text(data))):
             self.files.left_out[path] = "it contains a secret"
             return
         if text is None:
@@ -175,7 +197,7 @@ class Archive:
             self.notes.append(f"Complete the path in {RUN_FILE}: {shortened}")
         return shortened
 
-    def _add_run(self, run: Run) -> None:
+    def _add_run(self, run: Run, records: dict[str, str]) -> None:
         made_by = {**run.made_by, "folder": self._member(self._start), "files": {}}
         is_same = not self.notes
         for name, digest in mapping(run.made_by.get("files")).items():
@@ -183,29 +205,39 @@ class Archive:
                 self.notes.append(f"{self._name(absolute(name))} was edited after the run.")
                 is_same = False
             made_by["files"][name] = sha256(self.members.get(self._member(absolute(name)), b"")).hexdigest()
-        for name in (*DROPPED, RESULTS_FILE):
-            if (run.folder / name).is_file():
-                text = (run.folder / name).read_text("utf-8", errors="replace")
-                self.members[f"run/{name}"] = data = self.redactor.json(text).encode()
-                is_same &= name == RESULTS_FILE or data == text.encode()
+        for name, text in records.items():
+            self.members[f"run/{name}"] = data = self.redactor.json(text).encode()
+            is_same &= name == RESULTS_FILE or data == text.encode()
         if not is_same:  # so that ``replay`` expects differences
             made_by.pop("sources", None)
         # A run's name may be derived from the path of its system.
         described = self._setting({**run.spec, "name": TOP, "made_by": made_by})
-        self.members[f"run/{RUN_FILE}"] = msgspec.yaml.encode(described)
+        self.members[f"run/{RUN_FILE}"] = data = msgspec.yaml.encode(described)
+        kept = (one for one in credentials(data.decode()) if not secret_scan.REMOVED.fullmatch(one.value))
+        self._note_kept(f"run/{RUN_FILE}", data.decode(), kept)
         with suppress(FileNotFoundError):
             schedule = (run.folder / "schedule.yaml").read_text("utf-8")
             self.members["run/schedule.yaml"] = self.redactor.paths(
                 self._portable(schedule, self._start)
             ).encode()
         for node, path in logs.log_files(run.folder).items():
-            with path.open("rb") as file:
-                text = b"".join(file.readlines(LOG_BYTES)).decode(errors="replace")
-                if file.read(1):
-                    self.notes.append(
-                        f"Only the first {LOG_BYTES >> 20} MB of the log of {node} are included."
-                    )
-            self.members[f"run/nodes/{node}/{logs.LOG_FILE}"] = self.redactor.text(text).encode()
+            self.members[f"run/nodes/{node}/{logs.LOG_FILE}"] = self._log(node, path).encode()
+
+    def _log(self, node: str, path: Path) -> str:
+        """Return the redacted start of a log. Its last line is dropped, or shortened if it is very long."""
+        with path.open("rb") as file:
+            text = self.redactor.text(file.read(LOG_BYTES).decode(errors="replace"))
+            if not file.read(1):
+                return text
+        self.notes.append(f"Only the first {LOG_BYTES >> 20} MB of the log of {node} are included.")
+        # A secret that the limit has cut in two cannot be recognized.
+        return text[: max(text.rfind("\n") + 1, len(text) - MARGIN)]
+
+
+def _records(folder: Path) -> dict[str, str]:
+    """Return a run's JSON files by their names."""
+    paths = (folder / name for name in (*DROPPED, RESULTS_FILE))
+    return {path.name: path.read_text("utf-8", errors="replace") for path in paths if path.is_file()}
 
 
 def _decoded(data: bytes) -> str | None:
@@ -218,14 +250,15 @@ def _with_path(text: str, old: Path, new: str) -> str:
     return re.sub(rf"(?<![\w.]){re.escape(str(old))}(?![\w.-])", lambda _: new, text)
 
 
-def _literals(path: Path, text: str) -> list[re.Match[str]]:
+def _literals(path: Path, text: str) -> list[Credential]:
     """Find the credentials that a file spells out, as opposed to expressions that compute them."""
     steps = instructions(path) if path.suffix == ".py" else ()
     constants = "\n".join(str(step.argval) for step in steps if step.opname == "LOAD_CONST")
+    spelled = {one.value for one in credentials(constants)}
     return [
-        found
-        for found in CREDENTIAL.finditer(text)
-        if found["quote"] or found["in_url"] or path.suffix in CONFIG_SUFFIXES or found[0] in constants
+        one
+        for one in credentials(text)
+        if one.is_literal or path.suffix in CONFIG_SUFFIXES or one.value in spelled
     ]
 
 

@@ -12,6 +12,7 @@ from typing import Any
 import yaml
 
 from harness.systems.compose.project import Settings
+from splitbrain_io.text_files import as_text
 
 REFERENCE = re.compile(r"(?<!\$)(?:\$\$)*\$\{?([A-Za-z_]\w*)")
 ASSIGNMENT = re.compile(
@@ -54,7 +55,7 @@ def assignments(path: Path) -> dict[str, str]:
 
 def _text(path: Path) -> str:
     with suppress(OSError):
-        return path.read_text("utf-8", errors="replace")
+        return as_text(path.read_bytes()).replace("\r\n", "\n")
     return ""
 
 
