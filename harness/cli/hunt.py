@@ -64,13 +64,15 @@ def register(app: typer.Typer) -> None:
     app.command("hunt")(hunt)
 
 
-def outcome_line(code: int, runs: Iterable[Entry]) -> str:
+def outcome_line(code: int, runs: Iterable[Entry], *, unconfirmed: bool = False) -> str:
     """Return the start of the hunt's last line. It does not say that nothing failed if a failure is unconfirmed."""
     starved = sum(run.undecided == "starved" for run in runs)
     if code == OK and starved:
         return (
             f"no confirmed failures, but {count(starved, 'run')} failed under CPU starvation without a rerun"
         )
+    if code == UNKNOWN and unconfirmed:
+        return "inconclusive: a failure during preparation was neither confirmed nor cleared"
     return OUTCOMES[code]
 
 
@@ -127,7 +129,7 @@ def _say_result(result: HuntResult) -> None:
     for line in display.lines(runs, hunter.tried()):
         say(line)
     say_known(hunter.state, hunter.folder)
-    outcome = outcome_line(result.judgement.code, runs)
+    outcome = outcome_line(result.judgement.code, runs, unconfirmed=bool(hunter.tried().unconfirmed))
     if hunter.interrupted:
         outcome = f"interrupted after {count(len(runs), 'run')}; {outcome}"
     say(f"{outcome}; report: {page}", STYLES["valid" if result.judgement.passed else "invalid"])

@@ -85,7 +85,10 @@ _FORMS = (
 _UNNAMED = (
     _form(r"://[^\s/:@]{0,99}:(?![${])(?P<value>[^\s/]{1,500})@"),
     _form(rf"(?i:identified (?:with \w{{1,40}} )?by) {_QUOTED}"),
-    _form(rf"(?i:\bbearer|authorization\W{{1,9}}(?:basic|token)){_ARGUMENT}{_BARE}", is_literal=False),
+    _form(
+        rf"(?i:\bbearer|authorization\W{{1,9}}(?:basic|token)){_ARGUMENT}(?![a-z]{{1,10}}\.?(?:[\s\"]|\Z)){_BARE}",
+        is_literal=False,
+    ),
     _form(r"""curl [^\n]{0,200}?(?:-u|--user)[ =]?["']?[\w.@-]{0,99}:(?![${])(?P<value>[^\s"']{1,500})"""),
     _form(r"""(?:mysql|mariadb)[\w-]{0,9} [^\n]{0,200}?(?<= )-p["']?(?![${])(?P<value>[^\s"']{1,500})"""),
     _form(r"""redis-cli [^\n]{0,200}?(?<= )-a ["']?(?![${])(?P<value>[^\s"']{1,500})"""),
