@@ -56,11 +56,11 @@ def scan(name: str, text: str) -> Iterator[Suspect]:
     detectors = _detectors() | (
         {} if name in SIGNED else _random_strings(is_source=name.startswith("project/"))
     )
-    clean: set[int] = set()
+    clean: set[str] = set()
     for number, line in enumerate(text.split("\n"), 1):
         kinds: dict[str, None] = {}
         for window in _windows(line):
-            if (shape := hash(DIGITS.sub("0", window))) in clean:
+            if (shape := DIGITS.sub("0", window)) in clean:
                 continue
             rest = DIGEST.sub("$", REMOVED.sub("$", window))
             found = [kind for kind, detects in detectors.items() if detects(rest)]

@@ -94,7 +94,7 @@ def test_passwords_in_files_become_dummies_and_leave_the_logs(export, tmp_path):
         "password_encryption = scram-sha-256",
         "PASSWORD: ${PASSWORD}",
         "use_password: false",
-        "expected a Bearer token here",
+        "Bearer token",
         "fencing_token=123456",
     ],
 )
