@@ -9,23 +9,23 @@ import json
 import sys
 import time
 from collections.abc import Callable
-from random import Random
 
+from harness.planning.random_streams import Stream, Streams
 from harness.storage.redaction import Redactor, recorded_secrets
 from harness.storage.secret_scan import scan
 
-PIECES: dict[str, Callable[[Random], str]] = {
-    "log": lambda random: f"GET /orders/{random.getrandbits(40):x} took {random.randrange(999)} ms; ",
-    "word": lambda random: f"{random.getrandbits(256):x}",
+PIECES: dict[str, Callable[[Stream], str]] = {
+    "log": lambda random: f"GET /orders/{random.below(1 << 40):x} took {random.below(999)} ms; ",
+    "word": lambda random: f"{random.below(1 << 60):x}",
     "names": lambda random: random.choice(("password", "token=", "secret'", "--pass ", "://a:", "eyJ")),
     "quotes": lambda random: random.choice(('\\"', "'", "-----BEGIN PRIVATE ", "curl ", "@tcp(")),
-    "tokens": lambda random: json.dumps({"access_token": f"made{random.getrandbits(64):x}"}),
+    "tokens": lambda random: json.dumps({"access_token": f"made{random.below(1 << 60):x}"}),
 }
 """the kinds of lines, each with what it is made of"""
 
 
 def line(kind: str, size: int) -> str:
-    random = Random(1)
+    random = Streams(1).stream("export")
     parts = []
     while size > 0:
         parts.append(PIECES[kind](random))
