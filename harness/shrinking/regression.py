@@ -76,6 +76,8 @@ def _control(spec: RunSpec, given: dict[str, Any]) -> dict[str, Any]:
     )
     if is_compared and spec.nodes == 1 and not spec.groups:
         changed["nodes"] = 3  # one replica has no other to agree with
+    if spec.clients() < spec.nodes and not spec.functions:  # the final reads need a client for each node
+        changed["concurrency"] = usual.concurrency
     if "short" in spec.options:
         changed["options"] = {name: value for name, value in given["options"].items() if name != "short"}
     return changed
