@@ -18,6 +18,9 @@ from harness.planning.system_registry import under_test
 from splitbrain_io.console import say_error
 from workloads.port import Workload
 
+MAPPINGS = tuple(name for name, option in OPTIONS.items() if option.kind is MAPPING)
+"""the options that hold further settings"""
+SCALARS = tuple(name for name in OPTIONS if name not in MAPPINGS)
 CLIENTS_MAX = 10_000
 """client threads in one run; a larger number is a typing error"""
 
@@ -56,7 +59,7 @@ def _meant(name: str, spec: RunSpec, workload: Workload) -> str:
         mapping = "workload"
     elif not mapping and inner in of_checkers.declared((*checkers.BUILT_IN, *spec.checkers)):
         mapping = "checker"
-    if mapping in OPTIONS and OPTIONS[mapping].kind is MAPPING:
+    if mapping in MAPPINGS:
         return f"; set it as `{mapping}={{{inner}: VALUE}}`, or under `{mapping}:` in a file"
     return nearest(name, OPTIONS)
 

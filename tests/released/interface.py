@@ -113,12 +113,6 @@ def flags_in(*modules: str) -> list[str]:
     ]
 
 
-def _options() -> list[str]:
-    """Return the options of a run. Up to 0.5.0, two tables listed them."""
-    tables = ("run_options:OPTIONS", "options:MAPPINGS", "options:SCALARS")
-    return [name for table in tables for name in find(f"harness.planning.{table}") or ()]
-
-
 def words() -> Table:
     """Return the commands with their flags, the keys of files, and the names of built-in components."""
     get = resolve_name
@@ -132,7 +126,7 @@ def words() -> Table:
         "keys of a group": get("harness.campaigns.campaign:Group").__struct_fields__,
         "keys of a gate": get("harness.campaigns.gate:Gate").__struct_fields__,
         "keys of limits": get("harness.campaigns.limits:Limits").__struct_fields__,
-        "options": _options(),
+        "options": [*get("harness.planning.options:MAPPINGS"), *get("harness.planning.options:SCALARS")],
         "settings of a file": get("splitbrain_loader:SETTINGS"),
         "campaigns": get("harness.campaigns.campaign:ready")(),
         "checkers": [*get("checkers.registry:BUILT_IN"), *get("checkers.registry:RELEASED_NAMES")],
