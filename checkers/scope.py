@@ -61,8 +61,19 @@ def declaration(tolerated: Tolerated, *, is_run: bool = True) -> str:
         return " ".join(_flag_of_check(name, value) for name, value in values.items())
     if tolerated.promise:
         return f"--promise {shlex.quote(tolerated.promise)}"
-    pairs = ", ".join(f"{name}: {value}" for name, value in values.items())
-    return f"--option {shlex.quote(f'checker={{{pairs}}}')}" if pairs else ""
+    return f"--option {shlex.quote(f'checker={_mapping(tolerated)}')}" if values else ""
+
+
+def setting(tolerated: Tolerated) -> str:
+    """Return the line of a campaign file that makes ``tolerated`` a failure; "" if there is none."""
+    if tolerated.promise:
+        return f"promises: {{{tolerated.promise.replace('=', ': ', 1)}}}"
+    return f"options: {{checker: {_mapping(tolerated)}}}" if tolerated.options else ""
+
+
+def _mapping(tolerated: Tolerated) -> str:
+    pairs = (f"{name}: {_written(value)}" for name, value in tolerated.options.items())
+    return f"{{{', '.join(pairs)}}}"
 
 
 def _written(value: Any) -> str:
@@ -75,17 +86,24 @@ def _flag_of_check(name: str, value: str) -> str:
     )
 
 
-def tolerated_line(checker: str, tolerated: Tolerated, *, is_run: bool = True, where: str = "") -> str:
-    """Describe what a checker tolerated in one line. ``where`` follows the count, as in ``" in 3 runs"``."""
+def tolerated_line(checker: str, tolerated: Tolerated, remedy: str, where: str = "") -> str:
+    """Describe what a checker tolerated in one line.
+
+    ``remedy`` is a declaration or a setting. ``where`` follows the count, as in ``" in 3 runs"``.
+    """
     times = "once" if tolerated.count == 1 else f"{tolerated.count:,} times"
     parts = [f"tolerated by {checker}: {tolerated.what} ({times}{where})"]
     if tolerated.example:
         parts.append(tolerated.example)
-    if flags := declaration(tolerated, is_run=is_run):
-        parts.append(f"to make this a failure, pass {flags}")
+    if remedy:
+        parts.append(f"to make this a failure, {'pass' if remedy.startswith('--') else 'set'} {remedy}")
     return "; ".join(parts)
 
 
 def tolerated_lines(results: Iterable[Result], *, is_run: bool = True) -> list[str]:
     """Return a line for each thing that the checkers of a run or a history tolerated."""
-    return [tolerated_line(r.checker, one, is_run=is_run) for r in results for one in r.tolerated]
+    return [
+        tolerated_line(result.checker, one, declaration(one, is_run=is_run))
+        for result in results
+        for one in result.tolerated
+    ]

@@ -33,15 +33,14 @@ def initial_values(micro: Micro, initial: Any) -> Bools:
     if initial is None:
         return nothing
     strings = {text: place for place, text in enumerate(micro.history.strings)}
-    if by_key is None:
-        kind, word = _encoded(initial, strings)
-        return nothing | ((micro.value.kind == kind) & (micro.value.word == word))
     encoded = np.zeros((micro.keys, 2), np.int64)
-    for key, m in zip(*np.unique(micro.key, return_index=True), strict=True):
-        encoded[key] = _encoded(by_key.get(str(micro.key_of(int(m)))), strings)
-    return nothing | (
-        (micro.value.kind == encoded[micro.key, 0]) & (micro.value.word == encoded[micro.key, 1])
-    )
+    if by_key is None:
+        encoded[:] = _encoded(initial, strings)
+    else:
+        for key, m in zip(*np.unique(micro.key, return_index=True), strict=True):
+            encoded[key] = _encoded(by_key.get(str(micro.key_of(int(m)))), strings)
+    same: Bools = (micro.value.kind == encoded[micro.key, 0]) & (micro.value.word == encoded[micro.key, 1])
+    return nothing | same
 
 
 def _encoded(value: int | str | None, strings: Mapping[str, int]) -> tuple[int, int]:

@@ -99,7 +99,7 @@ def campaign_report(folder: Path) -> Path:
         minimized=_minimized(runs, folder),
         short=short,
         workloads=workloads,
-        caveats=list(caveat_lines(workloads)),
+        caveats=list(caveat_lines(workloads, is_hunt=bool(state.get("tried")))),
         code=code,
         failures=_failures(runs, folder, caught, short.failures if short is not None else {}),
         known=_tracked_failures(state.get("known"), folder),

@@ -114,11 +114,17 @@ def workload_lines(totals: Mapping[str, WorkloadTotals]) -> Iterator[str]:
         yield f"Guarantee in valid runs of {', '.join(names)}: {guarantee}"
 
 
-def caveat_lines(totals: Mapping[str, WorkloadTotals]) -> Iterator[str]:
-    """Yield what the runs tolerated, and the checkers that never had anything to check."""
+def caveat_lines(totals: Mapping[str, WorkloadTotals], *, is_hunt: bool = False) -> Iterator[str]:
+    """Yield what the runs tolerated, and the checkers that never had anything to check.
+
+    A hunt is made stricter with flags, and a campaign with a line in its file.
+    """
+    remedy = scope.declaration if is_hunt else scope.setting
     total = overall(totals)
     for one in total.tolerated[:LINES_MAX]:
-        yield scope.tolerated_line(one.checker, one.tolerated, where=f" in {count(one.runs, 'run')}")
+        yield scope.tolerated_line(
+            one.checker, one.tolerated, remedy(one.tolerated), f" in {count(one.runs, 'run')}"
+        )
     if more := total.tolerated[LINES_MAX:]:
         yield "also tolerated: " + ", ".join(f"{one.checker}:{one.tolerated.type}" for one in more)
     if total.never_checked:

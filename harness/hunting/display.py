@@ -51,7 +51,7 @@ def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -
         *([reached.points.summary] if reached.points else []),
         *([short.points_summary] if short.points_summary else []),
         *workload_lines(reached.by_workload),
-        *caveat_lines(reached.by_workload),
+        *caveat_lines(reached.by_workload, is_hunt=True),
         *warnings(long),
         *(f"stopped injecting {family} faults because {why}" for family, why in reached.dropped.items()),
     ]

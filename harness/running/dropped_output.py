@@ -6,10 +6,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from checkers.result import Result, Tolerated
+from harness.storage.redaction import Redactor
 
 NAME = "harness"
 QUOTED_MAX = 200
-"""how many bytes of a dropped line are quoted"""
+"""how many characters of a dropped line are quoted"""
 
 
 def dropped_output(counts: Mapping[str, int], directory: Path) -> list[Result]:
@@ -20,11 +21,11 @@ def dropped_output(counts: Mapping[str, int], directory: Path) -> list[Result]:
     log = Path("nodes", node, "garbage.log")
     try:
         with (directory / log).open("rb") as file:
-            line = file.readline(QUOTED_MAX).rstrip(b"\n").decode(errors="replace")
+            line = file.readline().rstrip(b"\n").decode(errors="replace")
     except OSError:
         example = f"most came from {node}"
     else:
-        example = f"{log} begins with {line!r}"
+        example = f"{log} begins with {Redactor([directory], public=list(counts)).text(line)[:QUOTED_MAX]!r}"
     what = "a line of a node's output was dropped, because it was not a message that can be delivered"
     found = Tolerated("dropped-output", sum(counts.values()), what, example=example)
     return [Result("valid", NAME, tolerated=[found])]

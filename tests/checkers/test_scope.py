@@ -90,6 +90,7 @@ def test_the_declaration_fits_the_command() -> None:
     stale = Tolerated("stale", 1, "", {"model": "serializable"}, "consistency=serializable")
     assert scope.declaration(repeated) == "--option 'checker={at_least_once: false}'"
     assert scope.declaration(repeated, is_run=False) == "--option at_least_once=false"
+    assert scope.setting(repeated) == "options: {checker: {at_least_once: false}}"
     assert scope.declaration(stale) == "--promise consistency=serializable"
     assert scope.declaration(stale, is_run=False) == "--model serializable"
 

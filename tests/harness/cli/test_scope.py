@@ -65,7 +65,11 @@ def test_the_flag_beside_a_pass_makes_the_run_fail(call: Call) -> None:
 
 @pytest.mark.parametrize(
     ("mistake", "quoted"),
-    [('print("debug <b>", end="")', "debug <b>"), ('del body["in_reply_to"]', "echo_ok"), ("print()", "")],
+    [
+        ('print("debug <b>", end=" password=hunter22 ")', "debug <b>"),
+        ('del body["in_reply_to"]', "echo_ok"),
+        ("print()", ""),
+    ],
 )
 def test_output_that_was_dropped_is_quoted(call: Call, mistake: str, quoted: str) -> None:
     Path("node.py").write_text(NODE.format(python=sys.executable, mistake=mistake))
@@ -78,6 +82,7 @@ def test_output_that_was_dropped_is_quoted(call: Call, mistake: str, quoted: str
     assert ("garbage.log" in out) == ("garbage.log" in header) == bool(quoted)
     assert quoted in out
     assert "debug <b>" not in header
+    assert "hunter22" not in out + header
 
 
 def test_totals_add_up_by_workload() -> None:
@@ -93,7 +98,7 @@ def test_totals_add_up_by_workload() -> None:
     assert mentions(counts, "g-set 10 of 20", "echo 0 of 10")
     assert mentions(guarantee, "g-set: Kept.")
     tolerated, unchecked = caveat_lines(totals)
-    assert mentions(tolerated, "6 times in 2 runs", "--promise consistency=linearizable")
+    assert mentions(tolerated, "6 times in 2 runs", "promises: {consistency: linearizable}")
     assert unchecked.endswith(": growth")
 
 
