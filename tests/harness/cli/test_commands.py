@@ -73,7 +73,16 @@ def test_check_of_a_history_alone(call: Call) -> None:
     assert called.out.count("\n") == 1
     data = json.loads(called.out)
     times = ["elapsed_s", "load_s", "check_s"]
-    assert list(data) == ["valid", "checker", "operations", "anomalies", "why", *times, "peak_mb"]
+    assert list(data) == [
+        "valid",
+        "checker",
+        "operations",
+        "anomalies",
+        "why",
+        "guarantees",
+        *times,
+        "peak_mb",
+    ]
     assert abs(data["load_s"] + data["check_s"] - data["elapsed_s"]) < 1e-5
     assert (data["valid"], data["checker"], data["anomalies"]) == (True, "linearizability", [])
     assert data["operations"] == json.loads((folder / "results.json").read_bytes())["summary"]["operations"]

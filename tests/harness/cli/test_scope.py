@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 import splitbrain
+from checkers.collections.sets import SetFull
 from checkers.result import Result, Tolerated, not_checked
 from harness.campaigns.workload_totals import Scope, WorkloadTotals, add_totals, caveat_lines, workload_lines
 from harness.hunting.space import never_generated, search_space
@@ -60,7 +61,7 @@ def test_the_flag_beside_a_pass_makes_the_run_fail(call: Call) -> None:
     (directory / "results.json").write_text(json.dumps(stored))
     page = run_report(directory).read_text()
     assert '<b class="tag not-checked">' in page
-    assert "visible to every later read" not in page
+    assert SetFull.guarantee not in page
 
 
 @pytest.mark.parametrize(
