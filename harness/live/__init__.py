@@ -11,6 +11,7 @@ them.
 | `runtime` | runs the harness's coroutines on asyncio |
 | `trace` | traces of members: followed live, merged at the end |
 | `node_logs` | reads and follows the logs of nodes |
+| `protocol_files` | packs a user's protocol for containers and hosts |
 | `ports` | free ports for members that are about to listen |
 | `errors` | errors of members that do not start |
 | `settings` | options that all live environments read |

@@ -34,7 +34,6 @@ from nemeses.permanent import permanent_faults
 from nemeses.port import Interface, MembershipPort
 from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
-from nodes.systems import SYSTEMS
 from splitbrain_loader.references import is_local
 from workloads import drivers
 from workloads import registry as workloads
@@ -197,17 +196,11 @@ def _check_system(subject: Subject) -> None:
             "invariants: only the simulator can inspect node state; set `env` to `sim` instead of "
             f"`{spec.env}`"
         )
-    if system is not None and spec.system not in SYSTEMS and not spec.simulated:
-        if is_local(spec.system):
-            raise UsageError(
-                f"system: cannot import {spec.system} in the {spec.env} environment; define it at the top level "
-                "of a module"
-            )
-        if spec.env != "process":
-            raise UsageError(
-                f"system: copying {spec.system} to other machines is not supported; set `env` to `sim` or "
-                "`process`"
-            )
+    if system is not None and not spec.simulated and is_local(spec.system):
+        raise UsageError(
+            f"system: cannot import {spec.system} in the {spec.env} environment; define it at the top level "
+            "of a module"
+        )
     if spec.bin is not None:
         return
     named, name = subject.sut.workloads, subject.workload.name

@@ -19,7 +19,6 @@ from harness.planning.plan import checked, make_plan
 from harness.planning.spec import RunSpec
 from splitbrain import strategies
 from tests.api.projects import pytest_in
-from tests.command_line import refused
 
 RUN = {"nodes": 3, "time_limit": 2, "rate": 20}
 
@@ -97,12 +96,6 @@ def test_a_system_is_named_by_its_own_file_and_not_by_a_test_that_is_being_impor
     )
     monkeypatch.syspath_prepend(tmp_path)
     assert import_module("test_importing").SPEC.system.endswith("/imported.py:SYSTEM")
-
-
-@pytest.mark.parametrize("env", ["docker", "ssh"])
-def test_a_protocol_in_a_file_is_rejected_where_it_is_not_copied(env, call, tmp_path):
-    (tmp_path / "local.py").write_text(PROTOCOL)
-    refused(call("test", "--system=local.py", f"--env={env}"), "local.py", "set `env` to `sim` or `process`")
 
 
 def test_a_stored_run_can_be_inspected_from_another_directory(tmp_path, monkeypatch):

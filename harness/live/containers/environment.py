@@ -28,7 +28,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.errors import UsageError
-from harness.live import signing_keys
+from harness.live import protocol_files, signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.containers import context, engine, gateway, hosts
 from harness.live.containers.container import ContainerRunner
@@ -97,6 +97,7 @@ class Containers:
         self.means: dict[str, str] = {}
         """family of faults -> the means that injects it; the run's record shows it"""
         self._spec = spec
+        self._files = protocol_files.pack(spec)
         self._subject = subject
         self._folder = folder
         self._host = host
@@ -152,8 +153,14 @@ class Containers:
     def member(self, name: str) -> Member:
         folder = node_folder(self._folder, name)
         links = partial(self._links, name, folder)
+        builds = {NEW: Build(self._files.spec_at(self._spec, ""))}
         program = ProtocolProgram(
-            name, {NEW: Build(self._spec)}, self._streams, DIRECTORY, links=links, secret=self._secret
+            name,
+            builds,
+            self._streams,
+            DIRECTORY,
+            links=links,
+            secret=self._secret,
         )
         slot = GatedSlot(name, folder, program, self)
         return Member(ContainerRunner(name, folder, program, slot, self._exits.watch), TcpChannel(slot))
@@ -175,7 +182,7 @@ class Containers:
 
     def create(self, name: str, folder: Path, variables: Mapping[str, str]) -> Any:
         published = (CLIENT, METRICS) if self.firewall is not None else (CLIENT, METRICS, PEER)
-        return self._network.create(
+        container = self._network.create(
             name,
             self._image,
             entrypoint=WAITING,
@@ -185,6 +192,9 @@ class Containers:
             user=self._host.user,
             environment=dict(variables),
         )
+        if self._files.archive:
+            container.put_archive("/", self._files.archive)
+        return container
 
     async def connect(self, name: str, container: Any) -> None:
         if self.firewall is None:

@@ -9,6 +9,7 @@ All methods block, so coroutines call them in threads. The remote scripts are id
 
 from __future__ import annotations
 
+import base64
 import os
 import socket
 import tarfile
@@ -254,6 +255,15 @@ class Machine:
         checked(
             self.remote,
             f"umask 077; cd {quote(self.run)} && mkdir -p {SIGNING_KEYS} && {writes}",
+            repeatable=True,
+        )
+
+    def unpack(self, archive: bytes) -> None:
+        """Unpack a compressed tar archive in the run's directory."""
+        text = base64.encodebytes(archive).decode()
+        checked(
+            self.remote,
+            f"cd {quote(self.run)} && base64 -d <<_END_ | tar xzmf -\n{text}_END_",
             repeatable=True,
         )
 

@@ -20,7 +20,7 @@ from typing import TypeVar
 import msgspec
 
 from harness.errors import as_usage_error
-from harness.live import signing_keys
+from harness.live import protocol_files, signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.faults.firewall import Firewall
 from harness.live.hosts.host import Facts, Lease, Machine
@@ -67,6 +67,7 @@ class Fleet:
         self._system = subject.system
         self._subject = subject
         self._spec = spec
+        self._files = protocol_files.pack(spec)
         self._folder = folder
         self._streams = streams
         self._found = found
@@ -117,6 +118,8 @@ class Fleet:
                 if not machine.packages
             }
             everywhere(list(packed), lambda machine: machine.install(*packed[machine]))
+        if self._files.archive:
+            everywhere(list(machines.values()), lambda machine: machine.unpack(self._files.archive))
         try:
             keys = {
                 machines[name]: path
@@ -151,7 +154,7 @@ class Fleet:
 
     def member(self, name: str) -> Member:
         machine = self._machines[name]
-        builds = {NEW: Build(self._spec)}
+        builds = {NEW: Build(self._files.spec_at(self._spec, machine.run))}
         links = partial(self._links, name)
         program = ProtocolProgram(name, builds, self._streams, f"{machine.run}/{name}", links=links)
         runner = HostRunner(name, node_folder(self._folder, name), program, machine, self)
