@@ -40,7 +40,7 @@ FLEET_CLIENTS = (
 
 # what a call may be made in: places below the root; everywhere else it is banned
 BANS: dict[str, tuple[str, ...]] = {
-    "time.time": ("harness/live/third_party/cluster.py",),
+    "time.time": ("harness/live/members/last_words.py",),
     "time.time_ns": (
         "nodes/clock.py",
         "nodes/tcp/roster.py",
