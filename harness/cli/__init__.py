@@ -6,7 +6,8 @@
 | `check`, `export`, `evidence` | commands that process history files and proofs of Byzantine behaviour |
 | `serve`, `compare` | commands that browse stored results and compare campaigns |
 | `init`, `cluster` | commands that create an example project or a cluster for experiments |
-| `cluster_system`, `cluster_table` | the part of `cluster` for third-party systems; the table of nodes |
+| `cluster_up`, `cluster_faults` | the subcommands of `cluster` that start it, and that send requests and faults |
+| `cluster_lookup`, `cluster_table` | finds a cluster by its name; the table of its nodes |
 | `board` | the commands `fleet` and `advise`, whose code is in the package `fleet` |
 | `catalogue`, `reference` | the command `list`, and its explanations |
 | `fault_support` | the table of faults by environment |

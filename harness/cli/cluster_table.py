@@ -13,6 +13,8 @@ from splitbrain_io.printable import printable
 if TYPE_CHECKING:
     from rich.console import Group
 
+    from harness.live.playground.messages import Node
+
 
 class Row(NamedTuple):
     cells: list[str]
@@ -26,6 +28,23 @@ class Status(NamedTuple):
     heads: list[str]
     rows: list[Row]
     notes: Sequence[str] = ()
+
+
+def tabulated(nodes: Sequence[Node], faults: Sequence[str] = ()) -> Status:
+    """Tabulate the nodes. Those of a protocol also have columns for what they report, such as the term."""
+    is_protocol = not any(node.place for node in nodes)
+    figures = list(dict.fromkeys(name for node in nodes for name in node.figures))
+    heads = ["node", "state", "role", *(name.removesuffix("_index") for name in figures)]
+    heads += ["clients", "metrics"] if is_protocol else ["address"]
+    rows = []
+    for node in nodes:
+        cells = [node.name, node.state, node.role, *(str(node.figures.get(name, "-")) for name in figures)]
+        cells.append(" ".join(node.addresses) or "-")
+        if is_protocol:
+            cells.append(node.metrics or "-")
+        rows.append(Row(cells, is_well=node.state == "running", leads=node.is_leader))
+    exits = [f"{node.name} {node.exit_reason}" for node in nodes if node.exit_reason]
+    return Status(heads, rows, [*exits, *(f"fault {fault}" for fault in faults)])
 
 
 def show(status: Status) -> None:

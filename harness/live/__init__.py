@@ -21,6 +21,7 @@ them.
 | `links/` | network links between nodes, and their faults |
 | `processes/`, `containers/`, `hosts/` | the environments for built-in systems |
 | `third_party/` | the environments for third-party systems |
+| `playground/` | the cluster of `splitbrain cluster up` |
 | `faults/` | faults of real machines: disks, clocks, packet filters, memory, power |
 | `remote/` | other machines: run a script, copy a file, install what a node needs |
 """

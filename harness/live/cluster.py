@@ -269,8 +269,9 @@ class LiveCluster(LiveRuntime):
 
     async def _init(self, node: str, seconds: float) -> dict[str, Any]:
         """Send ``init`` to a node and return the reply. Raises CallTimeoutError."""
-        body = {"type": "init", "node_id": node, "node_ids": self.nodes[: self.size]}
-        if spares := self.nodes[self.size :]:
+        members = self._states[node].runner.program.members or self.nodes[: self.size]
+        body = {"type": "init", "node_id": node, "node_ids": members}
+        if spares := tuple(name for name in self.nodes if name not in members):
             body["spares"] = spares
         client = client_name(INIT_PROCESS + len(self._own_clients))
         self._own_clients.add(client)
@@ -466,6 +467,20 @@ class LiveCluster(LiveRuntime):
                 joining.enter_context(operator.admitting(node, members))
             await self.kill(node)
             await self.start(node)
+
+    async def retire(self, node: str) -> None:
+        """Make a spare of a node that is no member: stop it, and delete its data."""
+        await self._roster.retire(node)
+        member = self._states[node]
+        if member.incarnation:
+            await member.runner.damage(Damage(LOST))
+            await member.runner.keep()
+
+    async def swap(self, come: str | None, go: str | None, deadline_ns: int) -> str:
+        """Add a retired node, remove a member, or both. Return why that failed, or "" if it did not."""
+        if come is not None:
+            self._states[come].runner.program.members = self.members
+        return await self._roster.swap(come, go, deadline_ns)
 
     async def kill(self, node: str) -> None:
         state = self._states[node]

@@ -17,7 +17,8 @@ def generate(subject: Subject, run: Path) -> dict[str, Path]:
     if system is None or system.make_keys is None:
         return {}
     directories = {name: run / "nodes" / name / SIGNING_KEYS for name in subject.spec.node_names()}
-    system.make_keys(directories, subject.spec.options.get("config", {}))
+    clients = {} if subject.client_keys is None else {"clients": subject.client_keys}
+    system.make_keys(directories | clients, subject.spec.options.get("config", {}))
     return directories
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -41,6 +42,8 @@ class Subject(msgspec.Struct, kw_only=True):
     """further capabilities that the schedule uses, such as ``power-loss`` for a power loss at a crash point"""
     interfaces: frozenset[Interface] | None = None
     """the fault interfaces that the run's schedule uses; None if any fault of its ``families`` may come"""
+    client_keys: Path | None = None
+    """where a real cluster that signs writes a key for its clients; None: they derive one that anybody can compute"""
     on_message: Callable[[int, str, Any], None] | None = None
     """in simulation, called with the time, the sender and each message between nodes"""
     on_step: Callable[[int, str, Any, Any, list[Any], Any], None] | None = None

@@ -152,15 +152,47 @@ class Roster:
         belong = tuple(n for n in self._cluster.nodes if states.get(n) in self._membership.belongs)
         self.members = belong or self.members
         for name in sorted(self.leaving - states.keys()):
-            await self._retire(name)
+            await self.retire(name)
         return states
 
-    async def _retire(self, name: str) -> None:
+    async def retire(self, name: str) -> None:
         """Stop a node that was removed from the cluster, and return it to the pool of spare nodes."""
         self.asleep.add(name)
         await self._cluster.kill(name)
         self._outside.add(name)
         self.leaving.discard(name)
+
+    async def swap(self, come: str | None, go: str | None, deadline_ns: int) -> str:
+        """Add the spare ``come``, remove ``go``, or both, whatever state the other members are in.
+
+        Return "" on success, and otherwise why the change failed.
+        """
+        assert self._membership is not None
+        if come is not None and not self._membership.joins:
+            self.asleep.discard(come)
+            await self._cluster.admit(come, self.members)
+            if not self._cluster.up(come):
+                return f"{come} did not start"
+        answer = await self._request_swap(self._membership, come, go, deadline_ns)
+        if answer == "ok":
+            members = {*self.members, come} - {go}
+            self.members = tuple(name for name in self._cluster.nodes if name in members)
+            return ""
+        states = await self.refresh()  # an attempt whose reply was lost may have taken effect
+        is_done = states and go not in states and (come is None or come in self.members)
+        return "" if is_done else answer
+
+    async def _request_swap(
+        self, membership: Membership, come: str | None, go: str | None, deadline_ns: int
+    ) -> str:
+        if come is not None and go is not None and membership.replace:
+            return (await self._change([come], [go], {}, deadline_ns))[1]
+        answer = "ok" if come is None else await self._add(membership, come, None, deadline_ns)
+        if go is None or answer != "ok":
+            return answer
+        if membership.leave and not self._cluster.serving(go):
+            return await self._ask({"type": membership.remove, "member": go}, deadline_ns, but=go)
+        return await self._remove(membership, go, deadline_ns)
 
     async def regroup(self, wanted: Sequence[str], deadline_ns: int) -> list[str]:
         """Add and remove nodes until the membership equals ``wanted``. Return a log line per attempted change."""
@@ -268,7 +300,7 @@ class Roster:
             self.leaving.add(name)
         answer = await self._ask({"type": membership.remove, "member": name}, deadline_ns, but=name)
         if ends and answer == "ok":
-            await self._retire(name)
+            await self.retire(name)
         elif not was_leaving and self._unanswered == unanswered:
             self.leaving.discard(name)  # the removal definitely failed, so the node stays a member
         return answer

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from harness.live.third_party.supervised import Supervised
+from harness.live.playground.supervised import Supervised
 from tests.docs import pages
 
 

@@ -12,5 +12,4 @@
 | `context`, `forward` | which engine to use; a tunnel to one behind `ssh://` |
 | `base`, `debian` | the image that all others start from; installing packages in it |
 | `image` | the image of our nodes |
-| `playground` | the cluster of `splitbrain cluster up` |
 """

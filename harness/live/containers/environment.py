@@ -35,7 +35,7 @@ from harness.live.containers.container import ContainerRunner
 from harness.live.containers.engine import Engine
 from harness.live.containers.image import base_of, ensure
 from harness.live.containers.network import RunNetwork
-from harness.live.containers.node import CLIENT, DIRECTORY, METRICS, PEER, WAITING, GatedSlot
+from harness.live.containers.node import DIRECTORY, PEER, WAITING, GatedSlot
 from harness.live.drive import drive
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem, mixes_duplicates
@@ -44,7 +44,7 @@ from harness.live.interfaces import PROTOCOL_REMOTE
 from harness.live.leftovers import owner
 from harness.live.links.namespace_proxy import InsideProxies
 from harness.live.links.tcp_proxies import LinkProxies
-from harness.live.members.channel import TcpChannel
+from harness.live.members.channel import CLIENT, METRICS, TcpChannel
 from harness.live.members.member import Member, node_folder
 from harness.live.members.program import Build, ProtocolProgram, secret_of, tcp_arguments
 from harness.live.remote.container import namespaces

@@ -17,12 +17,12 @@ from typing import Any, Protocol
 
 from harness.live.containers.container import Slot
 from harness.live.containers.engine import published
-from harness.live.members.channel import Dial
+from harness.live.members.channel import CLIENT, METRICS, Dial
 from harness.live.members.connection import dialled
 from harness.live.members.program import Program
 
-PEER, CLIENT, METRICS = 7100, 7200, 7300
-"""ports inside a container: for links, for clients, for metrics and health"""
+PEER = 7100
+"""the port for links inside a container, beside ``CLIENT`` and ``METRICS``"""
 GATE = "gate"
 DIRECTORY = "/node"
 """where a container has its node's folder"""
@@ -91,9 +91,12 @@ class GatedSlot(Slot):
         with suppress(OSError, TimeoutError):
             async with asyncio.timeout(1):
                 if METRICS in ports and await healthy(self._place.address, ports[METRICS]):
-                    return partial(dialled, (self._place.address, ports[CLIENT]))
+                    return self.dialer(CLIENT)
         await asyncio.sleep(POLL_S)
         return None
+
+    def dialer(self, port: int) -> Dial | None:
+        return partial(dialled, (self._place.address, self.ports[port])) if self.ports else None
 
     def forget(self) -> None:
         self.ports = {}

@@ -14,11 +14,11 @@ from harness.live.faults import disk, power, resources
 from harness.live.hosts.feed import Feed, NodeExit
 from harness.live.hosts.host import Machine, Process
 from harness.live.hosts.tunnel import tunnel
-from harness.live.members.channel import Dial
+from harness.live.members.channel import CLIENT, PORT_NAMES, Dial
 from harness.live.members.connection import dialled
 from harness.live.members.program import Program
 from harness.live.members.runner import Runner
-from harness.live.remote.port import RemoteError
+from harness.live.remote.port import Channel, RemoteError
 from harness.planning.random_streams import Stream
 from nemeses.port import Damage
 
@@ -91,19 +91,24 @@ class HostRunner(Runner):
         )
 
     async def find(self) -> Dial | None:
-        if not self.ports:
-            return None
-        host = self.machine.host
-        if host.direct:
-            return partial(dialled, (host.at, self.ports["client"]))
-        dial = partial(self.machine.station.dial, (host.dialled_there, self.ports["client"]))
-        if not self._has_tunnel:  # a host that forwards no connections gets a clear error, once
-            try:
-                (await asyncio.to_thread(dial)).close()
+        if self.ports and not self.machine.host.direct and not self._has_tunnel:
+            try:  # a host that forwards no connections gets a clear error, once
+                (await asyncio.to_thread(self._forwarded(CLIENT))).close()
             except RemoteError as e:
                 raise StartError(f"node {self.name}: {e}") from e
             self._has_tunnel = True
-        return partial(tunnel, dial)
+        return self.dialer(CLIENT)
+
+    def dialer(self, port: int) -> Dial | None:
+        if not self.ports:
+            return None
+        if self.machine.host.direct:
+            return partial(dialled, (self.machine.host.at, self.ports[PORT_NAMES[port]]))
+        return partial(tunnel, self._forwarded(port))
+
+    def _forwarded(self, port: int) -> Callable[[], Channel]:
+        address = (self.machine.host.dialled_there, self.ports[PORT_NAMES[port]])
+        return partial(self.machine.station.dial, address)
 
     def forget(self) -> None:
         self.ports = {}

@@ -17,12 +17,16 @@ from harness.live.members.listener import Listener
 from harness.live.members.runner import Runner
 from nodes.channel import Channel as Lines
 
+CLIENT = 7200
+METRICS = 7300
+"""the usual numbers of a node's ports, which stand for them wherever they really are"""
+PORT_NAMES = {CLIENT: "client", METRICS: "metrics"}
 LISTEN_S = 30.0
 """how long a node may take until it listens for clients"""
 POLL_S = 0.005
 
 Dial = Callable[[], socket.socket]
-"""connects to a node's client port; raises OSError"""
+"""connects to a port of a node; raises OSError"""
 
 
 class Channel(ABC):
@@ -114,6 +118,10 @@ class ClientPort(Protocol):
 
     async def find(self) -> Dial | None:
         """Return how to connect to the running node; None if it does not listen yet. Raises StartError."""
+        ...
+
+    def dialer(self, port: int) -> Dial | None:
+        """Return how to connect to the port ``CLIENT`` or ``METRICS``; None if the node does not listen."""
         ...
 
     def forget(self) -> None:

@@ -21,6 +21,9 @@ class Program(ABC):
     version = ""
     """``old`` or ``new``: the version of the latest start, in a run with upgrades"""
 
+    members: tuple[str, ...] = ()
+    """the members that a node without data joins, if they are no longer the run's first ones"""
+
     @abstractmethod
     def command(self, incarnation: int) -> list[str]:
         """Return the command for a start that is about to happen. Raises UsageError."""
@@ -79,7 +82,7 @@ class ProtocolProgram(Program):
             self.version = self._installed
         # -P keeps a `nodes` in the working directory from shadowing ours.
         return [
-            *(self._python, "-P", "-m", "nodes", *system_arguments(self._build.spec)),
+            *(self._python, "-P", "-m", "nodes", *system_arguments(self._build.spec, self.members)),
             *("--data", f"{self._directory}/data", "--power"),
             *("--trace", f"{self._directory}/trace-{incarnation}.jsonl"),
             *("--seed", str((self._seed + incarnation) % (1 << 63))),
@@ -104,7 +107,7 @@ def secret_of(streams: Streams) -> str:
     return f"{streams.stream('secret').bits():016x}"
 
 
-def system_arguments(spec: RunSpec) -> list[str]:
+def system_arguments(spec: RunSpec, members: tuple[str, ...] = ()) -> list[str]:
     """Return the ``python -m nodes`` arguments that select the system, bug, configuration and initial members."""
     arguments = [spec.system]
     if spec.bug is not None:
@@ -113,7 +116,7 @@ def system_arguments(spec: RunSpec) -> list[str]:
     if config:
         arguments += ["--config", msgspec.json.encode(config).decode()]
     if spec.spares:
-        arguments += ["--members", ",".join(spec.member_names())]
+        arguments += ["--members", ",".join(members or spec.member_names())]
     return arguments
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from harness.live.links.tcp_proxies import HOST, LinkProxies
-from harness.live.members.channel import Dial
+from harness.live.members.channel import CLIENT, PORT_NAMES, Dial
 from harness.live.members.connection import dialled
 from harness.live.members.program import tcp_arguments
 from harness.live.signing_keys import SIGNING_KEYS
@@ -23,7 +23,7 @@ class LocalPorts:
         self._file = folder / "ports.json"
         self._proxies = proxies
         self.ports: dict[str, int] = {}
-        """the latest incarnation's ports, by use: peer, client, metrics"""
+        """the current incarnation's ports, by use: peer, client, metrics"""
 
     def arguments(self, incarnation: int) -> list[str]:
         """Return the flags for a start, and delete the file of the previous one."""
@@ -41,7 +41,11 @@ class LocalPorts:
             return None
         self.ports = msgspec.json.decode(self._file.read_bytes(), type=dict[str, int])
         self._proxies.listens(self._name, (HOST, self.ports["peer"]))
-        return partial(dialled, (HOST, self.ports["client"]))
+        return self.dialer(CLIENT)
+
+    def dialer(self, port: int) -> Dial | None:
+        return partial(dialled, (HOST, self.ports[PORT_NAMES[port]])) if self.ports else None
 
     def forget(self) -> None:
+        self.ports = {}
         self._proxies.gone(self._name)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import socket
 import time
 from collections.abc import Iterator
@@ -12,7 +13,9 @@ from typing import Any
 import pytest
 
 from harness.cli import main as command_line
-from harness.live.containers.playground import CLUSTER
+from harness.live.containers.engine import RUN
+from harness.live.ports import free_ports
+from nodes import daemon
 from tests.harness.live.engines import held_engine
 from tests.text import mentions
 
@@ -43,6 +46,10 @@ def test_a_cluster_comes_up_answers_and_goes(
         out = capsys.readouterr()
         return code, out.out, out.err
 
+    def act(*words: str) -> str:
+        assert command_line(["cluster", *words, "--name", name, "--store", str(tmp_path)]) == 0
+        return capsys.readouterr().out
+
     code, out, _ = say("up", "--nodes", "3")
     assert code == 0
     try:
@@ -62,6 +69,13 @@ def test_a_cluster_comes_up_answers_and_goes(
         capsys.readouterr()
         code, out, _ = say("status")
         assert (code, out.count("running")) == (0, 3)
+        assert act("inject", "kill:all").count(" down ") == 3
+        assert act("heal").count("running") == 3
+        assert whoever_leads(addresses, {"type": "read", "msg_id": 1, "key": "x"})["value"] == 5
+        assert "ok" in act("request", "write", "key=y", "value=6")
+        if engine is not None:  # containers are found from any directory
+            assert command_line(["cluster", "status", "--name", name]) == 0
+            capsys.readouterr()
         code, out, _ = say("watch", "--seconds", "0.6")
         assert (code, out.count("node ") >= 2) == (0, True)
         assert [line.split()[0] for line in say("add")[1].splitlines()] == ["node", "n0", "n1", "n2", "n3"]
@@ -80,6 +94,7 @@ def test_a_cluster_comes_up_answers_and_goes(
             == 5
         )
         assert mentions(say("remove", "n1")[2], "'n1'", "n2, n3, n4")
+        assert say("replace", "n2", "--by", "n0")[1].count("running") == 3  # a name is used again
     finally:
         assert say("down")[1] == "3 nodes removed\n"
     code, _, err = say("status")
@@ -87,11 +102,58 @@ def test_a_cluster_comes_up_answers_and_goes(
     assert err.count("\n") == 1
     assert "no cluster is named" in err
     if engine is not None:
-        mark = {"label": f"{CLUSTER}={name}"}
+        mark = {"label": f"{RUN}={tmp_path / 'clusters' / name}"}
         assert not engine.containers.list(all=True, filters=mark)
         assert not engine.networks.list(filters=mark)
     else:
         assert list((tmp_path / "clusters").iterdir()) == []
+
+
+@pytest.mark.nightly
+def test_gossip_changes_members_beside_a_dead_node(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def cluster(words: str) -> str:
+        assert command_line(["cluster", *words.split(), "--store", str(tmp_path)]) == 0
+        return capsys.readouterr().out
+
+    def states(words: str) -> dict[str, str]:
+        rows = [line.split() for line in cluster(words).splitlines()[1:]]
+        return {row[0]: row[1] for row in rows if row[0] != "fault"}
+
+    cluster("up --system gossip --nodes 3 --env process")
+    try:
+        cluster("request add element=x --node n0")
+        cluster("inject kill:n1")
+        assert states("replace n0") == {"n1": "down", "n2": "running", "n3": "running"}
+        assert states("remove n1") == {"n2": "running", "n3": "running"}
+        assert states("heal") == {"n2": "running", "n3": "running"}
+        assert '"x"' in cluster("request read --node n2")
+    finally:
+        cluster("down")
+
+
+def test_a_cluster_of_an_earlier_release_is_seen_and_stopped(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    folder = tmp_path / "clusters" / "play"
+    folder.mkdir(parents=True)
+    node = daemon.start(["sleep", "600"], tmp_path / "log", os.environ)
+    state = {"pid": node.pid, "started": node.started, "name": "n0", "client": 1, "metrics": free_ports(1)[0]}
+    (folder / "cluster.json").write_text(json.dumps([state]))
+
+    def say(command: str) -> str:
+        command_line(["cluster", command, "--env", "process", "--store", str(tmp_path)])
+        return "".join(capsys.readouterr())
+
+    try:
+        assert say("status").splitlines()[1].split()[:2] == ["n0", "running"]
+        assert "already running" in say("up")
+        assert "earlier release" in say("add")
+        assert say("down") == "1 nodes removed\n"
+        assert (node.up, folder.exists()) == (False, False)
+    finally:
+        daemon.end([node])
 
 
 def whoever_leads(addresses: list[str], body: dict[str, Any]) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.live.containers.playground import health_of
+from harness.live.playground.health import health_of
 from tests.text import mentions
 
 
@@ -33,10 +33,12 @@ def test_members_get_keys_of_their_own_and_clients_theirs(tmp_path: Path) -> Non
         assert python == "python"
         answer = subprocess.run([sys.executable, *ask], capture_output=True, text=True, check=True)
         assert json.loads(answer.stdout)["type"] == "write_ok"
+        assert '"value": 5' in splitbrain("request", "read", "key=x", "--store", str(tmp_path))
         keys = tmp_path / "clusters" / "play" / "signing-keys"
-        private = {(folder / "private.key").read_text() for folder in keys.iterdir()}
+        own = sorted(keys.parent.glob("nodes/*/signing-keys"))
+        private = {(folder / "private.key").read_text() for folder in (keys / "clients", *own)}
         assert len(private) == 5
-        ask[ask.index("--signing-keys") + 1] = str(keys / "n0")
+        ask[ask.index("--signing-keys") + 1] = str(own[0])
         refused = subprocess.run([sys.executable, *ask], capture_output=True, text=True, check=True)
         assert mentions(json.loads(refused.stdout)["text"], "not signed")
     finally:

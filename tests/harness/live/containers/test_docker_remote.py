@@ -21,8 +21,8 @@ import pytest
 
 from harness.cli import main as command_line
 from harness.live.cluster import LiveCluster
+from harness.live.containers.engine import LABEL
 from harness.live.containers.image import BASE
-from harness.live.containers.playground import CLUSTER
 from harness.planning.spec import RunSpec
 from tests.harness.live.clusters import Client, run
 from tests.harness.live.containers.test_docker_sweep import HARNESS, ROOT, TRAP, left, things
@@ -240,19 +240,28 @@ def until(done: Callable[[], bool]) -> None:
 
 
 def test_a_cluster_to_play_with(
-    there: Any, by_ssh: str, machine: Elsewhere, capsys: pytest.CaptureFixture[str]
+    there: Any,
+    by_ssh: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
     del by_ssh
+    monkeypatch.chdir(tmp_path)
     assert command_line(["cluster", "up", "--nodes", "3"]) == 0
     try:
         rows = [line.split() for line in capsys.readouterr().out.splitlines()[1:4]]
         assert [row[2] for row in rows].count("leader") == 1
-        assert all(row[-2].startswith(f"{machine.address}:") for row in rows)
-        assert command_line(["cluster", "status"]) == 0
+        assert all(row[-2].startswith("127.0.0.1:") for row in rows)
+        assert command_line(["cluster", "inject", "kill:n0"]) == 0
+        assert capsys.readouterr().out.count("running") == 2
+        assert command_line(["cluster", "heal"]) == 0
+        capsys.readouterr()
+        assert command_line(["cluster", "replace", "n1"]) == 0
         assert capsys.readouterr().out.count("running") == 3
     finally:
         assert command_line(["cluster", "down"]) == 0
-    assert not there.containers.list(all=True, filters={"label": CLUSTER})
+    assert not there.containers.list(all=True, filters={"label": LABEL})
 
 
 def test_contexts_are_found_as_the_docker_command_finds_them(

@@ -1,4 +1,4 @@
-"""Starts, commands and removes a third-party cluster that a supervisor (supervisor.py) keeps in the background."""
+"""Starts, commands and removes a cluster that a supervisor (supervisor.py) keeps in the background."""
 
 from __future__ import annotations
 
@@ -9,30 +9,39 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
 from harness.errors import UsageError, nearest, one_line
 from harness.live.faults import lazyfs
 from harness.live.members.last_words import last_line
+from harness.live.playground.messages import Answer, Command, Kind, Node
+from harness.live.playground.supervisor import CLIENT_KEYS, LOG, SPEC, planned_cluster, socket_path
 from harness.live.third_party.conversation import CLOSE_S, reply_to
-from harness.live.third_party.supervisor import LOG, SPEC, Answer, Command, Kind, planned_cluster, socket_path
 from harness.planning.plan import looked_up
 from harness.planning.spec import RunSpec
 from harness.systems.port import Adapter, Place, blame
 from nodes.daemon import Daemon, end, start_time
+from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
+
+if TYPE_CHECKING:
+    from harness.live.containers.engine import Engine
+
+T = TypeVar("T")
 
 PROCESS = "supervisor.json"
 ANSWER_S, CLEAN_UP_S, POLL_S = 180.0, 30.0, 0.05
+COUNT_S = 5.0
+REFRESH_S = 0.5
 PROGRAM = """import sys; from pathlib import Path; sys.path.append(sys.argv[1])
 from splitbrain_loader.names import own_packages
 with own_packages():
-    from harness.live.third_party.supervisor import main
+    from harness.live.playground.supervisor import main
     main(Path(sys.argv[2]))"""
 """PYTHONPATH stays as it is, because the nodes inherit it"""
 
@@ -42,10 +51,18 @@ class Supervised:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder.absolute()
+        self.client_keys = self.folder / CLIENT_KEYS
+        """the directory with the keys by which clients sign, if the protocol has any"""
 
     def exists(self) -> bool:
         """Return whether such a cluster was started, and has not been removed. It may have ended."""
         return (self.folder / SPEC).exists()
+
+    def is_reference(self) -> bool:
+        """Return whether this is a cluster of a built-in protocol, which this user may read."""
+        with suppress(OSError, msgspec.MsgspecError):
+            return self._spec().system in SYSTEMS
+        return False
 
     def _spec(self) -> RunSpec:
         return msgspec.json.decode((self.folder / SPEC).read_bytes(), type=RunSpec)
@@ -67,10 +84,11 @@ class Supervised:
 
     def up(self, spec: RunSpec) -> None:
         """Start the cluster and wait until it is ready. If it fails, only its files remain, for their logs."""
-        planned_cluster(spec)
+        is_protocol = planned_cluster(spec).adapter is None
         self.clear()
         try:
-            self.folder.mkdir(parents=True)
+            # The seed gives away the secret of a protocol's nodes. Other systems' nodes may run as other users.
+            self.folder.mkdir(mode=0o700 if is_protocol else 0o777, parents=True)
         except OSError as e:
             hint = "; use another --name, or `cluster down` with its --env" if self.folder.exists() else ""
             raise UsageError(f"cluster up: {self.folder}: {e.strerror}{hint}") from e
@@ -98,15 +116,27 @@ class Supervised:
         return last_line(self.folder / LOG) or "its supervisor was stopped"
 
     def ask(self, kind: Kind, names: Sequence[str] = (), parameters: Mapping[str, int | str] = {}) -> Answer:
-        name, command = self.folder.name, Command(kind, list(names), dict(parameters))
+        """Have the supervisor execute a command, and return the cluster's state after it."""
+        return self._send(Command(kind, list(names), dict(parameters)))
+
+    def change(self, kind: Kind, nodes: Sequence[str]) -> Answer:
+        """Add, remove or replace a node of a protocol."""
+        if any(node.place for node in self.ask("status").nodes):
+            raise UsageError(
+                "cluster: change a third-party system's members with `splitbrain cluster inject membership`"
+            )
+        return self.ask(kind, nodes)
+
+    def _send(self, command: Command, timeout_s: float = ANSWER_S) -> Answer:
+        name = self.folder.name
         if not self.exists():
             raise UsageError(
-                f"cluster: no cluster of a third-party system is named {name!r}; create one with "
-                "`splitbrain cluster up --system FILE`"
+                f"cluster: no cluster is named {name!r} in {self.folder.parent}; create one with "
+                "`splitbrain cluster up`, after `down` if an earlier release started it"
             )
         try:
             with socket.socket(socket.AF_UNIX) as connection, socket_path(self.folder) as path:
-                connection.settimeout(ANSWER_S)
+                connection.settimeout(timeout_s)
                 connection.connect(path)
                 connection.sendall(msgspec.json.encode(command) + b"\n")
                 with connection.makefile("rb") as lines:
@@ -119,7 +149,7 @@ class Supervised:
             why = f"has ended ({self._last_words()}); `splitbrain cluster down` removes its files"
             raise UsageError(f"cluster: {name!r} {why}") from e
         if answer.error:
-            raise UsageError(f"cluster {kind}: {answer.error}")
+            raise UsageError(f"cluster {command.kind}: {answer.error}")
         return answer
 
     def update_logs(self) -> None:
@@ -130,24 +160,21 @@ class Supervised:
     def request(self, node: str | None, body: dict[str, Any]) -> tuple[str, dict[str, Any]]:
         """Send a request to ``node``, by default the leader or a running node. Return the node and the reply.
 
-        The client runs in this process, so it is always the latest version of the user's file.
+        A third-party system's client runs in this process, so it is always the latest version of the user's file.
         """
-        nodes = {one.name: one for one in self.ask("status").nodes}
+        nodes = self.ask("status").nodes
         planned = looked_up(self._spec())
-        if planned.adapter is None or not planned.sut.requests:
+        if planned.adapter is None:
+            name = _recipient(nodes, node).name
+            return name, self._send(Command("request", [name], body=body)).reply
+        if not planned.sut.requests:
             raise UsageError(f"cluster request: {planned.spec.system} has no class `Client` yet")
-        served = [name for name in nodes if name in planned.served]
-        if node is None:
-            node = min(
-                served, key=lambda name: (nodes[name].state != "running", nodes[name].role != "leader")
-            )
-        elif node not in served:
-            raise UsageError(f"cluster request: --node: {node!r} serves no requests{nearest(node, served)}")
+        recipient = _recipient([one for one in nodes if one.name in planned.served], node)
         place = msgspec.convert(
-            nodes[node].place, Place, strict=False, dec_hook=lambda kind, value: kind(value)
+            recipient.place, Place, strict=False, dec_hook=lambda kind, value: kind(value)
         )
         try:
-            return node, asyncio.run(_send(planned.adapter, place, body))
+            return recipient.name, asyncio.run(_call(planned.adapter, place, body))
         except Exception as e:
             fields = "; does the request lack that field?" if isinstance(e, KeyError) else ""
             raise UsageError(
@@ -174,7 +201,7 @@ class Supervised:
 
     def down(self) -> int:
         """Stop the cluster, delete its files, and return the number of its nodes."""
-        nodes = len(list(self.folder.glob("nodes/*")))
+        nodes = self._count_nodes()
         try:
             self._stop()
             with suppress(FileNotFoundError):
@@ -183,8 +210,48 @@ class Supervised:
             raise UsageError(f"cluster down: cannot remove {self.folder}: {e.strerror}") from e
         return nodes
 
+    def _count_nodes(self) -> int:
+        """Count the nodes that the status lists or, if there is none in time, those that have a log."""
+        with suppress(UsageError):
+            return len(self._send(Command("status"), COUNT_S).nodes)
+        return len(list(self.folder.glob("nodes/*/stderr.log")))
 
-async def _send(adapter: Adapter, place: Place, body: dict[str, Any]) -> dict[str, Any]:
+
+def in_containers(host: Engine, name: str) -> Supervised | None:
+    """Find the reference cluster of this name by its containers, whatever its store. Raises UsageError."""
+    from harness.live.containers import engine  # noqa: PLC0415 (loads the engine's client)
+
+    with engine.reported():
+        containers = host.client.api.containers(all=True, filters={"label": engine.RUN})
+    folders = {Path(container["Labels"][engine.RUN]) for container in containers}
+    named = [Supervised(folder) for folder in sorted(folders) if folder.parts[-2:] == ("clusters", name)]
+    found = [cluster for cluster in named if cluster.is_reference()]
+    if len(found) > 1:
+        stores = ", ".join(str(cluster.folder.parents[1]) for cluster in found)
+        raise UsageError(f"cluster: several clusters are named {name!r}; choose one with --store: {stores}")
+    return found[0] if found else None
+
+
+def refreshed(look: Callable[[], T], seconds: float | None) -> Iterator[T]:
+    """Yield a cluster's status again and again, until it is removed or ``seconds`` have passed."""
+    deadline = None if seconds is None else time.monotonic() + seconds
+    with suppress(UsageError):  # the cluster was removed
+        while deadline is None or time.monotonic() < deadline:
+            time.sleep(REFRESH_S)
+            yield look()
+
+
+def _recipient(nodes: Sequence[Node], wanted: str | None) -> Node:
+    """Return the node with the name ``wanted``, or by default the leader or a running node."""
+    if wanted is None:
+        return min(nodes, key=lambda node: (node.state != "running", not node.is_leader))
+    named = {node.name: node for node in nodes}
+    if wanted not in named:
+        raise UsageError(f"cluster request: --node: {wanted!r} serves no requests{nearest(wanted, named)}")
+    return named[wanted]
+
+
+async def _call(adapter: Adapter, place: Place, body: dict[str, Any]) -> dict[str, Any]:
     client = adapter.client(place)
     try:
         return await reply_to(client, body)

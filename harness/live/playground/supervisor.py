@@ -1,4 +1,4 @@
-"""The background process that owns a third-party cluster for experiments (``splitbrain cluster up``).
+"""The background process that owns a cluster for experiments (``splitbrain cluster up``).
 
 It runs the cluster as a test would, so its nodes, networks and mounts end with it, even if it is killed. It takes
 commands on a Unix socket in the cluster's directory: one ``Command`` and one ``Answer`` for each connection.
@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import resource
 import secrets
 import shutil
 import signal
@@ -20,58 +21,33 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Literal
 
 import msgspec
-from msgspec.structs import asdict
 
 from harness.errors import HarnessError, UsageError, as_usage_error, one_line
 from harness.live.cluster import LiveCluster
-from harness.live.third_party.conversation import AdapterChannel
+from harness.live.playground.adapter_nodes import AdapterNodes
+from harness.live.playground.messages import Answer, Command
+from harness.live.playground.protocol_nodes import ProtocolNodes
 from harness.planning.environment import Cluster
 from harness.planning.named_fault import named_fault
 from harness.planning.options import check_options
 from harness.planning.plan import Plan, looked_up
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
-from harness.systems.compose.adapter import ComposeAdapter
-from harness.systems.port import group_of, ports_of
 from nemeses import registry as nemeses
 from nemeses.aiming import aim
 from nemeses.fault import Fault
 from nemeses.port import NetworkPort, TrafficPort
 
-SPEC, SOCKET, LOG = "spec.json", "control", "supervisor.log"
+SPEC = "spec.json"
+SOCKET = "control"
+LOG = "supervisor.log"
+CLIENT_KEYS = "signing-keys/clients"
 PREPARED = ("clock", "power-loss", "lose-reply", "membership")
 """fault types that change how a cluster starts, so that the user must announce them"""
+PREPARED_FOR_PROTOCOLS = ("membership",)
 POLL_S = 0.5
-
-Kind = Literal["status", "inject", "heal", "logs"]
-
-
-class Command(msgspec.Struct):
-    kind: Kind
-    names: list[str] = []
-    parameters: dict[str, int | str] = {}
-
-
-class Node(msgspec.Struct):
-    """A node's status. ``place`` has the fields of its ``Place``."""
-
-    name: str
-    state: str
-    role: str
-    addresses: list[str]
-    place: dict[str, Any]
-    exit_reason: str
-
-
-class Answer(msgspec.Struct):
-    """The cluster's state after a command, with a description of each active fault, or the command's ``error``."""
-
-    nodes: list[Node] = []
-    faults: list[str] = []
-    error: str = ""
 
 
 class Injected(msgspec.Struct):
@@ -87,13 +63,10 @@ def planned_cluster(spec: RunSpec) -> Plan:
     """Check what starting the nodes needs, which is less than what a test needs. Raises UsageError."""
     planned = looked_up(spec)
     with as_usage_error(ValueError):
-        planned.families = {
-            found.name: found for found in (aim(n, planned.places).family for n in spec.nemesis)
-        }
-    announced = (interface for family in planned.families.values() for interface in family.uses)
-    planned.interfaces = frozenset(
-        {NetworkPort, TrafficPort, *announced}
-    )  # network faults may come at any time
+        announced = [aim(name, planned.places).family for name in spec.nemesis]
+    planned.families = {family.name: family for family in announced}
+    used = [interface for family in announced for interface in family.uses]
+    planned.interfaces = frozenset({NetworkPort, TrafficPort, *used})  # network faults need no announcement
     for family in filter(nemeses.built_in, planned.families):
         if family not in planned.environment.faults(planned):
             why = planned.environment.obstacle(planned, family)
@@ -114,11 +87,13 @@ def socket_path(folder: Path) -> Iterator[str]:
 
 
 class Supervisor:
+    """Runs the cluster whose specification is in ``folder``. ``starter`` hears when it is ready."""
+
     def __init__(self, folder: Path, starter: socket.socket) -> None:
-        self._folder, self._starter = folder, starter
+        self._folder = folder
+        self._starter = starter
         self._planned = planned_cluster(msgspec.json.decode((folder / SPEC).read_bytes(), type=RunSpec))
-        assert self._planned.adapter is not None
-        self._adapter = self._planned.adapter
+        self._planned.client_keys = folder / CLIENT_KEYS
         self._stream = Streams(secrets.randbits(32)).stream("faults")
         self._faults: list[Injected] = []
         self._changing = asyncio.Lock()
@@ -126,6 +101,11 @@ class Supervisor:
         """whether the command that started the cluster ended before the cluster was ready"""
 
     def run(self) -> None:
+        if (
+            self._planned.adapter is None
+        ):  # each pair of nodes has proxies, whose sockets soon pass the usual limit
+            _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+            resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
         with Path(os.devnull).open("wb") as trace:
             self._planned.environment.drive(
                 self._planned, self._folder, trace, [], lambda *_: None, self._main
@@ -134,7 +114,12 @@ class Supervisor:
     async def _main(self, cluster: Cluster) -> None:
         assert isinstance(cluster, LiveCluster)
         self._cluster = cluster
-        loop, serving = asyncio.get_running_loop(), asyncio.ensure_future(self._serve())
+        adapter = self._planned.adapter
+        self._nodes = (
+            ProtocolNodes(self._planned, cluster) if adapter is None else AdapterNodes(adapter, cluster)
+        )
+        loop = asyncio.get_running_loop()
+        serving = asyncio.ensure_future(self._serve())
 
         def abandon() -> None:
             self.is_abandoned = True
@@ -148,14 +133,13 @@ class Supervisor:
                 await serving
         finally:
             loop.remove_reader(self._starter)
+            self._nodes.close()
             for node in cluster.nodes:  # so that the faults that end now restart nothing
                 await cluster.keep_down(node)
             await asyncio.gather(*(self._end(fault) for fault in self._faults[:]), return_exceptions=True)
 
     async def _serve(self) -> None:
-        await self._cluster.start_all()
-        if not any(map(self._ports, self._cluster.nodes)):
-            await asyncio.sleep(POLL_S)  # without a port, time to fail is the only sign of a good start
+        await self._nodes.start()
         with socket.socket(socket.AF_UNIX) as listener:
             with socket_path(self._folder) as path:
                 listener.bind(path)
@@ -168,17 +152,41 @@ class Supervisor:
 
     async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            command = msgspec.json.decode(await reader.readline(), type=Command)
-            if command.kind == "logs":
-                await self._copy_logs()
-            elif command.kind != "status":
-                async with self._changing:
-                    await (self._inject if command.kind == "inject" else self._heal)(command)
-            answer = Answer(await self._nodes(), [f"{fault.name}: {fault.text}" for fault in self._faults])
+            answer = await self._execute(msgspec.json.decode(await reader.readline(), type=Command))
         except Exception as e:  # noqa: BLE001  the cluster outlives a failed command
             answer = Answer(error=_in_words(e))
         writer.write(msgspec.json.encode(answer, enc_hook=str) + b"\n")
         writer.close()
+
+    async def _execute(self, command: Command) -> Answer:
+        if command.kind == "request":
+            return Answer(reply=await self._protocol.request(command.names[0], command.body))
+        if command.kind == "logs":
+            await self._copy_logs()
+        elif command.kind != "status":
+            async with self._changing:
+                await self._change(command)
+        return Answer(await self._nodes.status(), [f"{fault.name}: {fault.text}" for fault in self._faults])
+
+    async def _change(self, command: Command) -> None:
+        match command.kind, command.names:
+            case "inject", _:
+                await self._inject(command)
+            case "heal", _:
+                await self._heal(command)
+            case "add", [come]:
+                await self._protocol.change(come=come)
+            case "remove", [go]:
+                await self._protocol.change(go=go)
+            case "replace", [go, come]:
+                await self._protocol.change(come=come, go=go)
+
+    @property
+    def _protocol(self) -> ProtocolNodes:
+        assert isinstance(
+            self._nodes, ProtocolNodes
+        )  # ``Supervised`` sends these commands to no other cluster
+        return self._nodes
 
     async def _copy_logs(self) -> None:
         """Bring the log files of containers up to date, which is otherwise done only when they exit."""
@@ -188,7 +196,8 @@ class Supervisor:
     async def _inject(self, command: Command) -> None:
         [name] = command.names
         fault = named_fault(self._planned, name, command.parameters, self._stream)
-        if fault.family in PREPARED and not self._planned.may_have(fault.family):
+        prepared = PREPARED_FOR_PROTOCOLS if self._planned.adapter is None else PREPARED
+        if fault.family in prepared and not self._planned.may_have(fault.family):
             raise UsageError(f"{name} needs a cluster that was started with --nemesis {fault.family}")
         if nemeses.built_in(fault.family) and fault.family not in self._cluster.capabilities:
             raise UsageError(
@@ -224,47 +233,12 @@ class Supervisor:
             await self._cluster.at_once([partial(self._end, fault) for fault in found])
         if not command.names:
             await self._cluster.at_once([partial(self._end, fault) for fault in self._faults])
-            await self._cluster.at_once(
-                [partial(self._cluster.start, node) for node in self._cluster.members]
-            )
+            await self._cluster.at_once([partial(self._cluster.start, node) for node in self._cluster.nodes])
 
     async def _end(self, fault: Injected) -> None:
         self._faults.remove(fault)
         fault.release.set()
         await fault.task
-
-    def _ports(self, node: str) -> tuple[int, ...]:
-        if isinstance(self._adapter, ComposeAdapter) and (group := group_of(self._adapter, node)):
-            return self._adapter.awaited_ports(group)
-        return ports_of(self._adapter, node)
-
-    async def _nodes(self) -> list[Node]:
-        cluster, nodes = self._cluster, []
-        observed = await cluster.observe()
-        ports = {name: self._ports(name) for name in cluster.nodes}
-        for name, now in observed.items():
-            channel = cluster.member(name).channel
-            assert isinstance(channel, AdapterChannel)
-            place = channel.place
-            seen = channel.seen if now.up else {}
-            endpoints = {
-                node: {port: place.endpoint(port, node) for port in own} for node, own in ports.items()
-            }
-            fields = {key: value for key, value in asdict(place).items() if key not in ("doors", "_aliased")}
-            if not now.up:
-                state = "spare" if name not in cluster.members else "down"
-            elif now.paused or not cluster.serving(name):
-                state = "paused" if now.paused else "starting"
-            else:
-                state = "running" if seen.get("ready", {}).get("ready", True) else "not-ready"
-            role = seen.get("role", {}).get("role", "-")
-            addresses = [f"{host}:{port}" for host, port in endpoints[name].values()] or [place.address]
-            nodes.append(
-                Node(
-                    name, state, role, addresses, fields | {"endpoints": endpoints}, cluster.exit_reason(name)
-                )
-            )
-        return nodes
 
 
 def _in_words(error: Exception) -> str:

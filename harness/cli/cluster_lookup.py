@@ -1,0 +1,74 @@
+"""Finds the cluster that a subcommand of ``splitbrain cluster`` names."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from harness.errors import UsageError, nearest
+from harness.storage.store import slug
+
+if TYPE_CHECKING:
+    from harness.live.containers.engine import Engine
+    from harness.live.playground.legacy import LegacyContainers, LegacyProcesses
+    from harness.live.playground.supervised import Supervised
+
+ENVS = ("docker", "process")
+
+NameOption = Annotated[str, typer.Option(help="Name of the cluster.", metavar="NAME")]
+EnvOption = Annotated[
+    str,
+    typer.Option(
+        help="Where to look if the store has no such cluster: `docker` or `process`.", metavar="ENV"
+    ),
+]
+
+
+def check_env(env: str) -> None:
+    if env not in ENVS:
+        raise UsageError(f"cluster: --env: expected {' or '.join(ENVS)}, got {env!r}{nearest(env, ENVS)}")
+
+
+def supervised(name: str, store: Path) -> Supervised:
+    """Return the cluster of this name in the store. It need not exist."""
+    from harness.live.playground.supervised import Supervised  # noqa: PLC0415 (imports every system)
+
+    return Supervised(store / "clusters" / slug(name))
+
+
+def located(name: str, env: str, store: Path) -> Supervised:
+    """Like ``supervised``, but a reference cluster in containers is also found from outside its store."""
+    from harness.live.playground.supervised import in_containers  # noqa: PLC0415 (as above)
+
+    check_env(env)
+    cluster = supervised(name, store)
+    if cluster.folder.exists() or env != "docker":
+        return cluster
+    with _engine() as host:
+        return in_containers(host, slug(name)) or cluster
+
+
+@contextmanager
+def legacy_cluster(name: str, env: str, store: Path) -> Iterator[LegacyProcesses | LegacyContainers]:
+    """Yield the cluster of this name that an earlier release started. It has no nodes if there is none."""
+    from harness.live.playground import legacy  # noqa: PLC0415 (loads the engine's client)
+
+    folder = store.absolute() / "clusters" / slug(name)
+    if env != "docker":
+        yield legacy.LegacyProcesses(folder)
+        return
+    with _engine() as host:
+        yield legacy.LegacyContainers(folder, host)
+
+
+def _engine() -> closing[Engine]:
+    from harness.live.containers.engine import Engine  # noqa: PLC0415 (loads the engine's client)
+
+    try:
+        return closing(Engine())
+    except UsageError as e:
+        raise UsageError(f"{e}; `--env process` works without a container engine") from e
