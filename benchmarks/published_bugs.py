@@ -1,0 +1,231 @@
+"""Hunts published bugs in released databases, and counts the false alarms on their fixed versions.
+
+    python benchmarks/published_bugs.py [--minutes 5] [--only buggy|fixed] [--tries 1] [--commit REF] [NAME...]
+
+benchmarks/published/bugs.yaml lists the bugs. Each hunt is told only the client file and the version or setting. It
+finds a bug if a run fails with one of the bug's symptoms; other failures are listed. Any failure of a fixed version
+is a false alarm. Times include the hunt's preparation. A NAME may be a pattern.
+
+It needs root, `micromamba`, Debian's `python3-venv`, and the extra `fuse`. It installs the programs into
+``--directory``, where it also keeps the hunts, and missing Debian packages into the system. The exit code is 1 if
+there was a false alarm, or if fewer than four in five bugs were found.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Sequence
+from contextlib import ExitStack
+from fnmatch import fnmatch
+from pathlib import Path
+from typing import Any
+from zlib import crc32
+
+import msgspec
+
+sys.path[0] = str(Path(__file__).resolve().parents[1])
+
+from benchmarks.earlier import ROOT, checkout  # noqa: E402
+
+BUGS = ROOT / "benchmarks" / "published" / "bugs.yaml"
+SYSTEM_PYTHON = "/usr/bin/python3"
+"""Programs from PyPI are installed with it, because a database's own user may be unable to reach another one."""
+FOUND_SHARE = 0.8
+POLL_S = 0.5
+
+
+class Packages(msgspec.Struct, forbid_unknown_fields=True):
+    conda: list[str] = []
+    pip: list[str] = []
+    debian: dict[str, str] = {}
+    """program -> its package"""
+
+
+class Version(msgspec.Struct, forbid_unknown_fields=True):
+    """A system with or without the bug: further packages, or settings."""
+
+    install: Packages = msgspec.field(default_factory=Packages)
+    config: dict[str, Any] = {}
+
+
+class Bug(msgspec.Struct, forbid_unknown_fields=True):
+    bug: str
+    source: str
+    system: str
+    symptoms: list[str]
+    buggy: Version
+    fixed: Version | None = None
+    install: Packages = msgspec.field(default_factory=Packages)
+    flags: list[str] = []
+
+
+class Hunt(msgspec.Struct):
+    """What a hunt showed. ``found_s`` is when it reported a symptom, and ``others`` are its other anomalies."""
+
+    runs: int
+    unknown: int
+    found_s: float | None
+    others: list[str]
+    code: int
+
+
+def read_bugs() -> dict[str, Bug]:
+    return msgspec.yaml.decode(BUGS.read_bytes(), type=dict[str, Bug])
+
+
+def installed(bug: Bug, version: Version, directory: Path) -> dict[str, str]:
+    """Install the packages of a version, unless they are there, and return the environment in which it runs."""
+    environment = dict(os.environ)
+    for program, package in (bug.install.debian | version.install.debian).items():
+        if not shutil.which(program):
+            _quietly("apt-get", "install", "--yes", "--no-install-recommends", package)
+    if conda := [*bug.install.conda, *version.install.conda]:
+        prefix = _prefix(directory, conda)
+        _once(
+            prefix, ("micromamba", "create", "--yes", "--prefix", prefix, "--channel", "conda-forge", *conda)
+        )
+        environment["PATH"] = f"{prefix / 'bin'}:{environment['PATH']}"
+    if pip := [*bug.install.pip, *version.install.pip]:
+        prefix = _prefix(directory, pip)
+        _once(prefix, (SYSTEM_PYTHON, "-m", "venv", prefix), (prefix / "bin" / "pip", "install", *pip))
+        [libraries] = prefix.glob("lib/python*/site-packages")
+        environment["PATH"] = f"{prefix / 'bin'}:{environment['PATH']}"
+        environment["PYTHONPATH"] = str(libraries)
+    return environment
+
+
+def _prefix(directory: Path, packages: Sequence[str]) -> Path:
+    return directory / "programs" / f"{crc32(' '.join(packages).encode()):08x}"
+
+
+def _once(prefix: Path, *commands: Sequence[object]) -> None:
+    marker = prefix / "complete"
+    if not marker.exists():
+        shutil.rmtree(prefix, ignore_errors=True)
+        for command in commands:
+            _quietly(*command)
+        marker.touch()
+
+
+def _quietly(*command: object) -> None:
+    words = [str(word) for word in command]
+    done = subprocess.run(words, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise SystemExit(f"{' '.join(words)} failed:\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
+
+
+def hunt(bug: Bug, version: Version, name: str, root: Path, options: argparse.Namespace) -> Hunt:
+    """Hunt one version with the harness in ``root``. The hunt of a buggy version is interrupted at a symptom."""
+    environment = installed(bug, version, options.directory)
+    store = Path(tempfile.mkdtemp(prefix=f"{name}-", dir=options.directory))
+    store.chmod(0o755)
+    system = ROOT / bug.system if bug.system.endswith(".py") else bug.system
+    command = [sys.executable, "-m", "splitbrain", "hunt", f"--system={system}", *bug.flags]
+    command += [f"--minutes={options.minutes}", "--no-shrink", f"--store={store}"]
+    if version.config:
+        command.append(f"--option=config={json.dumps(version.config)}")
+    symptoms = bug.symptoms if version is bug.buggy else []
+    began = time.monotonic()
+    found_s = None
+    with (
+        (store / "hunt.log").open("w") as log,
+        subprocess.Popen(command, cwd=root, env=environment, stdout=log, stderr=log) as process,
+    ):
+        while process.poll() is None:
+            time.sleep(POLL_S)
+            if found_s is None and any(_matches(one, symptoms) for one in _anomalies(_runs(store))):
+                found_s = time.monotonic() - began
+                process.send_signal(signal.SIGINT)
+    runs = _runs(store)
+    unknown = sum(run["verdict"] == "unknown" for run in runs)
+    others = sorted(one for one in _anomalies(runs) if not _matches(one, symptoms))
+    return Hunt(len(runs), unknown, found_s, others, process.returncode)
+
+
+def _runs(store: Path) -> list[dict[str, Any]]:
+    """Return the entries of the runs that the hunt has finished."""
+    lines = [
+        line for path in store.glob("hunt-*/2*/runs.jsonl") for line in path.read_text().split("\n")[:-1]
+    ]
+    return [entry for entry in map(json.loads, lines) if "verdict" in entry]
+
+
+def _anomalies(runs: Sequence[dict[str, Any]]) -> set[str]:
+    return {anomaly for run in runs if run["verdict"] == "invalid" for anomaly in run["anomalies"]}
+
+
+def _matches(name: str, patterns: Sequence[str]) -> bool:
+    return any(fnmatch(name, pattern) for pattern in patterns)
+
+
+def _buggy_cell(found: Hunt) -> str:
+    if found.found_s is not None:
+        return f"{found.found_s:.0f} s"
+    others = f"; found {', '.join(found.others)}" if found.others else ""
+    return f"missed in {found.runs} runs{others}"
+
+
+def _fixed_cell(found: Hunt) -> str:
+    alarms = ", ".join(found.others) or "none"
+    ending = f", exit code {found.code}" if found.code and not found.others else ""
+    return f"{alarms} in {found.runs} runs ({found.unknown} unknown{ending})"
+
+
+def table(bugs: dict[str, Bug], root: Path, options: argparse.Namespace) -> int:
+    """Print a row for each bug, and return the exit code."""
+    buggy: list[Hunt] = []
+    fixed: list[Hunt] = []
+    print("| System | Bug | Found after | False alarms when fixed |\n|---|---|---|---|")
+    for name, bug in bugs.items():
+        tries = range(options.tries)
+        finds = [hunt(bug, bug.buggy, name, root, options) for _ in tries if options.only != "fixed"]
+        is_fixed = bug.fixed is not None and options.only != "buggy"
+        passes = [hunt(bug, bug.fixed, f"{name}-fixed", root, options) for _ in tries if is_fixed]
+        found = ", ".join(map(_buggy_cell, finds)) or "not run"
+        alarms = "; ".join(map(_fixed_cell, passes)) or ("not run" if bug.fixed else "no fix exists")
+        print(f"| {name} | [{bug.bug}]({bug.source}) | {found} | {alarms} |", flush=True)
+        buggy += finds
+        fixed += passes
+    hits = sum(one.found_s is not None for one in buggy)
+    failed = sum(one.code != 0 for one in fixed)
+    print(
+        f"\nFound in {hits} of {len(buggy)} hunts. {failed} of {len(fixed)} hunts of fixed versions did not pass."
+    )
+    return int(failed > 0 or hits < FOUND_SHARE * len(buggy))
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("names", nargs="*", default=["*"], metavar="NAME")
+    parser.add_argument("--minutes", type=float, default=5.0)
+    parser.add_argument("--only", choices=["buggy", "fixed", "install"])
+    parser.add_argument("--tries", type=int, default=1)
+    parser.add_argument("--commit", help="measure this commit's hunt")
+    parser.add_argument("--directory", type=Path, default=Path(tempfile.gettempdir(), "splitbrain-published"))
+    options = parser.parse_args()
+    bugs = {name: bug for name, bug in read_bugs().items() if _matches(name, options.names)}
+    if not bugs:
+        parser.error(f"no such bug; the names are {', '.join(read_bugs())}")
+    options.directory.mkdir(parents=True, exist_ok=True)
+    for bug in bugs.values():
+        for version in filter(None, (bug.buggy, bug.fixed)):
+            installed(bug, version, options.directory)
+    if options.only == "install":
+        return 0
+    with ExitStack() as stack:
+        root = stack.enter_context(checkout(options.commit, compiled=True)) if options.commit else ROOT
+        return table(bugs, root, options)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
