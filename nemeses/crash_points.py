@@ -1,8 +1,9 @@
 """Crash points: the variants of ``step`` for real programs, and the interface that they use.
 
 A point is a file operation, a log line or a send, named like ``sync wal/#.log``. One thread is held just before it,
-the program's other threads run on for a moment, and then the node crashes. A run's nemesis driver injects these
-faults itself (harness/running/point_crashes.py), because a sweep chooses its crashes while the run goes on.
+the program's other threads run on for a moment, and then the node crashes or the thread goes on. A run's nemesis
+driver injects these faults itself (harness/running/point_crashes.py and point_holds.py), because a sweep chooses its
+points while the run goes on.
 """
 
 from __future__ import annotations
@@ -18,6 +19,8 @@ from nemeses.phrases import Phrase, listing, number
 from nemeses.port import Interface, PowerPort, ProcessPort
 
 CRASH_AT, SWEEP, SWEEP_POWER = "crash-at", "sweep", "sweep-power-loss"
+HOLD_AT = "hold-at"
+SWEEP_HOLDS = "sweep-holds"
 KILL, POWER_LOSS = "kill", "power-loss"
 SERVICE, RECOVERY = "service", "recovery"
 LEADER, FOLLOWER = "leader", "follower"
@@ -26,6 +29,9 @@ POINT_TARGETS = ("all", "leader", "followers")
 HOLDS_MS = (0, 20, 300)
 """A sweep's holds: the other threads are caught in their work, can respond, or also do their periodic work."""
 CAPABILITY, SWEEPS = f"step:{CRASH_AT}", (f"step:{SWEEP}", f"step:{SWEEP_POWER}")
+HOLDS = (f"step:{HOLD_AT}", f"step:{SWEEP_HOLDS}")
+DELAYS_MS = (10, 2, 100)
+"""A sweep's holds without a crash: time for other threads' requests, single steps, or periodic work."""
 HOLD_MS_MAX, MS_MAX, FIRST_MS = 60_000, 86_400_000, 500
 
 
@@ -39,7 +45,13 @@ class Arrival(NamedTuple):
     point: str
 
 
-Answer = Literal["hold", "pass", "ignore"]
+class Delay(NamedTuple):
+    """Lets a thread continue after this time."""
+
+    ms: int
+
+
+Answer = Literal["hold", "pass", "ignore"] | Delay
 """``pass`` and ``ignore`` let the thread continue. After ``ignore``, its point goes unreported for a moment."""
 
 
@@ -59,6 +71,8 @@ def needs(fault: Fault) -> set[str]:
     """Return what else the environment must have prepared for a fault, in the words of its capabilities."""
     if not is_at_points(fault):
         return set()
+    if is_hold(fault):
+        return set(HOLDS[:1])
     return {CAPABILITY, *([POWER_LOSS] if how(fault) == POWER_LOSS else [])}
 
 
@@ -68,7 +82,12 @@ def interfaces(fault: Fault) -> tuple[Interface, ...]:
 
 
 def is_at_points(fault: Fault) -> bool:
-    return fault.family == "step" and fault.shape in (CRASH_AT, SWEEP, SWEEP_POWER)
+    return fault.family == "step" and fault.shape in (CRASH_AT, SWEEP, SWEEP_POWER, HOLD_AT, SWEEP_HOLDS)
+
+
+def is_hold(fault: Fault) -> bool:
+    """Return whether a fault holds threads without crashing their node."""
+    return fault.family == "step" and fault.shape in (HOLD_AT, SWEEP_HOLDS)
 
 
 def watches(fault: Fault, arrival: Arrival) -> bool:
@@ -89,6 +108,9 @@ def phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     if "point" not in detail:
         return Phrase(listing(targets) or "a node", "", "reached no crash point")
     place = f'the point "{detail["point"]}"'
+    if detail.get("shape") == HOLD_AT:
+        threads = f"threads of {listing(targets) or 'a node'}"
+        return Phrase(threads, "were", f"held for {number(detail, 'hold_ms')} ms at {place}")
     # The node may have recovered before the probe, or while the thread was held.
     place += ", reached before the restarted node passed a probe" if detail.get("during") == RECOVERY else ""
     held = f"{crashed} after a thread was held for {number(detail, 'hold_ms')} ms at {place}"
@@ -114,8 +136,10 @@ def _sweep(name: str, doc: str, *uses: Interface) -> Shape:
     )
 
 
+_POINT = Parameter("point", 0, 0, lambda _: "sync .", names=True, doc="the name of the crash point")
+_DELAY = Parameter("hold_ms", 1, HOLD_MS_MAX, lambda s: s.choice(DELAYS_MS), doc="how long a thread waits")
 PARAMETERS = (
-    Parameter("point", 0, 0, lambda _: "sync .", names=True, doc="the name of the crash point"),
+    _POINT,
     Parameter(
         "during",
         0,
@@ -143,4 +167,15 @@ SHAPES = (
     ),
     _sweep(SWEEP, "nodes are killed at the least tried crash points, one after another"),
     _sweep(SWEEP_POWER, "nodes lose power at the least tried crash points, one after another", PowerPort),
+    Shape(
+        HOLD_AT,
+        "threads wait just before a point, one at a time, and then go on",
+        0,
+        parameters=(_POINT, _DELAY),
+        third_party=True,
+        uses=(PointPort,),
+    ),
+    _sweep(
+        SWEEP_HOLDS, "threads wait at the least tried points, one point after another, and nothing crashes"
+    ),
 )

@@ -60,7 +60,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
         when = f" on {self.trigger.kind}" if self.trigger else ""
         when += (
             f" at {self.parameters['point']!r}"
-            if self.shape == "crash-at" and "point" in self.parameters
+            if self.shape in ("crash-at", "hold-at") and "point" in self.parameters
             else ""
         )
         span = f"from {self.start_ms}" if self.permanent else f"{self.start_ms}-{self.stop_ms}"

@@ -367,7 +367,9 @@ def _check_at_points(fault: Fault, where: str) -> None:
             f"{where}.target: step:{fault.shape} needs a list of nodes or one of {', '.join(POINT_TARGETS)}"
         )
     if fault.permanent and fault.shape != CRASH_AT:
-        raise MalformedScheduleError(f"{where}.permanent: a sweep restarts its nodes; use step:{CRASH_AT}")
+        raise MalformedScheduleError(
+            f"{where}.permanent: step:{fault.shape} always ends; use step:{CRASH_AT}"
+        )
 
 
 def _parameter_problems(name: str, shape: Shape, values: Mapping[str, int | str]) -> Iterator[str]:

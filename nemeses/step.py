@@ -108,6 +108,8 @@ def applied(fault: Fault, port: StepPort, stream: Draws) -> AbstractAsyncContext
 
 def observed(evidence: dict[str, Any]) -> str:
     """Describe for the report where a trap struck."""
+    if holds := mapping(evidence.get("holds")):
+        return "threads held: " + ", ".join(f"{count} on {node}" for node, count in holds.items())
     strikes = [mapping(strike) for strike in evidence.get("strikes") or ()]
     told = [f"{s.get('node')} at {s.get('time_ns', 0) / 1e9:.3f} s: {s.get('step')}" for s in strikes]
     if len(told) > STRIKES_TOLD:
@@ -280,7 +282,7 @@ FAMILY = Family(
     "`stop_ms`. By `stop_ms`, whatever it holds back is released, and a node that it crashed is restarted. "
     "With `times`, it fires again. It holds one node at a time: while a node is down, paused or cut off, it counts "
     "steps only once a write has been acknowledged, and its next strike releases that node. "
-    "`crash-at` and the sweeps act on the [crash points](hunting.md#crash-points) of real programs. "
+    "`crash-at`, `hold-at` and the sweeps act on the [crash points](hunting.md#crash-points) of real programs. "
     "`crash-at` restarts its node after `down_ms`, "
     "even past `stop_ms`.",
 )

@@ -120,6 +120,7 @@ class RealScheduler(Scheduler):
         self._next_offset = 0
         """how far the next run's seed is from the first, unless its faults are not available"""
         self._sweeps = 0
+        self._hold_sweeps = 0
         self._inserted = 0
         """how many runs were sweeps, load runs or for overlooked workloads, outside the usual order"""
         self._overheads_s: deque[float] = deque(maxlen=RECENT)
@@ -167,8 +168,9 @@ class RealScheduler(Scheduler):
             return None
         room_s = search_s - self.clusters.wait_s()
         for offset in range(self._next_offset, self._next_offset + SKIPS_MAX):
-            spec = self._sweep(offset, room_s) or self._usual_run(offset)
-            is_inserted = sweeps.is_sweep(spec)
+            spec = self._sweep(offset, room_s) or self._holds(offset, room_s)
+            is_inserted = spec is not None
+            spec = spec or self._usual_run(offset)
             if overlooked([*self.space.workloads, *self._untried], self._begun, spec.workload) is not None:
                 ready = overlooked(self.space.workloads, self._begun, spec.workload)
                 if ready is None:
@@ -214,6 +216,14 @@ class RealScheduler(Scheduler):
         is_worthwhile = "time_limit" not in self._stated and spec.time_limit + spare_s >= sweeps.LAST_S
         return replace(spec, time_limit=round(spec.time_limit + spare_s)) if is_worthwhile else None
 
+    def _holds(self, offset: int, room_s: float) -> RunSpec | None:
+        """Return a run that holds threads at points, if one is due and would end in time."""
+        is_due = sweeps.are_holds_due(self.space, self._begun.total(), self._hold_sweeps)
+        if not is_due or "step" in self._risky.barred():
+            return None
+        spec = sweeps.holds_run(self.space, self._seed + offset, self._stated, self._hold_sweeps)
+        return spec if self.expected_s(spec) <= room_s else None
+
     def _begin(self, spec: RunSpec, offset: int, room_s: float, *, is_inserted: bool) -> Planned | None:
         """Plan and count a run, unless it would take longer than ``room_s``."""
         if self.expected_s(spec) > room_s:
@@ -229,6 +239,7 @@ class RealScheduler(Scheduler):
         self._turns[spec.workload] += 1
         self._load_runs.count(spec, self.expected_s(spec))
         self._sweeps += sweeps.is_sweep(spec)
+        self._hold_sweeps += spec.nemesis == [sweeps.HOLDS]
         self._inserted += is_inserted
         self._next_offset = offset + 1
         self._risky.begin(run)

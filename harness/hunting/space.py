@@ -174,7 +174,7 @@ def _by_name_only(system: SystemUnderTest) -> set[str]:
     A seed must keep its runs, so a hunt does not gain a fault when an environment does, or when one is added.
     """
     hunted = {*nemeses.FAMILIES, *nemeses.SIMULATED, upgrade.NAME}
-    sweeps = set(crash_points.SWEEPS)
+    sweeps = {*crash_points.SWEEPS, *crash_points.HOLDS}
     if system.adapter is not None:
         hunted.add(lose_reply.NAME)
         hunted -= {"resource"}.difference(system.adapter.faults)
@@ -341,8 +341,10 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
         decided.update(entry.nemesis if entry.verdict != "unknown" else ())
         changes += [] if entry.leader_changes is None else [entry.leader_changes]
         sweep = next((name for name in entry.nemesis if name in crash_points.SWEEPS), "")
+        hold_at, sweep_holds = crash_points.HOLDS
+        chosen_by = {crash_points.CAPABILITY: sweep, hold_at: sweep_holds}
         for recorded, counts in entry.shapes.items():
-            if (shape := sweep if recorded == crash_points.CAPABILITY else recorded) in effective:
+            if (shape := chosen_by.get(recorded, recorded)) in effective:
                 effective[shape] += counts.effective
     unjudged = [name for name, runs in judged.items() if not runs]
     unreached = [f"workloads: {', '.join(unjudged)}"] if unjudged else []

@@ -9,7 +9,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.campaigns.hunt_coverage import CrashPoints
-from harness.hunting.first_runs import OPENING, telling
+from harness.hunting import load
+from harness.hunting.first_runs import OPENING, isolating, telling
 from harness.hunting.generate_long_run import DEQUEUES_ONE_IN, enqueuing
 from harness.hunting.space import LIVE_NODES, SearchSpace
 from harness.planning.plan import looked_up
@@ -23,6 +24,11 @@ from nemeses.crash_points import PointPort
 from workloads import drivers
 
 KILLS, POWER_LOSSES = crash_points.SWEEPS
+_, HOLDS = crash_points.HOLDS
+HOLDS_S = 25.0
+HOLDS_ONE_IN = 5
+HOLDS_DELAY = 1
+"""Sweeps of holds last ``HOLDS_S``. They are one in ``HOLDS_ONE_IN`` runs with faults, after this many others."""
 ONE_IN = 3
 """one in this many runs is a sweep, and one in this many sweeps cuts the power"""
 QUICK_S = 5.0
@@ -70,6 +76,27 @@ def sweep_run(space: SearchSpace, seed: int, stated: Container[str], number: int
     # The random latency is left out, because the harness would have to carry every packet.
     spec = replace(spec, options=base.options, **{name: own[name] for name in own if name not in stated})
     return spec if number % DEQUEUES_ONE_IN == DEQUEUES_ONE_IN - 1 else enqueuing(spec)
+
+
+def are_holds_due(space: SearchSpace, runs: int, sweeps: int) -> bool:
+    """Return whether the next run should hold threads, after ``runs`` with faults of which ``sweeps`` did."""
+    if HOLDS not in space.faults.get("step", ()) or space.nemesis:
+        return False
+    delay = HOLDS_DELAY if (space.base.recovery_s or 0.0) <= QUICK_S else len(OPENING)
+    return sweeps * HOLDS_ONE_IN < runs - delay
+
+
+def holds_run(space: SearchSpace, seed: int, stated: Container[str], number: int) -> RunSpec:
+    """Generate the sweep of holds with this ``number``, from 0. Races need load, so it is like a load run.
+
+    The workloads for lost writes, isolation and stale reads take turns.
+    """
+    first, *others = telling(space.workloads)
+    rotation = list(dict.fromkeys((first, *isolating(space.workloads)[:1], *others)))
+    spec = load.load_run(space, seed, stated, rotation[number % len(rotation)], HOLDS_S)
+    if not load.is_possible(space, stated):
+        spec = replace(spec, rate=space.base.rate, concurrency=space.base.concurrency)
+    return replace(spec, nemesis=[HOLDS])
 
 
 def obstacle(space: SearchSpace) -> str:

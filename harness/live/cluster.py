@@ -44,7 +44,7 @@ from harness.storage.logs import write_times
 from harness.storage.messages_file import REPLY, REQUEST
 from harness.systems.port import UNANSWERED, UNSERVED
 from harness.systems.user_client import run_in_thread
-from nemeses.crash_points import FOLLOWER, LEADER, RECOVERY, SERVICE, Answer, Arrival
+from nemeses.crash_points import FOLLOWER, HOLDS, LEADER, RECOVERY, SERVICE, Answer, Arrival
 from nemeses.disk import LOST
 from nemeses.lose_reply import ReplyLoss
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
@@ -125,6 +125,7 @@ class LiveCluster(LiveRuntime):
         self._replies = replies
         self._points = points or Points()
         self._points.role = self.role
+        self._points.sees_locks = not subject.implied.isdisjoint(HOLDS)
         self._operators = operators
         for operator in operators:
             operator.cluster = self

@@ -487,5 +487,5 @@ def check_schedule(planned: Plan, schedule: Schedule) -> None:
                 check_target(tuple(str(fault.parameters[OTHERS]).split()), ends)
         family = nemeses.get(fault.family)
         check_supported(planned, f"faults[{number}]", family, family.shape(fault.shape))
-        if crash_points.is_at_points(fault):
+        if crash_points.is_at_points(fault) and not crash_points.is_hold(fault):
             check_supported(planned, f"faults[{number}]", nemeses.get(crash_points.how(fault)), None)

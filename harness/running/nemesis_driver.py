@@ -15,6 +15,7 @@ from harness.planning.random_streams import Stream, Streams
 from harness.running.failed_requests import failed_during
 from harness.running.online_checking import Watch
 from harness.running.point_crashes import Applied, PointCrashes
+from harness.running.point_holds import PointHolds
 from harness.running.point_sweep import Sweep, Sweeping
 from harness.running.point_tally import PointTally
 from harness.running.self_checks.ledger import Ledger
@@ -166,7 +167,7 @@ class NemesisDriver:
             done.put(number)
 
     async def _at_points(self, number: int, fault: Fault, stream: Stream) -> None:
-        """Crash a node at a point, or sweep over the points. A sweep's crashes replace it in ``schedule``."""
+        """Inject a fault at a point, or sweep over the points. A sweep's faults replace it in ``schedule``."""
         numbers: list[int] = []
 
         def inject(crash: Fault, applied: Applied, since: int) -> Coroutine[Any, Any, None]:
@@ -174,12 +175,18 @@ class NemesisDriver:
             numbers.append(len(faults) if numbers else number)
             faults[numbers[-1] : numbers[-1] + 1] = [crash]
             self.schedule = Schedule(faults=faults)
+            if crash_points.is_hold(crash):
+                return self._inject(numbers[-1], crash, applied, since, partial(self._stop_ns, crash))
             down_ns = int(crash.parameters["down_ms"]) * MS
             return self._inject(numbers[-1], crash, applied, since, lambda begun: begun + down_ns)
 
         crashes = PointCrashes(self._port, self._origin_ns, self._watch.over, inject)
         if fault.shape == crash_points.CRASH_AT:
             await crashes.crash_at(fault)
+        elif fault.shape == crash_points.HOLD_AT:
+            await PointHolds(self._port, crashes).hold_at(fault)
+        elif fault.shape == crash_points.SWEEP_HOLDS:
+            await PointHolds(self._port, crashes).sweep(fault, self._sweeping.tally, stream)
         else:
             await Sweep(fault, crashes, self._port, self._recorder.ops, stream, self._sweeping).run()
         if not numbers:

@@ -30,7 +30,7 @@ class PointCrashes:
         self._port = cast("PointPort", port)
         self._origin_ns = origin_ns
         self._is_stopped = is_stopped
-        self._inject = inject
+        self.inject = inject
 
     def now_ms(self) -> int:
         """Return the time as a schedule counts it."""
@@ -56,7 +56,7 @@ class PointCrashes:
     async def crash(self, fault: Fault, held: Arrival, on_death: Callable[[], None] = lambda: None) -> None:
         """Crash the node whose thread is ``held``, and return once it has been restarted."""
         since = self._port.now()
-        await self._inject(fault, partial(_crashed, fault, held, since, on_death), since)
+        await self.inject(fault, partial(_crashed, fault, held, since, on_death), since)
 
 
 @asynccontextmanager

@@ -12,6 +12,8 @@ from harness.storage.store import slug
 
 POINTS_MAX = 10_000
 """Further points are ignored. Only a program whose file names or log lines contain random words has so many."""
+HELD = "hold"
+"""``how`` for a turn of holds, after which nothing crashed"""
 
 Point = tuple[str, str]
 """the role of a node, and the name of the point"""
@@ -85,8 +87,9 @@ class PointTally:
 
     def _apply(self, line: Line) -> None:
         point = line.role, line.point
-        self.seen.add(point)
-        if line.how:
+        if line.how != HELD:  # holds have further points, at which no node is crashed
+            self.seen.add(point)
+        if line.how not in ("", HELD):
             self.tried.add(point)
             self.total += 1
         if line.how and line.workload == self._workload:

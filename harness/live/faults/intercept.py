@@ -1,9 +1,10 @@
 """Runs an unmodified program, and can hold one of its threads just before a file operation, a log line or a send.
 
-    python -IS intercept.py CONTROL_FD DATA_FOLDER COMMAND...
+    python -IS intercept.py CONTROL_FD DATA_FOLDER locks|- COMMAND...
 
 A seccomp filter passes those system calls to this standalone script, which names each one: a *crash point*. It
 reports the point on the socket ``CONTROL_FD``. The thread waits for the answer, while the other threads run on.
+With ``locks``, the calls that lock and map files are points too.
 
 | line | from | meaning |
 |---|---|---|
@@ -29,7 +30,10 @@ import socket
 import struct
 import sys
 import threading
+import warnings
 from contextlib import suppress
+from queue import SimpleQueue
+from typing import NoReturn
 
 if __name__ == "__main__":  # -IS leaves only the standard library on the path
     sys.path.append(os.path.normpath(os.path.join(__file__, "../../../..")))
@@ -68,10 +72,19 @@ CALLS = (
     ("unlinkat", 263, 35, "delete", 0, 1),
     ("rmdir", 84, None, "delete", None, 0),
 )
+LOCKING_CALLS = (
+    ("fcntl", 72, 25, "lock", 0, None),
+    ("flock", 73, 32, "lock", 0, None),
+    ("mmap", 9, 222, "map", 4, None),
+    ("munmap", 11, 215, "unmap", None, None),
+)
 MACHINES = {"x86_64": (0, 0xC000003E, 317), "aarch64": (1, 0xC00000B7, 277)}
 """machine -> its column of numbers in ``CALLS``, its AUDIT_ARCH value, and its number of seccomp(2)"""
 FLAGS_AT = {"open": 1, "openat": 2}
 """the position of the flags of calls that count only if they may create or truncate a file"""
+LOCK_COMMANDS = (6, 7, 37, 38)
+"""the commands of fcntl(2) that take or release a lock: F_SETLK, F_SETLKW, F_OFD_SETLK and F_OFD_SETLKW"""
+MAP_ANONYMOUS = 0x20
 Call = tuple[str, str, int | None, int | None]
 """the name, verb and positions of a row of ``CALLS``"""
 
@@ -79,6 +92,10 @@ Call = tuple[str, str, int | None, int | None]
 LOAD, IF_EQUAL, IF_ANY_BIT, RETURN = 0x20, 0x15, 0x45, 0x06
 NUMBER, ARCHITECTURE, ARGUMENTS = 0, 4, 16
 ALLOW, NOTIFY = 0x7FFF0000, 0x7FC00000
+Instruction = tuple[int, int, int, int]
+"""an operation, the instructions to skip if it is true and if it is false, and an operand"""
+_ALLOWED = (RETURN, 0, 0, ALLOW)
+_NOTIFIED = (RETURN, 0, 0, NOTIFY)
 SET_MODE_FILTER, NEW_LISTENER, WAIT_KILLABLE_RECV, CONTINUE = 1, 8, 32, 1
 RECEIVE, SEND, SET_FLAGS, SYNC_WAKE_UP = 0xC0502100, 0xC0182101, 0x40082104, 1
 NOTIFICATION, RESPONSE = struct.Struct("QIIiIQ6Q"), struct.Struct("QqiI")
@@ -97,31 +114,49 @@ TIMESTAMPED = re.compile(rb"[ -~]{0,60}\d\d:\d\d:\d\d[^\0]*\Z")
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def calls_of(machine: str) -> dict[int, Call]:
+def calls_of(machine: str, *, locks: bool = False) -> dict[int, Call]:
     """Return the intercepted system calls by their numbers on that machine."""
+    rows = (*CALLS, *LOCKING_CALLS) if locks else CALLS
     numbered = (
-        ((x86, arm)[MACHINES[machine][0]], (name, verb, fd, path)) for name, x86, arm, verb, fd, path in CALLS
+        ((x86, arm)[MACHINES[machine][0]], (name, verb, fd, path)) for name, x86, arm, verb, fd, path in rows
     )
     return {number: call for number, call in numbered if number is not None}
 
 
-def filter_of(machine: str) -> list[tuple[int, int, int, int]]:
-    """Return the BPF program, as (operation, instructions to skip if true, and if false, operand)."""
-    allow, notify = (RETURN, 0, 0, ALLOW), (RETURN, 0, 0, NOTIFY)
-    code = [(LOAD, 0, 0, ARCHITECTURE), (IF_EQUAL, 1, 0, MACHINES[machine][1]), allow, (LOAD, 0, 0, NUMBER)]
-    for number, (name, *_) in calls_of(machine).items():
-        then = [notify]
-        if name in FLAGS_AT:
-            flags = (LOAD, 0, 0, ARGUMENTS + 8 * FLAGS_AT[name])
-            then = [flags, (IF_ANY_BIT, 0, 1, os.O_CREAT | os.O_TRUNC), notify, allow]
+def filter_of(machine: str, *, locks: bool = False) -> list[Instruction]:
+    """Return the BPF program that passes the intercepted calls to this script."""
+    code = [
+        (LOAD, 0, 0, ARCHITECTURE),
+        (IF_EQUAL, 1, 0, MACHINES[machine][1]),
+        _ALLOWED,
+        (LOAD, 0, 0, NUMBER),
+    ]
+    for number, (name, *_) in calls_of(machine, locks=locks).items():
+        then = _by_arguments(name)
         code += [(IF_EQUAL, 0, len(then), number), *then]
-    return [*code, allow]
+    return [*code, _ALLOWED]
 
 
-def _install_filter() -> int:
+def _by_arguments(call: str) -> list[Instruction]:
+    """Return the instructions that decide whether a call of this name can be a point."""
+    if call in FLAGS_AT:
+        return [_argument(FLAGS_AT[call]), (IF_ANY_BIT, 0, 1, os.O_CREAT | os.O_TRUNC), _NOTIFIED, _ALLOWED]
+    if call == "mmap":
+        return [_argument(3), (IF_ANY_BIT, 1, 0, MAP_ANONYMOUS), _NOTIFIED, _ALLOWED]
+    if call == "fcntl":
+        tests = [step for command in LOCK_COMMANDS for step in ((IF_EQUAL, 0, 1, command), _NOTIFIED)]
+        return [_argument(1), *tests, _ALLOWED]
+    return [_NOTIFIED]
+
+
+def _argument(position: int) -> Instruction:
+    return LOAD, 0, 0, ARGUMENTS + 8 * position
+
+
+def _install_filter(*, locks: bool) -> int:
     """Filter this thread and its future children. Return the descriptor that receives their calls."""
     machine = os.uname().machine
-    code = filter_of(machine)
+    code = filter_of(machine, locks=locks)
     program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in code))
     header = struct.pack("HP", len(code), ctypes.addressof(program))
     arguments = (MACHINES[machine][2], SET_MODE_FILTER, NEW_LISTENER | WAIT_KILLABLE_RECV, header)
@@ -137,29 +172,47 @@ def _checked(result: int) -> int:
     return result
 
 
-def _spawn(command: list[str]) -> tuple[int, int]:
-    """Start the program under the filter. Return the filter's descriptor and the program's pid. Raises OSError."""
+def _spawn(command: list[str], *, locks: bool = False) -> tuple[int, int]:
+    """Start the program under the filter. Return the filter's descriptor and the program's pid. Raises OSError.
+
+    The filter stays with a thread of its own, and spares the main one. Nobody answers that thread's calls yet, so it
+    must make none that are intercepted. Both posix_spawn(3) and the end of a thread unmap memory.
+    """
     with open("/proc/self/environ", "rb") as file:  # Python may have added a locale to ``os.environ``
         environment = dict(entry.partition(b"=")[::2] for entry in file.read().split(b"\0") if entry)
-    started: list[int] = []
-    errors: list[OSError] = []
+    outcome: SimpleQueue[tuple[int, int] | OSError] = SimpleQueue()
 
     def start() -> None:
         try:
-            started.append(_install_filter())
-            ignored = (signal.SIGPIPE, signal.SIGXFSZ)  # by Python
-            started.append(
-                os.posix_spawnp(command[0], command, environment, setsigmask=(), setsigdef=ignored)
-            )
+            listener = _install_filter(locks=locks)
+            child = os.fork()
         except OSError as e:
-            errors.append(e)
+            outcome.put(e)
+            return
+        if child == 0:
+            _become(command, environment)
+        outcome.put((listener, child))
+        threading.Event().wait()
 
-    thread = threading.Thread(target=start)  # the filter stays with this thread, and spares the main one
-    thread.start()
-    thread.join()
-    if errors:
-        raise errors[0]
-    return started[0], started[1]
+    warnings.simplefilter("ignore", DeprecationWarning)  # about forking a process that has threads
+    threading.Thread(target=start, daemon=True).start()
+    started = outcome.get()
+    if isinstance(started, OSError):
+        raise started
+    return started
+
+
+def _become(command: list[str], environment: dict[bytes, bytes]) -> NoReturn:
+    """Replace this process by the program."""
+    try:
+        for ignored in (signal.SIGPIPE, signal.SIGXFSZ):  # by Python
+            _libc.signal(ignored, None)
+        signal.pthread_sigmask(signal.SIG_SETMASK, ())
+        os.execvpe(command[0], command, environment)  # noqa: S606
+    except OSError as e:
+        os.write(2, os.fsencode(f"error: cannot run {command[0]}: {e.strerror}\n"))
+    finally:
+        os._exit(1)
 
 
 class Namer:
@@ -168,14 +221,14 @@ class Namer:
     def __init__(self, data: str) -> None:
         self._data = os.path.realpath(data) + "/"
         self._log = os.readlink("/proc/self/fd/2")
-        self._calls = calls_of(os.uname().machine)
+        self._calls = calls_of(os.uname().machine, locks=True)
         self._names: dict[str, str] = {}
         """what descriptors refer to -> its part in the name of a point"""
 
     def point(self, tid: int, number: int, arguments: list[int]) -> str:
         """Return the point at which thread ``tid`` waits, or "" if its call is none. Raises OSError."""
         call, verb, fd_at, path_at = self._calls[number]
-        if call == "msync":
+        if call in ("msync", "munmap"):
             name = self._file(_mapped_file(tid, arguments[0]))
             return name and f"{verb} {name}"
         fd = AT_FDCWD if fd_at is None else ctypes.c_int(arguments[fd_at]).value
@@ -189,6 +242,8 @@ class Namer:
             if target == self._log or TIMESTAMPED.match(line):  # otherwise it may be a write-ahead log
                 words = template(line)
                 return words and f"log {words}"
+        if verb == "lock" and _unlocks(tid, call, arguments):
+            verb = "unlock"
         is_socket = target.startswith("socket:")
         if target not in self._names:
             if len(self._names) > CACHED_MAX:
@@ -224,6 +279,14 @@ def _written(tid: int, call: str, address: int, size: int) -> bytes:
     if call == "writev":
         parts = list(struct.iter_unpack("QQ", _read(tid, address, 16 * min(size, 4))))
     return b"".join(_read(tid, at, min(length, LINE_BYTES)) for at, length in parts if length)
+
+
+def _unlocks(tid: int, call: str, arguments: list[int]) -> bool:
+    """Return whether a call of ``flock`` or ``fcntl`` releases its lock."""
+    if call == "flock":
+        return bool(arguments[1] & fcntl.LOCK_UN)
+    [kind] = struct.unpack("h", _read(tid, arguments[2], 2))
+    return bool(kind == fcntl.F_UNLCK)
 
 
 def _mapped_file(tid: int, address: int) -> str:
@@ -339,18 +402,19 @@ def obstacle() -> str:
     return ""
 
 
-def main(control_fd: str, data: str, *command: str) -> None:
+def main(control_fd: str, data: str, calls: str, *command: str) -> None:
     control = socket.socket(fileno=int(control_fd))
     control.set_inheritable(False)
     signal.pthread_sigmask(
         signal.SIG_SETMASK, signal.valid_signals()
     )  # the program may signal its whole group
+    namer = Namer(data)
     try:
-        listener, child = _spawn(list(command))
+        listener, child = _spawn(list(command), locks=calls == "locks")
     except OSError as e:
         sys.exit(f"error: cannot run {command[0]}: {e.strerror}")
     with suppress(ConnectionError):
-        Supervisor(listener, control, Namer(data)).serve(child)
+        Supervisor(listener, control, namer).serve(child)
     os.kill(child, signal.SIGKILL)
     status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
     if status < 0:

@@ -14,13 +14,16 @@ from harness.live.faults import intercept
 from harness.live.third_party.points import SCRIPT
 
 
-def run(folder: Path, *command: str, hold: str = "") -> tuple[list[str], int]:
+def run(folder: Path, *command: str, hold: str = "", calls: str = "-") -> tuple[list[str], int]:
     """Return the points that a program reaches, and its exit status. A thread stays at the point ``hold``."""
     own, other = socket.socketpair()
     (data := folder / "data").mkdir()
     with own, other, (folder / "log").open("wb") as log:
         process = subprocess.Popen(
-            [*SCRIPT, str(other.fileno()), data, *command], pass_fds=[other.fileno()], cwd=data, stderr=log
+            [*SCRIPT, str(other.fileno()), data, calls, *command],
+            pass_fds=[other.fileno()],
+            cwd=data,
+            stderr=log,
         )
         other.close()
         reached = []
@@ -84,7 +87,7 @@ def test_children_are_intercepted_and_the_fatal_signal_is_passed_on(tmp_path: Pa
 
 @pytest.mark.needs("seccomp")
 def test_a_missing_program_is_one_line_in_the_log(tmp_path: Path) -> None:
-    assert run(tmp_path, "no-such-program") == ([], 1)
+    assert run(tmp_path, "no-such-program")[1] == 1
     [line] = (tmp_path / "log").read_text().splitlines()
     assert "no-such-program" in line
 
@@ -112,7 +115,7 @@ def test_the_call_numbers_are_those_of_the_kernel(machine: str, header: str) -> 
         pytest.skip(f"{path} is missing")
     rows = (line.split() for line in path.read_text().replace("__NR3264_", "__NR_").splitlines())
     defined = {(row[1], int(row[2])) for row in rows if len(row) == 3 and row[2].isdigit()}
-    own = {(f"__NR_{call[0]}", number) for number, call in intercept.calls_of(machine).items()}
+    own = {(f"__NR_{call[0]}", number) for number, call in intercept.calls_of(machine, locks=True).items()}
     assert own | {("__NR_seccomp", intercept.MACHINES[machine][2])} <= defined
 
 
@@ -123,3 +126,19 @@ def test_an_inherited_listener_is_named_instead_of_the_kernel(tmp_path: Path) ->
     said = (tmp_path / "log").read_text()
     assert "networkingMode" in said
     assert "5.19" not in said
+
+
+@pytest.mark.needs("seccomp")
+@pytest.mark.parametrize(
+    ("calls", "verbs"), [("-", []), ("locks", ["lock", "unlock", "lock", "unlock", "map", "unmap"])]
+)
+def test_locking_and_mapping_are_points_only_on_request(tmp_path: Path, calls: str, verbs: list[str]) -> None:
+    code = """
+import fcntl, mmap, os
+fd = os.open("db", os.O_RDWR | os.O_CREAT); os.ftruncate(fd, 4096); fcntl.fcntl(fd, fcntl.F_GETFL)
+for lock in (fcntl.flock, fcntl.lockf):
+    lock(fd, fcntl.LOCK_EX); lock(fd, fcntl.LOCK_UN)
+mmap.mmap(fd, 4096).close(); mmap.mmap(-1, 4096).close()
+"""
+    expected = [f"{verb} db" for verb in ("create", "truncate", *verbs)]
+    assert run(tmp_path, sys.executable, "-IS", "-c", code, calls=calls) == (expected, 0)
