@@ -71,6 +71,15 @@ def is_claimed(exchange: Exchange, _earlier: Sequence[Exchange]) -> bool:
     return is_ok(exchange.reply)
 
 
+def is_claimed_twice(exchange: Exchange, earlier: Sequence[Exchange]) -> bool:
+    """A task has two holders if it is handed out early in a lease, before its worker has sent anything about it."""
+    name = exchange.reply.get("name")
+    about = [past for past in earlier if name and name in (past.request.get("name"), past.reply.get("name"))]
+    if not about or about[-1].request["type"] != "claim":
+        return False
+    return exchange.time_ns - about[-1].time_ns < about[-1].request["lease_ms"] * services.MS // 2
+
+
 def is_listed(exchange: Exchange, earlier: Sequence[Exchange]) -> bool:
     """A claim that no worker knows of shows only in a list of tasks."""
     granted = {past.reply.get("token") for past in earlier}
@@ -322,7 +331,6 @@ ROWS = (
         allowed=(
             "loses-one:release",
             "applies-twice:grant",
-            "applies-twice:renew",
             "invents-write",
             "invents-reply",
         ),
@@ -340,7 +348,12 @@ ROWS = (
         invented("name"),
         allowed=("empty-once",),
         harmless=("applies-twice:add", "applies-twice:done"),
-        evidence={"old-once": is_claimed, "applies-twice:claim": is_listed, "invents-write": is_claimed},
+        evidence={
+            "old-once": is_claimed,
+            "loses-one:claim": is_claimed_twice,
+            "applies-twice:claim": is_listed,
+            "invents-write": is_claimed,
+        },
     ),
     replace(
         LWW_REGISTER,
@@ -351,7 +364,8 @@ ROWS = (
         harmless=("applies-twice:add", "applies-twice:done"),
         evidence={
             **LWW_REGISTER.evidence,
-            **{f"{loss}:acquire": of_locks for loss in LOSSES},
+            "loses-one:acquire": of_locks,
+            "rolls-back:acquire": of_locks,
             **{f"{loss}:{write}": of_tasks for loss in LOSSES for write in ("add", "done")},
             "*": of_notes,
         },

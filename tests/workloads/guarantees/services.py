@@ -151,18 +151,20 @@ class Elections(Locks):
 
 
 class Leases:
-    """Leases whose id is the time of their grant."""
+    """Leases whose id is the time of their grant. A holder may ask for its lease again."""
 
     def __init__(self) -> None:
         self._leases: dict[int, tuple[int, int, int]] = {}
         """key -> (id, duration, the time at which it expires)"""
+        self._owners: dict[int, str] = {}
 
     def answer(self, request: Body, now_ns: int) -> Body:
         key = request["key"]
         lease, ttl_ns, until_ns = self._leases.get(key, (0, 0, 0))
         if request["type"] == "grant":
-            if now_ns < until_ns:
+            if now_ns < until_ns and self._owners[key] != request["owner"]:
                 return error(PRECONDITION_FAILED, "held")
+            self._owners[key] = request["owner"]
             self._leases[key] = (now_ns, request["ttl_ms"] * MS, now_ns + request["ttl_ms"] * MS)
             return ok(request, lease=now_ns)
         if now_ns >= until_ns or request["lease"] != lease:
