@@ -199,6 +199,10 @@ class Rule:
             return False  # concurrent requests may have failed for one brief reason
         if streak.node is not None or streak.key is not None or self._asks_all:
             return True
+        if (
+            streak.is_narrow and self.options.get("leader") == ""
+        ):  # no node may leave the operation to a leader
+            return True
         # A client that fails over may run out of time before it gets to the one node that reaches the leader.
         servers = quorum.voters - self._internal or quorum.nodes - self._internal
         return (self._fails_over and quorum.whole) or servers <= {failure.node for failure in overdue}

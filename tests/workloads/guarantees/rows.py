@@ -63,6 +63,11 @@ def is_granted(exchange: Exchange, _earlier: Sequence[Exchange]) -> bool:
     return not is_ok(exchange.correct) or tokens[0] < tokens[1]
 
 
+def is_leased(exchange: Exchange, earlier: Sequence[Exchange]) -> bool:
+    """Accepting the release of an expired lease gives nobody the use of it."""
+    return exchange.request["type"] != "release" and is_granted(exchange, earlier)
+
+
 def is_delivered(exchange: Exchange, _earlier: Sequence[Exchange]) -> bool:
     return exchange.reply.get("value") is not None
 
@@ -335,7 +340,7 @@ ROWS = (
             "invents-reply",
         ),
         harmless=("applies-twice:release", "loses-last"),
-        evidence={"*": is_granted},
+        evidence={"*": is_leased},
         has_keys=True,
         options={"ttl_ms": 500},
     ),

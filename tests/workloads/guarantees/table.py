@@ -31,6 +31,7 @@ from tests.workloads.guarantees.services import MS
 from workloads.registry import WORKLOADS
 
 SYSTEM = "table"
+ROLES = Roles(leader=None, names=("member",))
 SEEDS = 25
 """how many seeds a cell may try until clients see its break"""
 OF_WRITES = (breaks.LosesOne, breaks.LosesLast, breaks.RollsBack, breaks.AppliesTwice)
@@ -173,7 +174,7 @@ def system_of(row: Row, wrapper: Unbroken) -> System:
         messages=Unused,
         records=Unwritten,
         requests=frozenset(WORKLOADS[row.workload].requests),
-        roles=Roles(leader=None, names=("member",)),
+        roles=ROLES,
         recovery_s=0.1,
     )
 

@@ -14,6 +14,7 @@ from harness.planning.checker_options import options_of
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
+from nodes.description import Roles
 from nodes.kernel import PRECONDITION_FAILED, TEMPORARILY_UNAVAILABLE, error
 from nodes.systems import SYSTEMS
 from tests.checkers.histories import History, types
@@ -97,9 +98,11 @@ def test_an_operation_that_is_too_rare_to_prove_an_outage_is_mentioned() -> None
     cell = Cell(
         replace(ROW["kafka"], options={"commit_percent": 3}), breaks.RejectsOperation, "commit_offsets"
     )
-    trials = (run(cell, seed) for seed in range(1, 20))
-    passed = next(trial for trial in trials if trial.verdict == "valid" and len(trial.wrapper.seen) > 3)
+    with patch("tests.workloads.guarantees.table.ROLES", Roles()):  # a follower may reject requests
+        trials = (run(cell, seed) for seed in range(1, 20))
+        passed = next(trial for trial in trials if trial.verdict == "valid" and len(trial.wrapper.seen) > 3)
     assert "unserved" in [one.type for result in passed.results for one in result.tolerated]
+    assert run(cell, passed.seed).verdict == "invalid"
 
 
 @pytest.mark.parametrize(
