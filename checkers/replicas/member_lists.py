@@ -31,6 +31,8 @@ class MemberLists:
             self.final_since = op.time
         if op.type != "ok" or op.f != "read" or op.key is not None or not isinstance(op.value, dict):
             return
+        if not all(isinstance(state, str) for state in op.value.values()):
+            return
         for member, state in op.value.items():
             if state == ALIVE:
                 self._first_alive.setdefault(member, op)
