@@ -12,6 +12,7 @@
 | `generate_short_run` | the same for a short run |
 | `generate_dense_run` | the same for a short run whose faults fire many times |
 | `generate_upgrades` | adds upgrades and rollbacks to these runs |
+| `maintenance` | adds maintenance to some runs on real clusters |
 | `situations` | finds the situations that a short run passed through |
 | `frontier` | remembers them, and chooses the one from which the search continues |
 | `mutate_run` | derives a short run from an earlier one, by faults at one of its moments |

@@ -12,6 +12,7 @@ from harness.hunting.first_runs import choices, first_runs
 from harness.hunting.generate_upgrades import upgrading
 from harness.hunting.services import service_run
 from harness.hunting.space import LIVE_NODES, SearchSpace, runnable
+from harness.planning.maintenance import without_maintenance
 from harness.planning.random_settings import RECOVERIES, varied
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
@@ -72,6 +73,8 @@ def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: i
     first = [fault for _, fault in opening]
     # Of the faults that only the simulator has, long runs get just the operator's requests.
     lasting = {name: shapes for name, shapes in space.faults.items() if name not in nemeses.SIMULATED}
+    if not space.nemesis and len(lasting) > 1:  # maintenance accompanies the others (maintenance.py)
+        lasting = {name: lasting[name] for name in without_maintenance(list(lasting))}
     asked = [name for name in OPERATOR if name in space.faults.get(name.partition(":")[0], ())]
     spec = replace(
         space.base,

@@ -12,6 +12,7 @@ from collections.abc import Container, Mapping, Sequence
 from msgspec.structs import replace
 
 from harness.hunting.space import LIVE_NODES, SearchSpace
+from harness.planning.maintenance import without_maintenance
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from workloads import drivers
@@ -144,4 +145,4 @@ class LoadRuns:
 
 
 def is_load_run(spec: RunSpec) -> bool:
-    return spec.rate == UNLIMITED_RATE and not spec.nemesis
+    return spec.rate == UNLIMITED_RATE and not without_maintenance(spec.nemesis)

@@ -27,6 +27,7 @@ from harness.hunting import load, sweeps
 from harness.hunting.display import HuntProgress
 from harness.hunting.first_runs import OPENING, isolating, overlooked, telling
 from harness.hunting.generate_long_run import drawn
+from harness.hunting.maintenance import MaintenanceTurns
 from harness.hunting.preparation import Prepared, trial_lines
 from harness.hunting.run_length import Expiry, needed_s, with_granted_ttl
 from harness.hunting.scheduler import Bounds, Scheduler
@@ -129,6 +130,7 @@ class RealScheduler(Scheduler):
         """the number of runs with faults of each workload"""
         self._turns: Counter[str] = Counter()
         """the number of runs of any kind of each workload"""
+        self._maintenance = MaintenanceTurns()
         self._chooses_load = load.is_possible(space, self._stated)
         self._load_runs = load.LoadRuns(self._most_load_runs())
         usual = self._usual_run(0)
@@ -245,8 +247,9 @@ class RealScheduler(Scheduler):
         self._risky.begin(run)
 
     def _completed(self, spec: RunSpec, room_s: float) -> RunSpec:
-        """Choose a new run's keys, and give it the time that the system needs."""
+        """Choose a new run's keys and maintenance, and give it the time that the system needs."""
         spec = load.contended(spec, self._seed, self._turns[spec.workload])
+        spec = self._maintenance.added_to(spec, self.space)
         if not self._risky.slow.isdisjoint(families(spec)):
             spec = replace(spec, options={"init_timeout_s": SECOND_START_S, **spec.options})
         return self._long_enough(spec, 0.0 if load.is_load_run(spec) else room_s)

@@ -24,6 +24,7 @@ from harness.campaigns.recovery_calibration import (
 )
 from harness.campaigns.workload_totals import add_totals
 from harness.errors import UsageError
+from harness.planning.maintenance import is_maintenance
 from harness.planning.plan import checked, is_valid, looked_up
 from harness.planning.random_settings import NODES_MAX
 from harness.planning.spec import RunSpec
@@ -37,6 +38,7 @@ from nemeses import crash_points, lose_reply, upgrade
 from nemeses import registry as nemeses
 from nemeses.aiming import aim, kind_of, needs_leader
 from nemeses.fault import Fault
+from nemeses.types import maintenance
 from workloads import drivers
 from workloads import registry as workloads
 
@@ -159,6 +161,8 @@ def _unfit(system: SystemUnderTest) -> dict[str, str]:
             unfit[name] = UNCLAIMED
         elif name == MEMBERSHIP and system.membership is None:
             unfit[name] = "the system declares no `membership` requests"
+        elif is_maintenance(name) and not (system.adapter and system.adapter.has_maintenance()):
+            unfit[name] = "the system declares no `maintenance` operations"
         for shape in () if name in unfit else (shape for shape in family.shapes if shape.weight):
             variant = f"{name}:{shape.name}"
             if not system.has_leader and needs_leader(shape):
@@ -176,7 +180,7 @@ def _by_name_only(system: SystemUnderTest) -> set[str]:
     hunted = {*nemeses.FAMILIES, *nemeses.SIMULATED, upgrade.NAME}
     sweeps = {*crash_points.SWEEPS, *crash_points.HOLDS}
     if system.adapter is not None:
-        hunted.add(lose_reply.NAME)
+        hunted |= {lose_reply.NAME, maintenance.NAME}
         hunted -= {"resource"}.difference(system.adapter.faults)
         sweeps.clear()
     elif system.protocol is None:

@@ -13,6 +13,7 @@ from harness.hunting import load
 from harness.hunting.first_runs import OPENING, isolating, telling
 from harness.hunting.generate_long_run import DEQUEUES_ONE_IN, enqueuing
 from harness.hunting.space import LIVE_NODES, SearchSpace
+from harness.planning.maintenance import without_maintenance
 from harness.planning.plan import looked_up
 from harness.planning.random_settings import varied
 from harness.planning.random_streams import Streams
@@ -51,7 +52,7 @@ def is_due(space: SearchSpace, runs: int, sweeps: int) -> bool:
 
 
 def is_sweep(spec: RunSpec) -> bool:
-    return spec.nemesis in ([KILLS], [POWER_LOSSES])
+    return without_maintenance(spec.nemesis) in ([KILLS], [POWER_LOSSES])
 
 
 def sweep_run(space: SearchSpace, seed: int, stated: Container[str], number: int, *, power: bool) -> RunSpec:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterable, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, ExitStack, suppress
 from functools import partial
 from typing import Any
 
@@ -32,6 +32,7 @@ from harness.live.members.startup import StartRules, Startup, until_serving
 from harness.live.node_logs import watch_sizes
 from harness.live.operators import Operator
 from harness.live.runtime import LiveRuntime, cancel_all, line
+from harness.live.third_party.maintenance import Maintenance
 from harness.live.third_party.points import Points
 from harness.live.trace import Event, Follower, Line
 from harness.planning.random_streams import Streams
@@ -48,6 +49,7 @@ from nemeses.crash_points import FOLLOWER, HOLDS, LEADER, RECOVERY, SERVICE, Ans
 from nemeses.disk import LOST
 from nemeses.lose_reply import ReplyLoss
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
+from nemeses.types.maintenance import Outcomes, Work
 from nodes.description import minority
 from nodes.panics import EXCEPTION
 from workloads.port import CallTimeoutError
@@ -87,6 +89,7 @@ class LiveCluster(LiveRuntime):
         operators: Sequence[Operator] = (),
         points: Points | None = None,
         replies: Replies | None = None,
+        maintenance: Maintenance | None = None,
     ) -> None:
         spec, streams, system = subject.spec, subject.streams, subject.system
         self.nodes = spec.node_names()
@@ -123,6 +126,7 @@ class LiveCluster(LiveRuntime):
             proxies.arrived = self._router.arrived
         self.counts_all_messages = bool(spec.bin) and self.network is self._carrier
         self._replies = replies
+        self._maintenance = maintenance
         self._points = points or Points()
         self._points.role = self.role
         self._points.sees_locks = not subject.implied.isdisjoint(HOLDS)
@@ -421,6 +425,14 @@ class LiveCluster(LiveRuntime):
     async def deliver_replies(self, loss: ReplyLoss) -> None:
         assert self._replies is not None
         await self._replies.deliver(loss)
+
+    async def maintenance_operations(self) -> Sequence[str]:
+        assert self._maintenance is not None  # the fault is offered only for third-party systems
+        return await self._maintenance.operations()
+
+    def maintaining(self, work: Work) -> AbstractAsyncContextManager[Mapping[str, Outcomes]]:
+        assert self._maintenance is not None
+        return self._maintenance.doing(work)
 
     async def hold(self, decide: Callable[[Arrival], Answer], is_over: Callable[[], bool]) -> Arrival | None:
         return await self._points.hold(decide, is_over)

@@ -25,6 +25,7 @@ from nemeses.port import (
     TrafficPort,
 )
 from nemeses.step import StepPort
+from nemeses.types.maintenance import MaintenancePort
 from nemeses.upgrade import UpgradePort
 
 
@@ -56,6 +57,12 @@ def _no_clock_in_container(subject: Subject) -> str:
     return ""
 
 
+def _no_maintenance(subject: Subject) -> str:
+    assert subject.adapter is not None
+    return "" if subject.adapter.has_maintenance() else "the system declares no `maintenance` operations"
+
+
+IF_MAINTAINED = Condition("`maintenance`", _no_maintenance)
 ROOT = Condition("root", _no_namespaces)
 ROOT_AND_TUN = Condition("root", _no_packet_relay)
 TUN = Condition("TUN", lambda _: "" if packets.has_tun() else "carrying packets requires /dev/net/tun")
@@ -76,6 +83,7 @@ _REASONS: dict[Interface, str] = {
     DiskPort: "this fault needs Splitbrain's write-ahead log",
     ByzantinePort: "Splitbrain cannot decode the system's messages",
     CorePort: "this fault needs the state machine of a protocol written in Python",
+    MaintenancePort: "this fault needs a client file",
     ClientPort: "this fault needs a client file",
 }
 
@@ -111,6 +119,7 @@ THIRD_PARTY_PROCESSES = Support(
         PowerPort: FUSE,
         DataPort: ALWAYS,
         PointPort: SECCOMP,
+        MaintenancePort: IF_MAINTAINED,
         MembershipPort: IF_DECLARED,
         ClientPort: ALWAYS,
     },
@@ -122,6 +131,7 @@ THIRD_PARTY_CONTAINERS = Support(
         **_EVERYWHERE,
         TrafficPort: TUN,
         ReplyPort: TUN,
+        MaintenancePort: IF_MAINTAINED,
         ClockPort: Condition("libfaketime, `clock`", _no_clock_in_container, on_demand=True),
         DataPort: ALWAYS,
         MembershipPort: IF_DECLARED,
@@ -130,4 +140,6 @@ THIRD_PARTY_CONTAINERS = Support(
     _REASONS,
 )
 
-COMPOSE = Support({**_EVERYWHERE, ReplyPort: ALWAYS, ClientPort: ALWAYS}, _REASONS)
+COMPOSE = Support(
+    {**_EVERYWHERE, ReplyPort: ALWAYS, ClientPort: ALWAYS, MaintenancePort: IF_MAINTAINED}, _REASONS
+)

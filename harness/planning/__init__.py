@@ -12,6 +12,7 @@
 | `system_under_test` | the one description of a system of any kind |
 | `versions`, `version_loader` | find another version of a protocol in git or a directory; import it |
 | `upgrades` | the faults and settings of a run with two versions |
+| `maintenance` | the faults that run a system's maintenance operations |
 | `named_fault` | one fault from its name, to inject by hand |
 | `long_fault` | a fault that tests whether the healthy groups keep serving |
 | `promises` | the checkers and options that follow from a system's promises |

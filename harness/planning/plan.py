@@ -14,6 +14,7 @@ from harness.errors import UsageError, as_usage_error, nearest
 from harness.planning.environment import Environment, environment_of
 from harness.planning.functions import check_functions, with_functions, without_requests, workload_for
 from harness.planning.long_fault import long_fault
+from harness.planning.maintenance import is_maintenance, maintenance_faults, without_maintenance
 from harness.planning.options import check_options
 from harness.planning.promises import check_workload
 from harness.planning.random_streams import Streams
@@ -320,7 +321,9 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
     variant.
     """
     spec, sut = subject.spec, subject.sut
-    nemesis, places = [name for name in spec.nemesis if not is_upgrade(name)], subject.places
+    places = subject.places
+    nemesis = [name for name in without_maintenance(spec.nemesis) if not is_upgrade(name)]
+    maintained = [*filter(is_maintenance, spec.nemesis)]
     upgrades = [*filter(is_upgrade, spec.nemesis)]
     if swarm:
         draws = streams.stream("swarm")
@@ -360,10 +363,12 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         lying = liars if any(a.family.liars for a in wanted) else 0
         faults = [*schedule.faults, *_permanent(subject, streams, lying, limit_ms, wanted)]
         schedule = Schedule(faults=sorted(faults, key=lambda fault: fault.start_ms))
+    added = maintenance_faults(subject, maintained, limit_ms, streams) if maintained else []
     if upgrades:
-        added = upgrade_faults(spec, [aim(name, places) for name in upgrades], limit_ms, streams)
+        added += upgrade_faults(spec, [aim(name, places) for name in upgrades], limit_ms, streams)
+    if added:
         schedule = Schedule(faults=sorted([*schedule.faults, *added], key=lambda fault: fault.start_ms))
-    return [*nemesis, *upgrades], schedule
+    return [*nemesis, *upgrades, *maintained], schedule
 
 
 def _tolerated(planned: Plan, aims: list[Aim], schedule: Schedule) -> Schedule:

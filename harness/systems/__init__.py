@@ -11,6 +11,7 @@ An adapter is a file of a page or two. It knows nothing of faults, histories or 
 | launching.py | writes a node's configuration file, and starts several programs as one node |
 | etcd.py, nats.py, pysyncobj.py, redis.py, zookeeper.py | one system each |
 | user_file.py | builds an adapter from a user's short Python file |
+| maintenance.py | runs the maintenance operations of such a file |
 | mcp.py | builds an adapter for an MCP server over stdio |
 | mcp_host.py | a standalone script that starts an MCP server for each client |
 | pysyncobj_node.py | a standalone server built on the PySyncObj library |

@@ -18,6 +18,7 @@ from typing import Any, ClassVar
 
 import msgspec
 
+from harness.systems import maintenance
 from harness.systems.port import CRASH, FAILURES, UNSERVED, Place, RefusedError, UnknownError, blame
 from harness.systems.user_client import reply
 from splitbrain_loader import load
@@ -136,7 +137,8 @@ class Session:
 def main() -> None:
     """Run a node. The arguments are the client file, the address to listen on and the data directory."""
     file, address, directory = sys.argv[1:]
-    settings = load(file).settings
+    declared = load(file).settings
+    settings = {**declared, "Client": maintenance.client_of(declared)}
 
     class Handler(socketserver.StreamRequestHandler):
         disable_nagle_algorithm = True

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import shutil
 from base64 import b64decode, b64encode
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -255,6 +255,19 @@ class Etcd(Adapter):
         leads = status.get("leader") == status["header"]["member_id"]
         applied = Event("apply", {"index": int(status.get("raftAppliedIndex", 0))})
         return [role(leads=leads, term=int(status.get("raftTerm", 0))), applied]
+
+    async def maintenance_operations(self, client: Client) -> Sequence[str]:
+        del client
+        return "compact", "defragment"
+
+    async def maintain(self, client: Client, operation: str) -> None:
+        """Discard all revisions but the latest, or rewrite the member's database file."""
+        assert isinstance(client, EtcdClient)
+        if operation == "compact":
+            status = await client.call("maintenance/status", {})
+            await client.call("kv/compaction", {"revision": status["header"]["revision"]})
+        else:
+            await client.call("maintenance/defragment", {})
 
     def formed(self, seen: Mapping[str, Mapping[str, dict[str, Any]]]) -> bool:
         return led(seen)

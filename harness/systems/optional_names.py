@@ -24,6 +24,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from harness.systems import maintenance
 from nodes.description import Membership
 from nodes.promises import Promises
 from splitbrain_loader import BARE_NAMES, DECLARATIONS, SETTINGS, UserFile, instructions
@@ -38,6 +39,8 @@ HOOKS = {
 """hook -> its documented positional parameters"""
 HOOK_KEYWORDS = ("config", "workload", "histories", "folders")
 """Optional keyword arguments of hooks. A hook receives those that appear in its signature."""
+COMMON_WORDS = ("membership", "maintenance")
+"""settings whose names a file may well use for something else"""
 
 
 class Uses(NamedTuple):
@@ -134,6 +137,11 @@ FORMS = {
     "needs": Form(2, "a function needs(request)", callable),
     "promises": Form(2, "a splitbrain.Promises", lambda value: isinstance(value, Promises)),
     "membership": Form(2, "a splitbrain.Membership", lambda value: isinstance(value, Membership)),
+    "maintenance": Form(
+        2,
+        "a list of the Client's methods or SQL statements, or a mapping of names to functions of a client",
+        maintenance.is_declaration,
+    ),
     "may_fail": Form(
         2,
         "a number of nodes, or a function of the cluster's size",
@@ -199,7 +207,7 @@ def _warn_of_typos(file: UserFile, uses: Uses) -> None:
     for name, value in vars(file.module).items():
         if name in uses.names or name in BARE_NAMES or name in file.declared or name.startswith("_"):
             continue
-        if name in SETTINGS and name != "version" and (name != "membership" or FORMS[name].fits(value)):
+        if name in SETTINGS and name != "version" and (name not in COMMON_WORDS or FORMS[name].fits(value)):
             _warn(file, f'{name} is ignored; to make it a setting, add {DECLARATIONS} = {{"{name}": {name}}}')
         else:
             for close in get_close_matches(name, missing, n=1, cutoff=0.8):

@@ -275,6 +275,19 @@ class Adapter:
         del place, client
         return []
 
+    def has_maintenance(self) -> bool:
+        """Return whether the system has operations for the fault ``maintenance``."""
+        return type(self).maintenance_operations is not Adapter.maintenance_operations
+
+    async def maintenance_operations(self, client: Client) -> Sequence[str]:
+        """Return the names of the system's maintenance operations, such as a compaction or a checkpoint."""
+        del client
+        return ()
+
+    async def maintain(self, client: Client, operation: str) -> None:
+        """Run a maintenance operation on the client's member. If it fails, raise what a failed request would."""
+        raise NotImplementedError
+
     async def setup(self, places: Mapping[str, Place]) -> None:
         """Initialise the cluster after all members are listening, e.g. join them together or create tables.
 

@@ -7,7 +7,7 @@ acknowledged but had not replicated. The harness is expected to detect this loss
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -37,6 +37,9 @@ APPENDFSYNC = ("always", "everysec", "no")
 
 REFUSALS = ("READONLY", "LOADING", "MASTERDOWN", "NOREPLICAS", "MISCONF", "EXECABORT", "BUSY")
 """Prefixes of the Redis errors that guarantee that the command had no effect."""
+
+MAINTENANCE = {"rewrite": "BGREWRITEAOF", "snapshot": "BGSAVE"}
+"""maintenance operation -> its command"""
 
 CAS = (
     "if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('SET', KEYS[1], ARGV[2]) return 1 end return 0"
@@ -290,6 +293,17 @@ class Redis(Adapter):
                 },
             ),
         ]
+
+    async def maintenance_operations(self, client: Client) -> Sequence[str]:
+        del client
+        return tuple(MAINTENANCE)
+
+    async def maintain(self, client: Client, operation: str) -> None:
+        assert isinstance(client, RedisClient)
+        try:
+            await client.own.command(MAINTENANCE[operation])
+        except RespError as e:
+            raise RefusedError(UNSERVED, str(e)) from e
 
     def formed(self, seen: Mapping[str, Mapping[str, dict[str, Any]]]) -> bool:
         return led(seen) and all(all(e.get("connected", {"": False}).values()) for e in seen.values())

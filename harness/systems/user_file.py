@@ -16,12 +16,12 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from harness.errors import UsageError, one_line
-from harness.systems import embedded, mcp
+from harness.systems import embedded, maintenance, mcp
 from harness.systems.optional_names import HOOKS, hook_keywords, settings_of
 from harness.systems.port import (
     FAILURES,
@@ -68,6 +68,7 @@ class ClientFileAdapter(Adapter):
         _check_methods(made)
         hooks = {hook: namespace[hook] for hook in HOOKS if hook in namespace}
         self._make: Callable[[], Any] = made
+        self._has_maintenance = made is not _NoClient and bool(namespace.get("maintenance"))
         self.clients_start_servers = isinstance(made, type) and issubclass(made, mcp.Agent)
         self._hooks: Mapping[str, Callable[..., Any]] = hooks
         self._hook_keywords = {hook: hook_keywords(hook, function) for hook, function in hooks.items()}
@@ -171,6 +172,15 @@ class ClientFileAdapter(Adapter):
         assert isinstance(client, ThreadedClient)
         seconds = await self._run_hook("clock", *client.endpoint)
         return int(float(seconds) * 10**9)
+
+    def has_maintenance(self) -> bool:
+        return self._has_maintenance
+
+    async def maintenance_operations(self, client: Client) -> Sequence[str]:
+        return tuple((await client.request({"type": maintenance.LIST}))["operations"])
+
+    async def maintain(self, client: Client, operation: str) -> None:
+        await client.request({"type": maintenance.RUN, "operation": operation})
 
     def port(self) -> int:
         return self._port
@@ -278,8 +288,12 @@ def _of_client(file: UserFile) -> ClientFileAdapter:
     bases = getattr(namespace["Client"], "__mro__", ())
     if SqlClient in bases:
         namespace = sql.client_file(namespace)
+    _check_methods(namespace["Client"])
+    namespace |= {
+        "Client": maintenance.client_of(namespace),
+        "maintenance": maintenance.has_operations(namespace),
+    }
     if embedded.Embedded in bases:
-        _check_methods(namespace["Client"])
         namespace = embedded.client_file(file.path, namespace)
     adapter = (SqlAdapter if SqlClient in bases else ClientFileAdapter)(file.path, namespace)
     if embedded.Embedded in bases:
@@ -319,6 +333,8 @@ def adapter_of(file: UserFile) -> Adapter | None:
         return found if isinstance(found, Adapter) else None
     if "Client" in file.settings:
         return _of_client(file)
+    if file.settings.get("maintenance"):
+        raise ValueError("maintenance: the operations need a class `Client`")
     if "server" in file.settings:
         return ClientFileAdapter(file.path, mcp.client_file(settings_of(file)))
     if not file.settings.keys().isdisjoint(("command", "image", "groups")):

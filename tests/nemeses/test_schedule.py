@@ -204,6 +204,7 @@ def test_registry() -> None:
         "membership",
         "step",
         "request",
+        "maintenance",
         "restart",
         "lose-reply",
         "upgrade",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -90,6 +90,15 @@ class ComposeAdapter(Adapter):
 
     async def probe(self, place: Place, client: Client) -> list[Event]:
         return await self._client.probe(place, client)
+
+    def has_maintenance(self) -> bool:
+        return self._client.has_maintenance()
+
+    async def maintenance_operations(self, client: Client) -> Sequence[str]:
+        return await self._client.maintenance_operations(client)
+
+    async def maintain(self, client: Client, operation: str) -> None:
+        await self._client.maintain(client, operation)
 
     async def setup(self, places: Mapping[str, Place]) -> None:
         await self._client.setup(self._of_served(places))

@@ -68,6 +68,10 @@ class SqlClient:
 
         return self._alone(run)
 
+    def usual_maintenance(self) -> tuple[str, ...]:
+        """Return the statements of the dialect's maintenance operations. The client must be open."""
+        return self._dialect.maintenance
+
     def invoke(self, op: dict[str, Any]) -> Any:
         self._request = repr(op)
         match op:

@@ -38,6 +38,8 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
     """the expression that joins the texts ``{0}`` and ``{1}``"""
     count_changes: str | None
     """the query for the number of rows that the last statement changed; None: the cursor's ``rowcount`` has it"""
+    maintenance: tuple[str, ...]
+    """the statements with which operators checkpoint, compact and analyze a database"""
     rejection: Callable[[Exception], int | None]
     """returns Maelstrom's error code if the error says that the statement had no effect, and otherwise None"""
 
@@ -108,6 +110,15 @@ DIALECTS = {
         on_conflict="ON CONFLICT (id) DO UPDATE SET",
         concatenation="{0} || {1}",
         count_changes=None,
+        maintenance=(
+            "CHECKPOINT",
+            "ANALYZE splitbrain_rows, splitbrain_elements",
+            "VACUUM splitbrain_rows, splitbrain_elements",
+            "VACUUM FREEZE splitbrain_rows, splitbrain_elements",
+            "VACUUM FULL splitbrain_rows, splitbrain_elements",
+            "REINDEX TABLE splitbrain_rows",
+            "REINDEX TABLE CONCURRENTLY splitbrain_rows",
+        ),
         rejection=_postgresql_rejection,
     ),
     "mysql": Dialect(
@@ -118,6 +129,12 @@ DIALECTS = {
         on_conflict="ON DUPLICATE KEY UPDATE",
         concatenation="CONCAT({0}, {1})",
         count_changes=None,
+        maintenance=(
+            "ANALYZE TABLE splitbrain_rows, splitbrain_elements",
+            "OPTIMIZE TABLE splitbrain_rows, splitbrain_elements",
+            "FLUSH TABLES",
+            "FLUSH LOGS",
+        ),
         rejection=_mysql_rejection,
     ),
     "sqlite": Dialect(
@@ -128,6 +145,15 @@ DIALECTS = {
         on_conflict="ON CONFLICT (id) DO UPDATE SET",
         concatenation="{0} || {1}",
         count_changes="SELECT changes()",
+        maintenance=(
+            "PRAGMA wal_checkpoint(PASSIVE)",
+            "PRAGMA wal_checkpoint(FULL)",
+            "PRAGMA wal_checkpoint(RESTART)",
+            "PRAGMA wal_checkpoint(TRUNCATE)",
+            "VACUUM",
+            "REINDEX",
+            "ANALYZE",
+        ),
         rejection=_sqlite_rejection,
     ),
 }

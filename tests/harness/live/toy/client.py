@@ -15,6 +15,7 @@ __splitbrain__ = {
     "workloads": ["echo"],
     "membership": Membership(replace="", joins=True),
     "recovery_s": 1,
+    "maintenance": {"ask": lambda client: client.invoke({"type": "clock"})},
 }
 
 

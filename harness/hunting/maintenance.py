@@ -1,0 +1,40 @@
+"""Decides which runs of a hunt on real clusters also have maintenance, such as compactions and checkpoints."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from msgspec.structs import replace
+
+from harness.hunting import load, sweeps
+from harness.hunting.space import SearchSpace
+from harness.planning.maintenance import is_maintenance
+from harness.planning.spec import RunSpec
+from nemeses.types import maintenance
+
+TURNS = {
+    "sweep": (True, True, True, False),
+    "load": (False, True),
+    "faults": (False, True),
+}
+"""A kind of run -> which of its runs have maintenance, in rotation. Maintenance slows the workload, so some runs go
+without. Most sweeps have it, because it leads to crash points that requests seldom reach.
+"""
+
+
+class MaintenanceTurns:
+    """Adds the fault ``maintenance`` to the runs whose turn it is."""
+
+    def __init__(self) -> None:
+        self._runs: Counter[str] = Counter()
+
+    def added_to(self, spec: RunSpec, space: SearchSpace) -> RunSpec:
+        """Count a new run, and return it with maintenance if that is due."""
+        if space.nemesis or spec.faults or not any(map(is_maintenance, space.faults)):
+            return spec
+        kind = "sweep" if sweeps.is_sweep(spec) else "load" if load.is_load_run(spec) else "faults"
+        is_due = TURNS[kind][self._runs[kind] % len(TURNS[kind])]
+        self._runs[kind] += 1
+        if not is_due or any(map(is_maintenance, spec.nemesis)):
+            return spec
+        return replace(spec, nemesis=[*spec.nemesis, maintenance.NAME])

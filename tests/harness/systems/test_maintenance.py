@@ -1,0 +1,90 @@
+"""Maintenance operations of client files: how they are declared, planned, run and recorded."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from checkers.faults import faults
+from checkers.history import read
+from harness.errors import UsageError
+from harness.hunting import load, sweeps
+from harness.hunting.maintenance import MaintenanceTurns
+from harness.hunting.space import search_space
+from harness.planning.plan import check_spec, make_plan
+from harness.planning.spec import RunSpec
+from harness.running.run import execute
+from nemeses.fault import Fault
+
+CLIENT = """
+import sqlite3
+from splitbrain.adapters import Embedded, SqlClient
+
+class Client(SqlClient, Embedded):
+    def connect(self, directory):
+        self.directory = directory
+        return sqlite3.connect(directory / "data.db")
+
+    def mark(self):
+        (self.directory / "marked").touch()
+
+    def broken(self):
+        raise sqlite3.OperationalError("not now")
+"""
+
+
+def spec_of(tmp_path: Path, declared: str | None, **fields: Any) -> RunSpec:
+    file = tmp_path / "client.py"
+    file.write_text(CLIENT + (f"__splitbrain__ = {{'maintenance': {declared}}}" if declared else ""))
+    return RunSpec(system=str(file), env="process", nodes=1, workload="g-set", **fields)
+
+
+def test_operations_run_inside_the_node_and_a_failed_one_is_no_anomaly(tmp_path: Path) -> None:
+    parameters: dict[str, int | str] = {"operation": "all", "pause_ms": 0, "workers": 2}
+    period = Fault(
+        start_ms=0,
+        stop_ms=1500,
+        family="maintenance",
+        shape="continuous",
+        target="all",
+        parameters=parameters,
+    )
+    spec = spec_of(tmp_path, "['mark', 'broken', 'ANALYZE']", faults=[period], time_limit=2, quiet=0.1)
+    outcome = execute(spec, tmp_path / "run", report=False)
+    assert not [result for result in outcome.results if result.verdict == "invalid"]
+    [fault] = faults(read(tmp_path / "run" / "history.jsonl"))
+    outcomes = fault.evidence["operations"]
+    assert outcomes.keys() == {"mark", "broken", "ANALYZE"}
+    assert "ok" not in outcomes["broken"]
+    assert "not now" in outcomes["broken"]["error"]
+    assert fault.took_effect
+    assert list((tmp_path / "run").rglob("marked"))
+
+
+def test_maintenance_moves_no_other_fault(tmp_path: Path) -> None:
+    alone = make_plan(spec_of(tmp_path, None, nemesis=["kill"], time_limit=20)).schedule.faults
+    mixed = make_plan(spec_of(tmp_path, None, nemesis=["kill", "maintenance"], time_limit=20)).schedule.faults
+    assert [fault for fault in mixed if fault.family == "kill"] == alone
+    assert len(mixed) > len(alone) + 1
+
+
+@pytest.mark.parametrize("declared", ["[]", "'VACUUM'", "{'vacuum': 3}"])
+def test_an_empty_or_malformed_declaration_is_rejected(tmp_path: Path, declared: str) -> None:
+    with pytest.raises(UsageError, match="maintenance"):
+        check_spec(spec_of(tmp_path, declared, nemesis=["maintenance"]))
+
+
+def test_a_hunt_adds_maintenance_to_some_runs_of_each_kind(tmp_path: Path) -> None:
+    space = search_space(spec_of(tmp_path, None), ["g-set"])
+    turns = MaintenanceTurns()
+    kinds = (
+        (load.load_run(space, 1, (), "g-set", 4), load.is_load_run),
+        (spec_of(tmp_path, None, nemesis=[sweeps.KILLS]), sweeps.is_sweep),
+        (spec_of(tmp_path, None, nemesis=["kill"]), lambda spec: "kill" in spec.nemesis),
+    )
+    for spec, is_of_kind in kinds:
+        runs = [turns.added_to(spec, space) for _ in range(4)]
+        assert {"maintenance" in run.nemesis for run in runs} == {True, False}
+        assert all(map(is_of_kind, runs))
