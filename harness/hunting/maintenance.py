@@ -14,12 +14,21 @@ from nemeses.types import maintenance
 
 TURNS = {
     "sweep": (True, True, True, False),
+    "holds": (True, True, False),
     "load": (False, True),
     "faults": (False, True),
 }
 """A kind of run -> which of its runs have maintenance, in rotation. Maintenance slows the workload, so some runs go
 without. Most sweeps have it, because it leads to crash points that requests seldom reach.
 """
+
+
+def _kind(spec: RunSpec) -> str:
+    if sweeps.is_sweep(spec):
+        return "sweep"
+    if sweeps.HOLDS in spec.nemesis:
+        return "holds"
+    return "load" if load.is_load_run(spec) else "faults"
 
 
 class MaintenanceTurns:
@@ -32,7 +41,7 @@ class MaintenanceTurns:
         """Count a new run, and return it with maintenance if that is due."""
         if space.nemesis or spec.faults or not any(map(is_maintenance, space.faults)):
             return spec
-        kind = "sweep" if sweeps.is_sweep(spec) else "load" if load.is_load_run(spec) else "faults"
+        kind = _kind(spec)
         is_due = TURNS[kind][self._runs[kind] % len(TURNS[kind])]
         self._runs[kind] += 1
         if not is_due or any(map(is_maintenance, spec.nemesis)):

@@ -241,7 +241,7 @@ class RealScheduler(Scheduler):
         self._turns[spec.workload] += 1
         self._load_runs.count(spec, self.expected_s(spec))
         self._sweeps += sweeps.is_sweep(spec)
-        self._hold_sweeps += spec.nemesis == [sweeps.HOLDS]
+        self._hold_sweeps += sweeps.HOLDS in spec.nemesis
         self._inserted += is_inserted
         self._next_offset = offset + 1
         self._risky.begin(run)
