@@ -95,7 +95,8 @@ class ProtocolNodes:
         dial = channel.port.dialer(port)
         if dial is None:
             raise ConnectionRefusedError(f"{name} is down")
-        return await asyncio.open_connection(sock=await asyncio.to_thread(dial))
+        # Not in a thread: requests for health pages may occupy them all while they wait for this connection.
+        return await asyncio.open_connection(sock=dial())
 
     async def request(self, node: str, body: dict[str, Any]) -> dict[str, Any]:
         """Send a request as a test's client would, with its retries, signature and quorum. Return the reply."""

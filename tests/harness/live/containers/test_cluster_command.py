@@ -133,6 +133,18 @@ def test_gossip_changes_members_beside_a_dead_node(
         cluster("down")
 
 
+@pytest.mark.nightly
+def test_a_cluster_has_more_nodes_than_the_supervisor_has_threads(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    where = ["--env", "process", "--store", str(tmp_path)]
+    try:
+        assert command_line(["cluster", "up", "--system", "gossip", "--nodes", "12", *where]) == 0
+        assert capsys.readouterr().out.count(" member ") == 12
+    finally:
+        command_line(["cluster", "down", *where])
+
+
 def test_a_cluster_of_an_earlier_release_is_seen_and_stopped(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
