@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
 
+from checkers import check
 from checkers.collections.kafka import Kafka
 from checkers.collections.sets import SetFull
 from harness.hunting.preparation import prepare
 from harness.planning.checker_options import options_of
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.running.run import Recording
+from harness.running.run import Recording, execute
 from nodes.description import Roles
-from nodes.kernel import PRECONDITION_FAILED, TEMPORARILY_UNAVAILABLE, error
+from nodes.kernel import KEY_DOES_NOT_EXIST, PRECONDITION_FAILED, TEMPORARILY_UNAVAILABLE, error
 from nodes.systems import SYSTEMS
 from tests.checkers.histories import History, types
 from tests.text import mentions
@@ -23,7 +25,7 @@ from tests.workloads.guarantees import breaks
 from tests.workloads.guarantees.breaks import Exchange, Unbroken
 from tests.workloads.guarantees.rows import ROWS
 from tests.workloads.guarantees.services import MS, Body
-from tests.workloads.guarantees.table import Cell, run, spec_of, system_of, wrapper_of
+from tests.workloads.guarantees.table import SYSTEM, Cell, run, spec_of, system_of, wrapper_of
 
 ROW = {row.name: row for row in ROWS}
 
@@ -163,3 +165,21 @@ def test_a_read_of_undurable_data_cites_the_guarantee_that_it_breaks(
     assert (allowed.verdict, [one.type for one in allowed.tolerated]) == ("valid", [expected])
     cited = next(one.guarantee for one in SetFull.anomalies.types if one.name == expected)
     assert mentions(cited, "all nodes") == (2 in at_n0)
+
+
+class DeletesNothing(Unbroken):
+    """Says that the key of a delete is absent, and keeps its value."""
+
+    def _reply(self, exchange: Exchange) -> Body | None:
+        is_delete = exchange.request["type"] == "delete"
+        return error(KEY_DOES_NOT_EXIST, "no such key") if is_delete else super()._reply(exchange)
+
+
+def test_a_delete_may_not_deny_a_key_that_exists(tmp_path: Path) -> None:
+    cell = Cell(ROW["store"], DeletesNothing)
+    with patch.dict(SYSTEMS, {SYSTEM: system_of(cell.row, wrapper_of(cell, 1))}):
+        outcome = execute(spec_of(cell.row, 1), tmp_path)
+    result = next(result for result in outcome.results if result.checker == "linearizability")
+    assert result.verdict == "invalid"
+    assert mentions(result.anomalies[0].explanation, "delete", "error 20")
+    assert check(tmp_path / "history.jsonl", "linearizability", model="kv").verdict == "invalid"
