@@ -27,6 +27,8 @@ DELAY_US_MAX = 10_000_000
 PPM = 1_000_000
 LOST = "lost"
 LOST_SNAPSHOTS = "lost-snapshots"
+ERRORS = ("failed-sync", "full")
+"""the variants that no system may answer by losing acknowledged data"""
 DAMAGES = ("bit-flip", "lost-sector", "truncated", LOST)
 """the variants that change the stored data of any system"""
 _RESTARTING = (*DAMAGES, LOST_SNAPSHOTS)
@@ -228,7 +230,10 @@ FAMILY = Family(
     needs=REACHABLE,
     uses=(DiskPort,),
     words=Words(_phrase, _observed, rank=30),
-    details="A node that exits on an I/O error is restarted when the fault ends. A corruption fault kills the "
-    "node, modifies its largest file and restarts the node. If the node refuses to start, the file is restored "
-    "when the fault ends. Generated schedules corrupt at most a minority of the nodes.",
+    details="A node that exits on an I/O error is restarted when the fault ends. So is every third-party node "
+    "that had an error, as it may reject requests until then. Its failed syncs work as in Linux: the pages count as "
+    "clean, a second sync succeeds, and the data is gone at the node's next start. At most one sync a second fails. "
+    "A corruption fault kills the node, modifies its largest file and restarts the node. If the node refuses to "
+    "start, the file is restored when the fault ends. Generated schedules corrupt at most a minority of the "
+    "nodes.",
 )

@@ -266,7 +266,7 @@ class DataPort(ProcessPort, Protocol):
 
 
 class DiskPort(DataPort, Protocol):
-    """Controls the disk beneath Splitbrain's write-ahead log."""
+    """Controls the disk beneath Splitbrain's write-ahead log, or a third-party node's FUSE data directory."""
 
     async def set_disk(self, node: str, trouble: DiskTrouble) -> None:
         """Set the node's disk faults to ``trouble``, replacing any previous ones. They persist across restarts."""

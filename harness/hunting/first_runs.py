@@ -11,6 +11,8 @@ from collections.abc import Mapping, Sequence
 from itertools import cycle
 
 from harness.hunting.space import SearchSpace
+from harness.planning.system_registry import under_test
+from nemeses import disk
 from workloads import registry as workloads
 
 SEE_LOSSES = ("set-full", "list-append", "kafka", "total-queue")
@@ -48,7 +50,7 @@ def isolating(names: Sequence[str]) -> list[str]:
 
 
 def first_runs(space: SearchSpace) -> list[tuple[str, str]]:
-    """Return the workload and the fault of each of the first runs: ``OPENING``, then the other severe faults."""
+    """Return the workload and the fault of each of the first runs: ``OPENING``, disk errors, other severe faults."""
     best = telling(space.workloads)
     possible = {shape for shapes in space.faults.values() for shape in shapes}
     wanted = (
@@ -58,6 +60,8 @@ def first_runs(space: SearchSpace) -> list[tuple[str, str]]:
         (best[position % len(best)], fault) for position, fault in wanted if fault and fault in possible
     ]
     others = [fault for fault in space.gravest if all(fault != one for _, one in OPENING)]
+    if under_test(space.base).adapter is not None:
+        opening += [(best[0], fault) for shape in disk.ERRORS if (fault := f"disk:{shape}") in possible]
     return list(dict.fromkeys([*opening, *zip(cycle(best), others, strict=False)]))
 
 

@@ -86,6 +86,9 @@ def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: i
         spec.nemesis = draws.shuffle(space.nemesis)[: weighted(draws, FAMILIES)]
     elif asked and not draws.below(4):
         spec.nemesis = [*spec.nemesis, draws.choice(asked)]
+    if "disk" in spec.nemesis and not space.nemesis and under_test(spec).adapter is not None:
+        # The bare name would include variants that the system does not claim to tolerate.
+        spec.nemesis = [*(name for name in spec.nemesis if name != "disk"), *space.faults["disk"]]
     spec = varied(spec, stated)
     if not spec.simulated and number % DEQUEUES_ONE_IN != DEQUEUES_ONE_IN - 1:
         spec = enqueuing(spec)

@@ -38,7 +38,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from workloads import registry as workloads
 
-AT_START = frozenset({"clock", "power-loss", "step"})
+AT_START = frozenset({"clock", "disk", "power-loss", "step"})
 """Fault families that change how a third-party node starts: under libfaketime, on FUSE, or under a seccomp filter."""
 TOO_SHORT = 1.5
 """a workload runs again soon if its run should have been this many times as long"""

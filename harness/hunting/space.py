@@ -33,8 +33,7 @@ from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import pinned
-from harness.systems.compose.adapter import ComposeAdapter
-from nemeses import crash_points, lose_reply, upgrade
+from nemeses import crash_points, disk, lose_reply, upgrade
 from nemeses import registry as nemeses
 from nemeses.aiming import aim, kind_of, needs_leader
 from nemeses.fault import Fault
@@ -145,7 +144,11 @@ def _limited(space: SearchSpace, nemesis: list[str]) -> SearchSpace:
     for name in nemesis:
         family, shape = kind_of(name)
         given = name.partition(":")[0]
-        usual = space.faults.get(given) or [f"{given}:{s.name}" for s in family.shapes if s.weight]
+        usual = [f"{given}:{s.name}" for s in family.shapes if s.weight]
+        if (
+            given != "disk" or under_test(one).adapter is None
+        ):  # else it also means those that a hunt leaves out
+            usual = space.faults.get(given) or usual
         named = [f"{given}:{shape.name}"] if shape else usual
         faults[given] = list(dict.fromkeys([*faults.get(given, ()), *named]))
     return replace(space, faults=faults, nemesis=nemesis, places=places)
@@ -154,10 +157,11 @@ def _limited(space: SearchSpace, nemesis: list[str]) -> SearchSpace:
 def _unfit(system: SystemUnderTest) -> dict[str, str]:
     """Return the fault types and variants that do not apply to the system, each with the reason."""
     has_disk_faults = system.has_wal or any(shape.startswith("disk:") for shape in system.tolerates)
+    has_disk_errors = has_disk_faults or system.adapter is not None
     unfit: dict[str, str] = {}
     for name in nemeses.names():
         family = nemeses.get(name)
-        if (family.liars and not system.may_lie(NODES_MAX)) or (name == "disk" and not has_disk_faults):
+        if (family.liars and not system.may_lie(NODES_MAX)) or (name == "disk" and not has_disk_errors):
             unfit[name] = UNCLAIMED
         elif name == MEMBERSHIP and system.membership is None:
             unfit[name] = "the system declares no `membership` requests"
@@ -169,6 +173,8 @@ def _unfit(system: SystemUnderTest) -> dict[str, str]:
                 unfit[variant] = "the system reports no leader"
             elif shape.if_tolerated and variant not in system.tolerates:
                 unfit[variant] = UNCLAIMED
+    if not has_disk_faults and has_disk_errors:
+        unfit |= {f"disk:{shape}": UNCLAIMED for shape in disk.DAMAGES}
     return unfit
 
 
@@ -178,16 +184,16 @@ def _by_name_only(system: SystemUnderTest) -> set[str]:
     A seed must keep its runs, so a hunt does not gain a fault when an environment does, or when one is added.
     """
     hunted = {*nemeses.FAMILIES, *nemeses.SIMULATED, upgrade.NAME}
-    sweeps = {*crash_points.SWEEPS, *crash_points.HOLDS}
+    variants = {*crash_points.SWEEPS, *crash_points.HOLDS}
     if system.adapter is not None:
-        hunted |= {lose_reply.NAME, maintenance.NAME}
+        hunted |= {lose_reply.NAME, maintenance.NAME, "restart"}
         hunted -= {"resource"}.difference(system.adapter.faults)
-        sweeps.clear()
+        variants = {"disk:slow", "disk:read-only"}
+        if "power-loss" not in system.adapter.faults:  # it acknowledges writes before they are synced
+            variants.add("disk:failed-sync")
     elif system.protocol is None:
         hunted -= {"power-loss", "disk"}
-    if isinstance(system.adapter, ComposeAdapter):
-        hunted.add("restart")
-    return set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted | sweeps
+    return set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted | variants
 
 
 def _faults(one: RunSpec, unfit: Container[str]) -> dict[str, list[str]]:

@@ -613,7 +613,15 @@ class LiveCluster(LiveRuntime):
             return None
 
     async def set_disk(self, node: str, trouble: DiskTrouble) -> None:
-        await self._states[node].machine.set_disk(trouble)
+        """Set the node's disk faults. A third-party node that has had errors is killed when they end.
+
+        It may reject requests until it is restarted, which the fault does. Only a restart shows what it has lost.
+        """
+        state = self._states[node]
+        if self.own:
+            await state.machine.set_disk(trouble)
+        elif await state.runner.set_disk(trouble):
+            await self.kill(node)
 
     async def damage(self, node: str, damage: Damage) -> int:
         changed = await self._states[node].machine.damage(self._fair(damage))
@@ -677,6 +685,7 @@ class LiveCluster(LiveRuntime):
             asleep=member.name in self._roster.asleep,
         )
         state.machine.fill(observed)
+        await member.observe_disk(observed)
         return observed
 
     async def refresh(self) -> None:

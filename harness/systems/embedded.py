@@ -7,6 +7,7 @@ are JSON lines.
 
 from __future__ import annotations
 
+import signal
 import socket
 import socketserver
 import sys
@@ -135,30 +136,41 @@ class Session:
 
 
 def main() -> None:
-    """Run a node. The arguments are the client file, the address to listen on and the data directory."""
+    """Run a node. The arguments are the client file, the address to listen on and the data directory.
+
+    After SIGTERM, each client finishes its request and is closed.
+    """
     file, address, directory = sys.argv[1:]
     declared = load(file).settings
     settings = {**declared, "Client": maintenance.client_of(declared)}
+
+    connections: set[socket.socket] = set()
 
     class Handler(socketserver.StreamRequestHandler):
         disable_nagle_algorithm = True
 
         def handle(self) -> None:
             session = Session(settings, Path(directory))
+            connections.add(self.connection)
             try:
                 with suppress(ConnectionError):
                     for line in self.rfile:
                         self.wfile.write(_encoded(session.answer(msgspec.json.decode(line))))
             finally:
+                connections.discard(self.connection)
                 session.close()
 
     class Server(socketserver.ThreadingTCPServer):
         allow_reuse_address = True
-        daemon_threads = True
         request_queue_size = BACKLOG
 
-    with Server((address, PORT), Handler) as server:
-        server.serve_forever()
+    with Server((address, PORT), Handler) as server:  # on leaving, it waits for its threads
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
+        with suppress(KeyboardInterrupt):
+            server.serve_forever()
+        for connection in list(connections):
+            with suppress(OSError):
+                connection.shutdown(socket.SHUT_RD)
 
 
 def _encoded(answer: Mapping[str, Any]) -> bytes:

@@ -10,6 +10,7 @@
 | lazyfs | simulates power loss for third-party systems by mounting their data folders over FUSE |
 | mount | the process that serves a member's folder over FUSE, for `lazyfs` |
 | unsynced | tracks a folder's unsynced changes so that a power loss can revert them |
+| disk_errors | makes writes and syncs in that folder fail |
 | intercept | runs a program under a seccomp filter, and names its crash points |
 | netem | delays, drops and rate-limits packets in the kernel |
 | firewall | cuts links by packet filters on the receiving side |

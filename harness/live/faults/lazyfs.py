@@ -28,7 +28,9 @@ import msgspec
 import harness
 from harness.errors import one_line
 from harness.live.errors import StartError
+from harness.live.faults.disk_errors import DiskCounts
 from harness.live.reaper import start_time
+from nemeses.port import DiskTrouble, NodeState
 
 DEVICE = Path("/dev/fuse")
 KIND = "fuse.splitbrain"
@@ -59,9 +61,19 @@ def _unloadable() -> str:
 
 
 class Lossy:
-    """A data folder mounted through FUSE, to discard unsynced writes. After ``write_back_s`` they become durable."""
+    """A data folder mounted through FUSE, to discard unsynced writes. After ``write_back_s`` they become durable.
 
-    def __init__(self, name: str, folder: Path, write_back_s: float = math.inf) -> None:
+    ``may_fail`` says whether the run may have disk errors.
+    """
+
+    def __init__(
+        self, name: str, folder: Path, write_back_s: float = math.inf, *, may_fail: bool = False
+    ) -> None:
+        self.may_fail = may_fail
+        self._trouble = DiskTrouble()
+        self._refused_before = 0
+        """how many operations had been refused when the present trouble began"""
+        self._exchanging = asyncio.Lock()
         self._name = name
         self._write_back_s = write_back_s
         self._folder = folder
@@ -69,8 +81,11 @@ class Lossy:
 
     async def open(self) -> None:
         """Mount the folder, if it is not mounted. Raises StartError."""
-        if self._process is not None:
-            return
+        async with self._exchanging:
+            if self._process is None:
+                await self._mount()
+
+    async def _mount(self) -> None:
         source = f"{SOURCE}{os.getpid()}-{start_time(os.getpid())}"
         with (self._folder.parent / "mount.log").open("ab") as log:
             self._process = await asyncio.create_subprocess_exec(
@@ -86,18 +101,58 @@ class Lossy:
 
     async def lose(self, seed: int) -> dict[str, int]:
         """Simulate a power loss after a kill. Return the fields of ``unsynced.Lost``. Raises StartError."""
-        assert self._process is not None
-        assert self._process.stdin is not None
-        with suppress(OSError):  # the FUSE process has died, which is reported below
-            self._process.stdin.write(f"lose {seed}\n".encode())
-            await self._process.stdin.drain()
-        lost = msgspec.json.decode(await self._answer("lost"), type=dict[str, int])
-        await self._answer("mounted")
-        return lost
+        return msgspec.json.decode(await self._ask(f"lose {seed}", "lost", "mounted"), type=dict[str, int])
+
+    async def drop_cache(self) -> dict[str, int]:
+        """Lose what failed syncs have left only in the cache, while the node is down. Otherwise as ``lose``."""
+        return msgspec.json.decode(await self._ask("drop", "lost", "mounted"), type=dict[str, int])
+
+    async def set_trouble(self, trouble: DiskTrouble) -> bool:
+        """Replace the disk's faults. Return whether the previous ones had made an operation fail."""
+        await self.open()
+        counts = await self._counts(f"trouble {msgspec.json.encode(trouble).decode()}")
+        has_refused = counts.refused > self._refused_before
+        self._trouble = trouble
+        self._refused_before = counts.refused
+        return has_refused
+
+    async def prepare_start(self) -> bool:
+        """Begin to count the syncs of a new start. Return whether ``drop_cache`` would change anything."""
+        return self.may_fail and (await self._counts("restart")).has_stale_cache
+
+    async def fill(self, observed: NodeState) -> None:
+        """Fill in the disk fields of ``observed``."""
+        if not self.may_fail or self._process is None:
+            return
+        counts = await self._counts("count")
+        observed.disk = self._trouble.refuses or ("slow" if self._trouble.delay_us else "")
+        observed.refused = counts.refused
+        observed.syncs = counts.syncs
+        observed.sync_ns = counts.sync_ns
+
+    async def _counts(self, command: str) -> DiskCounts:
+        return msgspec.json.decode(await self._ask(command, "counts"), type=DiskCounts)
+
+    async def _ask(self, command: str, *words: str) -> str:
+        """Send a command, await the answers that begin with ``words``, and return the rest of the first one."""
+
+        async def exchange() -> str:
+            async with self._exchanging:
+                assert self._process is not None
+                assert self._process.stdin is not None
+                with suppress(OSError):  # the FUSE process has died, which is reported below
+                    self._process.stdin.write(f"{command}\n".encode())
+                    await self._process.stdin.drain()
+                answers = [await self._answer(word) for word in words]
+                return answers[0]
+
+        return await asyncio.shield(exchange())  # the next command must not get this one's answers
 
     async def close(self) -> None:
         """Unmount the folder without discarding any data."""
-        process, self._process = self._process, None
+        async with self._exchanging:
+            process = self._process
+            self._process = None
         if process is None:
             return
         assert process.stdin is not None

@@ -10,6 +10,10 @@ reads commands from stdin and replies on stdout:
 |---|---|
 | | `mounted`, whenever the folder has been mounted |
 | `lose SEED` | `lost` and the losses as JSON; then the folder is mounted again |
+| `drop` | the same, but only the pages of failed syncs are lost |
+| `trouble JSON` | sets a `DiskTrouble`; then as `count` |
+| `restart` | resets the count of syncs; then as `count` |
+| `count` | `counts` and `DiskCounts` as JSON |
 | end of input | unmounts the folder and ends |
 
 A single thread serves all FUSE requests, so this process would deadlock if it opened a file through the mount.
@@ -25,14 +29,18 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import mfusepy
 import msgspec
 
-from harness.live.faults.unsynced import Disk
+from harness.live.faults.disk_errors import FaultyDisk
+from harness.live.faults.unsynced import Disk, Lost
 from harness.planning.random_streams import Streams
+from nemeses.port import DiskTrouble
 
 CACHE_S = 3600
 """How long the kernel may cache names and attributes: long, as they change only through the kernel."""
@@ -73,8 +81,24 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
 
     use_ns = True
 
-    def __init__(self, disk: Disk) -> None:
+    def __init__(self, disk: Disk, faulty: FaultyDisk) -> None:
         self._disk = disk
+        self._faulty = faulty
+
+    def _is_troubled(self) -> bool:
+        """Return whether a disk fault applies to the present request.
+
+        The harness is exempt, as it writes configuration files. So is the kernel's write-back of mapped pages, which
+        has no caller to whom it could report an error.
+        """
+        if self._faulty.trouble == DiskTrouble():
+            return False
+        caller = mfusepy.fuse_get_context()[2]
+        return caller != 0 and not Path(f"/proc/{os.getppid()}/task/{caller}").exists()
+
+    def _check_writable(self, *, needs_space: bool = False) -> None:
+        if self._is_troubled():
+            self._faulty.check_writable(needs_space=needs_space)
 
     def init(self, _path: str) -> None:
         say("mounted")
@@ -86,7 +110,8 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
 
     def statfs(self, path: str) -> dict[str, int]:
         found = os.statvfs(self._disk.at(path))
-        return {name: getattr(found, name) for name in FILE_SYSTEM}
+        free = {"f_bavail": 0, "f_bfree": 0} if self._faulty.trouble.refuses == "full" else {}
+        return {name: getattr(found, name) for name in FILE_SYSTEM} | free
 
     def _give_to_caller(self, path: str) -> None:
         """Change the owner of a newly created file to the user who made the FUSE request."""
@@ -97,6 +122,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
     # --- file contents
 
     def create(self, path: str, mode: int, flags: int) -> int:
+        self._check_writable()
         fd = self._disk.open(path, flags | os.O_CREAT, mode)
         self._give_to_caller(path)
         return fd
@@ -108,9 +134,10 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         return os.pread(fh, size, offset)
 
     def write(self, _path: str, data: bytes, offset: int, fh: int) -> int:
-        return self._disk.write(fh, data, offset)
+        return (self._faulty if self._is_troubled() else self._disk).write(fh, data, offset)
 
     def truncate(self, path: str, length: int, fh: int | None = None) -> int:
+        self._check_writable()
         if fh is not None:
             self._disk.truncate(fh, length)
             return 0
@@ -122,7 +149,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         return 0
 
     def fsync(self, _path: str, datasync: int, fh: int) -> int:
-        self._disk.sync(fh, data_only=bool(datasync))
+        (self._faulty if self._is_troubled() else self._disk).sync(fh, data_only=bool(datasync))
         return 0
 
     def release(self, _path: str, fh: int) -> int:
@@ -139,32 +166,39 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         return 0
 
     def mkdir(self, path: str, mode: int) -> int:
+        self._check_writable(needs_space=True)
         self._disk.mkdir(path, mode)
         self._give_to_caller(path)
         return 0
 
     def mknod(self, path: str, mode: int, device: int) -> int:
+        self._check_writable()
         self._disk.mknod(path, mode, device)
         self._give_to_caller(path)
         return 0
 
     def rmdir(self, path: str) -> int:
+        self._check_writable()
         self._disk.rmdir(path)
         return 0
 
     def unlink(self, path: str) -> int:
+        self._check_writable()
         self._disk.unlink(path)
         return 0
 
     def rename(self, old: str, new: str) -> int:
+        self._check_writable()
         self._disk.rename(old, new)
         return 0
 
     def link(self, target: str, source: str) -> int:
+        self._check_writable()
         self._disk.link(target, source)
         return 0
 
     def symlink(self, target: str, source: str) -> int:
+        self._check_writable()
         self._disk.symlink(target, source)
         self._give_to_caller(target)
         return 0
@@ -199,17 +233,19 @@ class Mount:
         self._source = source
         self._below = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self._disk = Disk(f"/proc/self/fd/{self._below}", limbo, write_back_s)
-        self._seed: int | None = None
+        self._faulty = FaultyDisk(self._disk)
+        self._loss: Callable[[], Lost] | None = None
+        """what happens between the present session and the next one; None: there is no next one"""
         self._ended, self._interrupted = threading.Event(), False
 
     def serve(self) -> None:
         threading.Thread(target=self._listen, daemon=True).start()
         while True:
-            self._seed = None
+            self._loss = None
             self._serve_session()
-            if self._seed is None:
+            if self._loss is None:
                 break
-            lost = self._disk.lose(Streams(self._seed).stream("unsynced"))
+            lost = self._loss()
             say(f"lost {msgspec.json.encode(lost).decode()}")
         shutil.rmtree(self._limbo, ignore_errors=True)
 
@@ -220,7 +256,7 @@ class Mount:
         self._ended, self._interrupted = threading.Event(), False
         try:
             mfusepy.FUSE(
-                Operations(self._disk),
+                Operations(self._disk, self._faulty),
                 str(self._folder),
                 foreground=True,
                 nothreads=True,
@@ -240,10 +276,24 @@ class Mount:
 
     def _listen(self) -> None:
         for line in sys.stdin:
-            self._seed = int(line.split()[1])
-            self._unmount()
-        self._seed = None
+            self._obey(*line.split(maxsplit=1))
+        self._loss = None
         self._unmount("-z")
+
+    def _obey(self, command: str, argument: str = "") -> None:
+        if command == "lose":
+            self._loss = partial(self._disk.lose, Streams(int(argument)).stream("unsynced"))
+            self._unmount()
+            return
+        if command == "drop":
+            self._loss = self._disk.drop_cache
+            self._unmount()
+            return
+        if command == "trouble":
+            self._faulty.set(msgspec.json.decode(argument, type=DiskTrouble))
+        elif command == "restart":
+            self._faulty.reset_syncs()
+        say(f"counts {msgspec.json.encode(self._faulty.counts()).decode()}")
 
     def _unmount(self, *how: str) -> None:
         """Unmount the folder, retrying for up to ``BUSY_S`` while it is busy."""

@@ -11,6 +11,9 @@ File contents behave as in LazyFS (github.com/dsrhaslab/lazyfs), and directories
   some overwritten 512-byte blocks and truncates appended data at a block boundary, leaving no holes.
 - If ``write_back_s`` is set, a file also becomes durable when its oldest unsynced change reaches that age. Real
   kernels do this after about 30 seconds.
+- A sync that fails marks its pages as clean without writing them, as Linux does. Reads still return the new data,
+  and later syncs succeed, but write such a page only if it has been changed again. Once the cache is dropped, the
+  page has its old contents. As in XFS, the file's size grows only with pages that were written.
 
 Files are tracked by inode number. A deleted file is kept in a sibling directory (``limbo``) until its deletion is
 durable.
@@ -59,7 +62,7 @@ class Lost(msgspec.Struct):
 class Unsynced:
     """A file's durable size and its written pages' durable contents. ``since``: the first unsynced change's time."""
 
-    __slots__ = ("fresh", "pages", "since", "size", "writes")
+    __slots__ = ("dirty", "failed", "fresh", "pages", "since", "size", "writes")
 
     def __init__(self, size: int, since: float, *, fresh: bool = False) -> None:
         self.size = size
@@ -67,12 +70,29 @@ class Unsynced:
         self.fresh = fresh
         self.pages: dict[int, bytes] = {}
         self.writes = 0
+        self.dirty: set[int] = set()
+        """the pages that the next sync writes"""
+        self.failed: set[int] = set()
+        """the pages that a failed sync has marked as clean, and that have not been changed since"""
 
     def keep(self, fd: int, start: int, end: int) -> None:
         """Save the durable contents of the pages covering bytes ``start`` to ``end``, before they are overwritten."""
         for number in range(start // PAGE, -(-min(end, self.size) // PAGE)):
             if number not in self.pages:
                 self.pages[number] = os.pread(fd, min(PAGE, self.size - number * PAGE), number * PAGE)
+
+    def after_sync(self, size: int) -> Unsynced | None:
+        """Return what a successful sync leaves unwritten of a file that has this size; None if there is nothing."""
+        if not self.failed:
+            return None
+        if max(self.failed) == (size - 1) // PAGE:
+            size = min(size, max(self.size, (max(self.dirty, default=-1) + 1) * PAGE))
+        rest = Unsynced(size, self.since)
+        rest.failed = self.failed
+        for number in self.failed:
+            if (length := min(PAGE, size - number * PAGE)) > 0:
+                rest.pages[number] = self.pages.get(number, b"")[:length].ljust(length, b"\0")
+        return rest
 
 
 class Disk:
@@ -107,6 +127,8 @@ class Disk:
         self._names_since = 0.0
         """when the first name changed since the journal was last written"""
         self._syncs = 0
+        self.has_stale_cache = False
+        """whether a sync has failed since the cache was last dropped"""
 
     def at(self, path: str) -> str:
         return f"{self.root}/{path.lstrip('/')}"
@@ -140,21 +162,30 @@ class Disk:
         del self._open[fd]
         os.close(fd)
 
-    def write(self, fd: int, data: bytes, offset: int) -> int:
+    def write(self, fd: int, data: bytes, offset: int, *, may_sync: bool = True) -> int:
+        """Write to a file, and sync it if it was opened for synchronous writes, unless ``may_sync`` is false."""
         inode, synchronous = self._open[fd]
         file = self._unsynced(fd, inode)
         file.keep(fd, offset, offset + len(data))
         file.writes += 1
         written = os.pwrite(fd, data, offset)
-        if synchronous:
+        pages = range(offset // PAGE, -(-(offset + written) // PAGE))
+        file.dirty.update(pages)
+        file.failed.difference_update(pages)
+        if synchronous and may_sync:
             self.sync(fd, data_only=True)
         return written
+
+    def is_synchronous(self, fd: int) -> bool:
+        return self._open[fd][1]
 
     def truncate(self, fd: int, length: int) -> None:
         file = self._unsynced(fd, self._open[fd][0])
         file.keep(fd, length, file.size)
         file.writes += 1
         os.ftruncate(fd, length)
+        file.dirty = {number for number in file.dirty if number * PAGE < length}
+        file.failed = {number for number in file.failed if number * PAGE < length}
 
     def sync(self, fd: int, *, data_only: bool = False) -> None:
         inode = self._open[fd][0]
@@ -163,10 +194,33 @@ class Disk:
         grown = file is not None and (file.fresh or file.size != os.fstat(fd).st_size)
         if grown or (not data_only and (file is not None or inode in self._renamed)):
             self._commit()
+        if file is not None and (rest := file.after_sync(os.fstat(fd).st_size)) is not None:
+            self._files[inode] = rest
+
+    def fail_sync(self, fd: int) -> bool:
+        """Mark a file's dirty pages as clean without writing them. Return whether it had any."""
+        file = self._files.get(self._open[fd][0])
+        if file is None or not file.dirty:
+            return False
+        file.failed |= file.dirty
+        file.dirty = set()
+        self.has_stale_cache = True
+        return True
+
+    def drop_cache(self) -> Lost:
+        """Give the pages of failed syncs their contents on disk. The other pages of such files are written first."""
+        lost = Lost()
+        for path, inode in sorted(self._walk(self.root)) if self.has_stale_cache else ():
+            file = self._files.get(inode)
+            if file is not None and (rest := file.after_sync(os.stat(path).st_size)) is not None:
+                del self._files[inode]
+                _lose(path, rest, None, lost)
+        self.has_stale_cache = False
+        return lost
 
     def _unsynced(self, fd: int, inode: int) -> Unsynced:
         file = self._files.get(inode)
-        if file is None or self._written_back(file.since):
+        if file is None or (self._written_back(file.since) and not file.failed):
             file = self._files[inode] = Unsynced(os.fstat(fd).st_size, self._now())
         return file
 
@@ -268,7 +322,8 @@ class Disk:
 
     def lose(self, draws: Draws) -> Lost:
         """Simulate a power loss by discarding or tearing unsynced changes. No file may be open."""
-        lost = Lost(syncs=self._syncs)
+        lost = self.drop_cache()
+        lost.syncs = self._syncs
         self._syncs = 0
         self._files = {i: file for i, file in self._files.items() if not self._written_back(file.since)}
         if self._names and not self._written_back(self._names_since) and draws.between(0, 2):
@@ -336,16 +391,16 @@ def _data(fd: int, start: int, end: int) -> int:
     return found
 
 
-def _lose(path: str, file: Unsynced, draws: Draws, lost: Lost) -> None:
-    """Discard a file's unsynced changes, either completely or partially (a torn write)."""
+def _lose(path: str, file: Unsynced, draws: Draws | None, lost: Lost) -> None:
+    """Discard a file's unsynced changes: completely or, if ``draws`` decide so, partially (a torn write)."""
     fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
     try:
         now = os.fstat(fd).st_size
-        torn = bool(file.writes) and draws.between(0, 1) == 1
+        tear = draws if draws is not None and file.writes and draws.between(0, 1) == 1 else None
         before = lost.lost_bytes
         end = file.size
-        if torn and now > file.size:
-            end = min(now, draws.between(-(-file.size // BLOCK), -(-now // BLOCK)) * BLOCK)
+        if tear is not None and now > file.size:
+            end = min(now, tear.between(-(-file.size // BLOCK), -(-now // BLOCK)) * BLOCK)
             end = max(end, file.size)
         lost.lost_bytes += _data(fd, end, now)
         os.ftruncate(fd, end)
@@ -356,11 +411,11 @@ def _lose(path: str, file: Unsynced, draws: Draws, lost: Lost) -> None:
                 block = page[start : start + BLOCK]
                 at = number * PAGE + start
                 differ = sum(a != b for a, b in zip(block, os.pread(fd, len(block), at), strict=True))
-                if differ and not (torn and draws.between(0, 1)):
+                if differ and not (tear is not None and tear.between(0, 1)):
                     lost.lost_bytes += differ
                     os.pwrite(fd, block, at)
         if lost.lost_bytes > before:
             lost.lost_writes += file.writes
-            lost.torn += torn
+            lost.torn += tear is not None
     finally:
         os.close(fd)

@@ -6,12 +6,13 @@ import asyncio
 from abc import ABC, abstractmethod
 from pathlib import Path
 
+from harness.errors import UsageError
 from harness.live.faults.faketime import FakeClock
 from harness.live.members.listener import Listener
 from harness.live.members.program import Program
 from harness.live.node_logs import Sizes
 from harness.planning.random_streams import Stream
-from nemeses.port import Damage
+from nemeses.port import Damage, DiskTrouble, NodeState
 
 GRACE_S = 10.0
 """how long a process may take to exit after SIGTERM; the same as Docker's default"""
@@ -105,6 +106,15 @@ class Runner(ABC):
 
     async def flush(self) -> None:  # noqa: B027  optional
         """Make the node's present files survive a power loss."""
+
+    async def set_disk(self, trouble: DiskTrouble) -> bool:
+        """Replace the faults of the program's file system. Return whether the previous ones caused errors."""
+        if trouble != DiskTrouble():
+            raise UsageError(f"{self.name}: disk errors change how a node starts; pass `--nemesis disk`")
+        return False
+
+    async def observe_disk(self, observed: NodeState) -> None:  # noqa: B027  optional
+        """Fill in what that file system has seen."""
 
     @abstractmethod
     async def lose_power(self, draws: Stream) -> int:

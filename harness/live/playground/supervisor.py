@@ -37,6 +37,7 @@ from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from nemeses import registry as nemeses
 from nemeses.aiming import aim
+from nemeses.disk import DAMAGES
 from nemeses.fault import Fault
 from nemeses.port import NetworkPort, TrafficPort
 
@@ -199,6 +200,11 @@ class Supervisor:
         prepared = PREPARED_FOR_PROTOCOLS if self._planned.adapter is None else PREPARED
         if fault.family in prepared and not self._planned.may_have(fault.family):
             raise UsageError(f"{name} needs a cluster that was started with --nemesis {fault.family}")
+        needs_fuse = (
+            self._planned.adapter is not None and fault.family == "disk" and fault.shape not in DAMAGES
+        )
+        if needs_fuse and not self._planned.may_have(fault.family):
+            raise UsageError(f"{name} needs a cluster that was started with --nemesis disk")
         if nemeses.built_in(fault.family) and fault.family not in self._cluster.capabilities:
             raise UsageError(
                 f"{name}: this cluster lacks the means; `splitbrain test --nemesis {name}` says why"

@@ -27,6 +27,7 @@ from harness.live.reaper import Reaper, end_strays, state
 from harness.live.third_party.sockets import unread_connections
 from harness.planning.random_streams import Stream
 from harness.storage.launch import record_launch
+from nemeses.port import DiskTrouble, NodeState
 
 if TYPE_CHECKING:
     from harness.live.third_party.namespaces import Namespace
@@ -166,7 +167,7 @@ class ProcessRunner(LocalRunner):
         await self._orphans.wait_until_gone()
         self._data.mkdir(parents=True, exist_ok=True)
         if self._disk is not None:
-            await self._disk.open()
+            await self._prepare_disk(self._disk)
         command = self.program.command(incarnation)
         record_launch(self.folder, command)
         if command:
@@ -182,6 +183,14 @@ class ProcessRunner(LocalRunner):
         self._pidfd = exit_descriptor(self.pid)
         asyncio.get_running_loop().add_reader(self._pidfd, self._exited)
         self.up = True
+
+    async def _prepare_disk(self, disk: Lossy) -> None:
+        """Mount the data directory. After a failed sync, the node starts without its cache, as after a reboot."""
+        await disk.open()
+        if await disk.prepare_start():
+            if self._namespace is not None:
+                self._namespace.memory.close()
+            self.listener.note(self.name, "unsynced", await disk.drop_cache())
 
     def _launch(self, command: list[str]) -> subprocess.Popen[bytes]:
         if self._namespace is not None:
@@ -319,6 +328,15 @@ class ProcessRunner(LocalRunner):
     async def flush(self) -> None:
         if self._disk is not None:
             await asyncio.to_thread(settle, self._data)
+
+    async def set_disk(self, trouble: DiskTrouble) -> bool:
+        if self._disk is None or not self._disk.may_fail:
+            return await super().set_disk(trouble)
+        return await self._disk.set_trouble(trouble)
+
+    async def observe_disk(self, observed: NodeState) -> None:
+        if self._disk is not None:
+            await self._disk.fill(observed)
 
     async def lose_power(self, draws: Stream) -> int:
         if self._disk is None:  # a protocol's node keeps its own record of what it has synced

@@ -1,0 +1,97 @@
+"""The errors and delays of a data directory that is served over FUSE (mount.py)."""
+
+from __future__ import annotations
+
+import errno
+import os
+import time
+
+import msgspec
+
+from harness.live.faults.unsynced import PAGE, Disk
+from nemeses.port import DiskTrouble
+
+ERRNOS = {"full": errno.ENOSPC, "read-only": errno.EROFS}
+"""how the disk fails -> the error of each write"""
+FAILED_SYNC = "failed-sync"
+SYNC_GAP_S = 1.0
+
+
+class DiskCounts(msgspec.Struct):
+    """A disk's counters, as in ``NodeState``. ``has_stale_cache``: whether a failed sync has left pages unwritten."""
+
+    refused: int = 0
+    syncs: int = 0
+    sync_ns: int = 0
+    has_stale_cache: bool = False
+
+
+class FaultyDisk:
+    """Writes to a ``Disk`` and syncs it, unless the present trouble prevents that.
+
+    A full disk also rejects overwrites, as a copy-on-write file system does. Failed syncs are ``SYNC_GAP_S``
+    apart, so that a node may go on as if nothing had happened, and may also recover. If the syncs of its recovery
+    failed too, it could only serve what it found in the cache, and no system could be correct.
+    """
+
+    def __init__(self, disk: Disk) -> None:
+        self.trouble = DiskTrouble()
+        self._disk = disk
+        self._counts = DiskCounts()
+        self._has_refused = False
+        """whether the present trouble has had an effect"""
+        self._refused_at = 0.0
+
+    def set(self, trouble: DiskTrouble) -> None:
+        self._has_refused = False
+        self.trouble = trouble
+
+    def counts(self) -> DiskCounts:
+        return msgspec.structs.replace(self._counts, has_stale_cache=self._disk.has_stale_cache)
+
+    def reset_syncs(self) -> None:
+        self._counts.syncs = 0
+        self._counts.sync_ns = 0
+
+    def check_writable(self, *, needs_space: bool) -> None:
+        """Raise the OSError that a change would get now, if any."""
+        refuses = self.trouble.refuses
+        if refuses == "read-only" or (refuses == "full" and needs_space):
+            raise self._error(ERRNOS[refuses])
+
+    def write(self, fd: int, data: bytes, offset: int) -> int:
+        """Write the data. The write that fills the disk is a short one, if it can be."""
+        if self.trouble.refuses == "full" and not self._has_refused:
+            end = offset + len(data) // 2
+            if end <= os.fstat(fd).st_size:
+                end -= end % PAGE  # existing pages are replaced whole
+            if end > offset:
+                self._count_refusal()
+                return self._disk.write(fd, data[: end - offset], offset)
+        self.check_writable(needs_space=True)
+        written = self._disk.write(fd, data, offset, may_sync=False)
+        if self._disk.is_synchronous(fd):
+            self.sync(fd, data_only=True)
+        return written
+
+    def sync(self, fd: int, *, data_only: bool) -> None:
+        """Sync a file. Only a sync that has pages to write can fail, so a repeated one succeeds."""
+        began = time.monotonic_ns()
+        trouble = self.trouble
+        self._counts.syncs += 1
+        if trouble.delay_us:
+            time.sleep(trouble.delay_us / 1e6)
+        self._counts.sync_ns += time.monotonic_ns() - began
+        is_due = not self._has_refused or time.monotonic() - self._refused_at > SYNC_GAP_S
+        if trouble.refuses == FAILED_SYNC and is_due and self._disk.fail_sync(fd):
+            raise self._error(errno.EIO)
+        self._disk.sync(fd, data_only=data_only)
+
+    def _count_refusal(self) -> None:
+        self._has_refused = True
+        self._refused_at = time.monotonic()
+        self._counts.refused += 1
+
+    def _error(self, number: int) -> OSError:
+        self._count_refusal()
+        return OSError(number, os.strerror(number))
