@@ -29,7 +29,7 @@ FIRST_PERCENT, LAST_PERCENT = 10, 85
 
 
 class UpgradePort(ProcessPort, Protocol):
-    """Runs two versions of a protocol. It also sets ``NodeState.version``."""
+    """Runs two versions of a system. It also sets ``NodeState.version``."""
 
     @property
     def versions(self) -> Mapping[str, str]:
@@ -141,7 +141,7 @@ def _observed(evidence: dict[str, Any]) -> str:
 
 FAMILY = Family(
     NAME,
-    "nodes are restarted with their data on another version of the protocol",
+    "nodes are restarted with their data on another version",
     (
         Shape(ROLLING, "all nodes are upgraded, one after another", 3, percent=BRIEF),
         Shape(
@@ -156,7 +156,8 @@ FAMILY = Family(
     in_turn=True,
     uses=(UpgradePort,),
     words=Words(_phrase, _observed, rank=52),
-    details="Needs `upgrade_from` (`--upgrade-from REF`), the version on which the nodes start. A node is killed, "
+    details="Needs `upgrade_from` (`--upgrade-from REF`), the version on which the nodes start. A node is killed "
+    "(a third-party one is stopped gracefully), "
     "and starts on the other version when the fault ends. It keeps that version until the next `upgrade` fault. In a "
     "schedule, `rollback` moves its targets to the old version, and every other variant to the new one.",
 )

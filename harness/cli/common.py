@@ -95,7 +95,7 @@ AtOption = Annotated[
 UpgradeFromOption = Annotated[
     str | None,
     typer.Option(
-        help="Start the nodes on the protocol in this git ref or directory, and upgrade them (docs/upgrades.md).",
+        help="Start the nodes on this git ref, directory or image, and upgrade them (docs/upgrades.md).",
         metavar="REF",
     ),
 ]

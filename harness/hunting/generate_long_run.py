@@ -72,9 +72,12 @@ def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: i
     opening = [] if space.base.simulated else first_runs(space)[number : number + 1]
     first = [fault for _, fault in opening]
     # Of the faults that only the simulator has, long runs get just the operator's requests.
-    lasting = {name: shapes for name, shapes in space.faults.items() if name not in nemeses.SIMULATED}
-    if not space.nemesis and len(lasting) > 1:  # maintenance accompanies the others (maintenance.py)
-        lasting = {name: lasting[name] for name in without_maintenance(list(lasting))}
+    # Maintenance is added later, beside the others (maintenance.py).
+    lasting = {
+        name: space.faults[name]
+        for name in without_maintenance(list(space.faults))
+        if name not in nemeses.SIMULATED
+    }
     asked = [name for name in OPERATOR if name in space.faults.get(name.partition(":")[0], ())]
     spec = replace(
         space.base,
@@ -86,10 +89,7 @@ def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: i
         spec.nemesis = draws.shuffle(space.nemesis)[: weighted(draws, FAMILIES)]
     elif asked and not draws.below(4):
         spec.nemesis = [*spec.nemesis, draws.choice(asked)]
-    if "disk" in spec.nemesis and not space.nemesis and under_test(spec).adapter is not None:
-        # The bare name would include variants that the system does not claim to tolerate.
-        spec.nemesis = [*(name for name in spec.nemesis if name != "disk"), *space.faults["disk"]]
-    spec = varied(spec, stated)
+    spec = varied(_with_disk_variants(space, spec), stated)
     if not spec.simulated and number % DEQUEUES_ONE_IN != DEQUEUES_ONE_IN - 1:
         spec = enqueuing(spec)
     if opening and "nodes" not in stated:
@@ -123,6 +123,13 @@ def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: i
         return spec
     unhealed = replace(spec, heal="quorum")
     return unhealed if not first and draws.chance(UNHEALED_PPM) and runnable(unhealed) else spec
+
+
+def _with_disk_variants(space: SearchSpace, spec: RunSpec) -> RunSpec:
+    """Name a third-party system's disk faults by variant, as ``disk`` includes some that it need not tolerate."""
+    if "disk" not in spec.nemesis or space.nemesis or under_test(spec).adapter is None:
+        return spec
+    return replace(spec, nemesis=[*(name for name in spec.nemesis if name != "disk"), *space.faults["disk"]])
 
 
 def enqueuing(spec: RunSpec) -> RunSpec:

@@ -36,6 +36,7 @@ from harness.hunting.space import SearchSpace, runnable, tried
 from harness.hunting.trials import Trials, try_pending
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
+from harness.planning.upgrades import is_upgrade
 from workloads import registry as workloads
 
 AT_START = frozenset({"clock", "disk", "power-loss", "step"})
@@ -249,6 +250,10 @@ class RealScheduler(Scheduler):
     def _completed(self, spec: RunSpec, room_s: float) -> RunSpec:
         """Choose a new run's keys and maintenance, and give it the time that the system needs."""
         spec = load.contended(spec, self._seed, self._turns[spec.workload])
+        if not any(
+            map(is_upgrade, spec.disturbances())
+        ):  # else load runs and sweeps would test the old version
+            spec = replace(spec, upgrade_from=None)
         spec = self._maintenance.added_to(spec, self.space)
         if not self._risky.slow.isdisjoint(families(spec)):
             spec = replace(spec, options={"init_timeout_s": SECOND_START_S, **spec.options})

@@ -31,7 +31,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
-from harness.planning.upgrades import is_upgrade
+from harness.planning.upgrades import is_upgrade, rolls_back
 from harness.planning.versions import pinned
 from nemeses import crash_points, disk, lose_reply, upgrade
 from nemeses import registry as nemeses
@@ -128,6 +128,8 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
         served = [drivers.NAME]
     one = replace(base, workload=served[0])
     unfit = _unfit(system)
+    if base.upgrade_from is not None and not rolls_back(system):
+        unfit[f"{upgrade.NAME}:{upgrade.ROLLBACK}"] = UNCLAIMED
     may_lose = None if "may_fail" in system.stated else 0
     faults = _faults(one, {*unfit, *_by_name_only(system)})
     if system.drift_ppm is not None and "clock" in faults and "clock:drift" not in faults["clock"]:

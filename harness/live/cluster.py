@@ -639,6 +639,9 @@ class LiveCluster(LiveRuntime):
         await self._states[node].machine.limit_memory(headroom_kb)
 
     async def install(self, node: str, version: str) -> None:
+        """Set the node's next version. A third-party node is stopped gracefully, as many upgrades require."""
+        if not self.own:
+            await self.stop(node)
         self._states[node].runner.program.install(version)
 
     async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:

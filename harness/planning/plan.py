@@ -22,7 +22,7 @@ from harness.planning.spec import INTERVAL_S, VERSION_FIELDS, VERSIONED_ENVIRONM
 from harness.planning.subject import MEMBERSHIP, Subject
 from harness.planning.system_registry import under_test, upgraded_from, with_groups
 from harness.planning.system_under_test import SystemUnderTest
-from harness.planning.upgrades import is_upgrade, old_settings, upgrade_faults
+from harness.planning.upgrades import is_upgrade, old_settings, rolls_back, upgrade_faults
 from harness.planning.versions import pinned
 from nemeses import crash_points, lose_reply
 from nemeses import registry as nemeses
@@ -35,6 +35,7 @@ from nemeses.permanent import permanent_faults
 from nemeses.port import Interface, MembershipPort
 from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
+from nemeses.upgrade import UpgradePort
 from splitbrain_loader.references import is_local
 from workloads import drivers
 from workloads import registry as workloads
@@ -245,6 +246,10 @@ def _check_versions(planned: Plan) -> None:
     for field in VERSION_FIELDS:
         if getattr(spec, field) is None:
             continue
+        if field == "upgrade_from" and planned.adapter is not None:
+            if planned.environment.support(planned).missing(planned, [UpgradePort]):
+                raise UsageError(f"{field}: the services of {spec.system} cannot change versions")
+            continue  # the environment looks for the version
         if planned.system is None:
             raise UsageError(f"{field}: {spec.bin or spec.system} is not a protocol written in Python")
         if spec.env not in VERSIONED_ENVIRONMENTS:
@@ -365,7 +370,9 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         schedule = Schedule(faults=sorted(faults, key=lambda fault: fault.start_ms))
     added = maintenance_faults(subject, maintained, limit_ms, streams) if maintained else []
     if upgrades:
-        added += upgrade_faults(spec, [aim(name, places) for name in upgrades], limit_ms, streams)
+        added += upgrade_faults(
+            spec, [aim(name, places) for name in upgrades], limit_ms, streams, rolls_back=rolls_back(sut)
+        )
     if added:
         schedule = Schedule(faults=sorted([*schedule.faults, *added], key=lambda fault: fault.start_ms))
     return [*nemesis, *upgrades, *maintained], schedule

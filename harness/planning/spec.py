@@ -120,8 +120,8 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     version: str | None = None
     """the git ref or directory from which the protocol is loaded, in place of the working tree"""
     upgrade_from: str | None = None
-    """the git ref or directory with the version on which the nodes start; ``upgrade`` faults move them to the run's
-    own version and back
+    """the git ref, directory or image with the version on which the nodes start; ``upgrade`` faults move them to the
+    run's own version and back
     """
 
     def __post_init__(self) -> None:

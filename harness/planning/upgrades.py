@@ -1,4 +1,4 @@
-"""Plans the runs in which nodes change between two versions of a protocol (``upgrade_from``)."""
+"""Plans the runs in which nodes change between two versions of a system (``upgrade_from``)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from harness.errors import UsageError
 from harness.planning.random_streams import Streams
 from harness.planning.spec import INTERVAL_S, RunSpec
-from harness.planning.versions import label
+from harness.planning.system_under_test import SystemUnderTest
+from harness.planning.versions import is_third_party, label
 from nemeses import registry as nemeses
 from nemeses import upgrade
 from nemeses.aiming import Aim
@@ -34,14 +35,22 @@ def with_upgrade(spec: RunSpec) -> RunSpec:
     return replace(spec, nemesis=[*spec.nemesis, upgrade.NAME]) if lacks_upgrade(spec) else spec
 
 
-def upgrade_faults(spec: RunSpec, aims: Sequence[Aim], limit_ms: int, streams: Streams) -> list[Fault]:
+def rolls_back(sut: SystemUnderTest) -> bool:
+    """Return whether rollbacks are planned without being named. Few third-party systems read a later one's data."""
+    return sut.adapter is None or f"{upgrade.NAME}:{upgrade.ROLLBACK}" in sut.tolerates
+
+
+def upgrade_faults(
+    spec: RunSpec, aims: Sequence[Aim], limit_ms: int, streams: Streams, *, rolls_back: bool = True
+) -> list[Fault]:
     """Plan the ``upgrade`` faults of a run by one of ``aims``. They move no other fault."""
     draws = streams.stream(upgrade.NAME)
     one = draws.choice(aims)
     alike = [other.shape for other in aims if other.nodes == one.nodes]
     nodes = one.nodes or spec.member_names()
     fitting = [shape for shape in upgrade.FAMILY.shapes if shape.nodes_min <= len(nodes)]
-    shapes = [shape.name for shape in fitting if None in alike or shape in alike] or [upgrade.ROLLING]
+    usual = [shape for shape in fitting if None in alike and (rolls_back or shape.name != upgrade.ROLLBACK)]
+    shapes = [shape.name for shape in fitting if shape in usual or shape in alike] or [upgrade.ROLLING]
     spares = () if one.nodes else spec.node_names()[spec.nodes :]
     recovery_ms = int(1000 * (spec.recovery_s or INTERVAL_S))
     return upgrade.rollout(shapes, nodes, limit_ms, recovery_ms, draws, spares=spares)
@@ -49,7 +58,8 @@ def upgrade_faults(spec: RunSpec, aims: Sequence[Aim], limit_ms: int, streams: S
 
 def version_names(spec: RunSpec) -> dict[str, str]:
     """Return the names of the old and the new version, for reports."""
-    return {upgrade.OLD: label(spec.upgrade_from), upgrade.NEW: label(spec.version)}
+    new = "the version under test" if is_third_party(spec) else label(spec.version)
+    return {upgrade.OLD: label(spec.upgrade_from), upgrade.NEW: new}
 
 
 def old_settings(spec: RunSpec, old: System) -> tuple[str | None, dict[str, Any]]:

@@ -21,8 +21,9 @@ from msgspec.structs import replace
 
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.planning.spec import VERSION_FIELDS, RunSpec
+from nodes.system_file import system_in
 from nodes.systems import FLEET_BFT, GROUP, HYBRID, OWN, SYSTEMS
-from splitbrain_loader import package_of
+from splitbrain_loader import UserFileError, package_of
 from splitbrain_loader.references import is_file, is_local, split
 
 SHARED = (
@@ -211,8 +212,17 @@ def located(spec: RunSpec, version: str) -> str:
     return resolved(root_of(source), version)
 
 
+def is_third_party(spec: RunSpec) -> bool:
+    """Return whether the run's system is neither a protocol nor a ``bin``. Its versions are directories or images."""
+    with as_usage_error(UserFileError, "system: "):
+        return spec.bin is None and spec.system not in SYSTEMS and system_in(spec.system) is None
+
+
 def pinned(spec: RunSpec) -> RunSpec:
     """Return ``spec`` with commits and absolute paths for versions, so that it keeps its meaning when a ref moves."""
+    if spec.upgrade_from is not None and is_third_party(spec):
+        is_directory = spec.env != "docker" and os.path.isdir(spec.upgrade_from)  # noqa: PTH112 (never raises)
+        return replace(spec, upgrade_from=str(Path(spec.upgrade_from).resolve())) if is_directory else spec
     for field in VERSION_FIELDS:
         if (version := getattr(spec, field)) is not None and not _COMMIT.fullmatch(version):
             with as_usage_error(UsageError, f"{field}: "):

@@ -72,7 +72,9 @@ def _versions(run: Run) -> Iterator[str]:
     """Yield the run's commits or the declared version, or else what the logs and the file's hash show."""
     system = str(run.spec.get("system", "raft"))
     version, old = (run.spec.get(field) for field in VERSION_FIELDS)
-    if version or old:
+    if old and system not in SYSTEMS and not run.made_by.get("roles"):  # a third-party system
+        yield f"{run.made_by.get('system_version', 'the version under test')}, upgraded from {old}"
+    elif version or old:
         yield label(str(version) if version else None) + (f", upgraded from {label(str(old))}" if old else "")
     elif isinstance(declared := run.made_by.get("system_version"), str):
         yield declared

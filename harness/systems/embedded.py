@@ -89,7 +89,8 @@ def client_file(path: Path, namespace: Mapping[str, Any]) -> dict[str, Any]:
             )
 
     def command(place: Place) -> list[str]:
-        start = f"import sys; sys.path.insert(0, {str(ROOT)!r}); from {__name__} import main; main()"
+        first = [str(ROOT), *filter(None, [place.old_version])]
+        start = f"import sys; sys.path[:0] = {first!r}; from {__name__} import main; main()"
         return [sys.executable, "-c", start, str(path), place.address, str(place.folder)]
 
     return {**namespace, "port": PORT, "command": command, "Client": Remote}

@@ -103,6 +103,8 @@ class Place(msgspec.Struct, frozen=True):
     """the name of the node's group, if the system has groups"""
     groups: Mapping[str, Sequence[str]] = {}
     """the system's groups and their nodes"""
+    old_version: str = ""
+    """the run's ``upgrade_from`` if this start is on the old version, and else empty"""
     _aliased: tuple[Any, ...] = ()
 
     def __post_init__(self) -> None:

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import docker
 import pytest
 
 from harness.cli.fault_support import COLUMNS, Column, Row, rows
 from harness.errors import UsageError
+from harness.live.containers.base import BASE
+from harness.live.third_party.systemimage import ensure
 from harness.planning.plan import check_spec
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import adapter
 from harness.running.run import Outcome, execute
 from nemeses.port import ByzantinePort, CorePort
 from nemeses.registry import FAMILIES
@@ -68,12 +73,20 @@ class Cell(NamedTuple):
         if self.column.system == "Protocol" and not {ByzantinePort, CorePort}.isdisjoint(self.row.uses):
             fields |= {"system": "bft", "nodes": 4}
         if UpgradePort in self.row.uses:
-            fields["upgrade_from"] = str(ROOT)
+            fields.setdefault("upgrade_from", str(ROOT))
         return RunSpec(env=self.env, nemesis=[self.nemesis], time_limit=5, interval=1.5, rate=30, **fields)
 
 
 CELLS = [Cell(row, column, env) for row in rows() for column in COLUMNS for env in column.environments]
 SUPPORTED = [cell for cell in CELLS if cell.column.has(cell.row.uses)]
+
+
+def toy_image() -> str:
+    """Build the image of the toy server, and return its tag."""
+    found = adapter(RunSpec(system=str(TOY / "client.py")))
+    assert found is not None
+    with closing(docker.from_env()) as client:
+        return ensure(client, found, {}, BASE)
 
 
 @pytest.fixture
@@ -84,7 +97,8 @@ def place(cell: Cell, tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict
             yield {"hosts": str(hosts)}
     elif cell.env == "docker":
         with held_engine(tmp_path_factory):
-            yield {}
+            is_upgraded = UpgradePort in cell.row.uses and cell.column.system == "Client file"
+            yield {"upgrade_from": toy_image()} if is_upgraded else {}
     else:
         yield {}
 
