@@ -2,6 +2,7 @@
 
 A consumer has reached the end when its last successful poll returned no message. It must then have received every
 message that was acknowledged before that poll began. If the history has phases, only polls of the final phase count.
+A poll says nothing about logs that were not assigned to its consumer.
 """
 
 from __future__ import annotations
@@ -33,6 +34,8 @@ class Delivery:
         """process -> key -> the greatest offset that it has polled"""
         self._from_start: set[int | str] = set()
         """Processes that poll from the first offset. One that replaces a crashed process may keep its position."""
+        self._assigned: dict[int | str, set[str]] = {}
+        """process -> the keys of its last ``assign`` or ``subscribe``"""
         self._has_crashes = False
         self._has_assignments = False
 
@@ -46,7 +49,14 @@ class Delivery:
         if not self._has_crashes and self._phase != FINAL:
             self._from_start.add(op.process)
         self._has_crashes |= op.type == "info"
-        self._has_assignments |= invoke.f in ("assign", "subscribe")
+        if op.type == "info":  # it cannot poll again, so it would lag for ever behind its successor
+            self._positions.pop(op.process, None)
+            self._from_start.discard(op.process)
+        if invoke.f in ("assign", "subscribe"):
+            self._has_assignments = True
+            self._at_end.pop(op.process, None)
+            if op.type == "ok" and isinstance(invoke.value, list | tuple):
+                self._assigned[op.process] = {str(key) for key in invoke.value}
 
     def succeeded(self, by: Witness, found: Sequence[Message]) -> None:
         """Add the messages of a successful send, poll or transaction."""
@@ -71,7 +81,8 @@ class Delivery:
     def _lacking(self, log: Log) -> Iterator[Undelivered]:
         for process, poll in self._at_end.items():
             keys = _polled_keys(poll.invoke)
-            if keys is not None and log.key not in keys:
+            covered = keys or self._assigned.get(process)
+            if covered is not None and log.key not in covered:
                 continue
             due = {
                 name: send

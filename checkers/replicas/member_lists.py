@@ -10,7 +10,7 @@ from checkers.history import Op
 from checkers.result import Anomaly
 from checkers.stepwise import KEPT_MAX
 
-ALIVE = "alive"
+ALIVE, SUSPECT = "alive", "suspect"
 HINT = "If the lists need not be accurate, pass --promise skip=membership"
 
 
@@ -40,15 +40,19 @@ class MemberLists:
             self._final[op.node] = op
 
     def anomalies(self, nodes: Container[str], running: Mapping[str, Sequence[str]]) -> list[Anomaly]:
-        """Return the wrong lists. ``running`` maps a node to the members that its final read must have as alive."""
+        """Return the wrong lists. ``running`` maps a node to the members that its final read must list."""
         wrong = [
             (read, f"had {member} as alive, but the cluster has no such node")
             for member, read in self._first_alive.items()
             if member not in nodes
         ]
         for node, read in sorted(self._final.items()):
-            if lacking := [member for member in running.get(node, ()) if read.value.get(member) != ALIVE]:
-                wrong.append((read, f"did not have {listing(lacking)} as alive, although the trace does"))
+            states = {node: ALIVE, **read.value}  # a node need not list itself
+            if lacking := [
+                name for name in running.get(node, ()) if states.get(name) not in (ALIVE, SUSPECT)
+            ]:
+                text = f"did not have {listing(lacking)} as alive or suspect, contrary to the trace"
+                wrong.append((read, text))
         return [
             Anomaly(
                 self.ANOMALY,

@@ -276,3 +276,22 @@ def test_a_network_fault_excuses_only_false_deaths_on_its_links(by: str, member:
     events = told(by, member, "dead", 1, 9000), told(by, member, "alive", 2, 9500)
     result = after_permanent("link", *events, false_positives_max=0)
     assert (types(result), len(excused(result))) == (["false-positive"] * count, 2 - count)
+
+
+@pytest.mark.parametrize(
+    ("members", "expected"),
+    [
+        ({"n0": "alive", "n1": "alive", "n2": "suspect"}, []),
+        ({"n1": "alive", "n2": "alive"}, []),
+        ({"n0": "alive", "n1": "alive"}, ["wrong-member-list"]),
+        ({"n0": "alive", "n1": "alive", "n2": "dead"}, ["wrong-member-list"]),
+        ({"n0": "dead", "n1": "alive", "n2": "alive"}, ["wrong-member-list"]),
+    ],
+)
+def test_a_final_list_may_have_suspects_and_omit_its_own_node(
+    members: dict[str, str], expected: list[str]
+) -> None:
+    h = History()
+    h.nemesis("phase", {"name": "final"}, at_ms=60_000)
+    h.done(0, "read", None, members, node="n0")
+    assert found(told("n0", "n2", "suspect", 1, 59_000), history=h.ops) == expected

@@ -183,3 +183,38 @@ def test_a_delete_may_not_deny_a_key_that_exists(tmp_path: Path) -> None:
     assert result.verdict == "invalid"
     assert mentions(result.anomalies[0].explanation, "delete", "error 20")
     assert check(tmp_path / "history.jsonl", "linearizability", model="kv").verdict == "invalid"
+
+
+def log_of_two_messages() -> History:
+    h = History()
+    for offset in range(2):
+        h.done(0, "send", [["send", "k", offset]], [["send", "k", [offset, offset]]])
+    return h
+
+
+@pytest.mark.parametrize(("successor_gets", "found"), [([[0, 0], [1, 1]], []), ([[0, 0]], ["unseen"])])
+def test_a_consumer_that_timed_out_is_judged_by_its_successor(successor_gets: list, found: list[str]) -> None:
+    h = log_of_two_messages()
+    poll = [["poll", ["k"]]]
+    h.done(0, "poll", poll, [["poll", {"k": [[0, 0], [1, 1]]}]])
+    h.done(1, "poll", poll, [["poll", {"k": [[0, 0]]}]])
+    h.phase("final")
+    h.done(1, "poll", poll, [["poll", {}]])
+    assert types(h.judge(Kafka())) == ["unseen"]
+    h.invoke(1, "poll", poll)
+    h.op(1, "info", "poll", poll)
+    h.done(3, "poll", poll, [["poll", {"k": successor_gets}]])
+    h.done(3, "poll", poll, [["poll", {}]])
+    assert types(h.judge(Kafka())) == found
+
+
+@pytest.mark.parametrize("how", ["assign", "subscribe"])
+@pytest.mark.parametrize(("key", "found"), [("k", ["unseen"]), ("other", [])])
+def test_an_empty_poll_covers_only_the_logs_of_its_consumer(how: str, key: str, found: list[str]) -> None:
+    h = log_of_two_messages()
+    h.done(0, "poll", [["poll"]], [["poll", {"k": [[0, 0]]}]])
+    h.done(1, how, [key], [key])
+    h.done(1, "poll", [["poll"]], [["poll", {}]])
+    result = h.judge(Kafka())
+    assert types(result) == found
+    assert [one.type for one in result.tolerated] == ([] if found else ["never-polled"])
