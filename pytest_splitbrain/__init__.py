@@ -47,7 +47,7 @@ class RunningTest:
         self.own: list[Path] = []
         """those that no fixture has made; they are deleted if the test passes"""
         self.hunts: list[list[str]] = []
-        """for each hunt that found no failure, the lines that count its verdicts"""
+        """for each hunt that found no failure, the lines that count its verdicts and say what it tolerated"""
 
 
 current: RunningTest | None = None

@@ -292,6 +292,7 @@ def _bounds(base: RunSpec, runs: int | None, minutes: float | None, clusters: in
 
 def _of_hunt(result: HuntResult) -> Outcome:
     """Describe the failure that a hunt found, or else all its runs. Raises an error if they could not be executed."""
+    from harness.campaigns.workload_totals import caveat_lines  # noqa: PLC0415
     from harness.hunting.display import lines, verdict_lines  # noqa: PLC0415
 
     hunter = result.hunter
@@ -313,7 +314,8 @@ def _of_hunt(result: HuntResult) -> Outcome:
     verdict = verdicts.get(code, "unknown")
     summary = lines(entries, hunter.tried())
     if (test := _test()) is not None:
-        test.hunts.append(verdict_lines(entries, hunter.tried(), together=True))
+        caveats = caveat_lines(hunter.tried().by_workload, is_hunt=True)
+        test.hunts.append([*verdict_lines(entries, hunter.tried(), together=True), *caveats])
     outcome = Outcome(verdict, [], None, lambda: summary, lambda: campaign_report(hunter.folder), hunter.runs)
     return _with_totals(outcome, hunter.tried().by_workload)
 

@@ -29,7 +29,7 @@ from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.lost_disks import EXCUSES
-from checkers.result import Result
+from checkers.result import Result, Tolerated
 from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
 
@@ -40,6 +40,7 @@ OUT_OF_BOUNDS = {
     "counter-overshoot": "a counter was higher than the sum of all attempted increments",
     "counter-undershoot": "a counter was lower than the sum of the acknowledged increments",
 }
+BOUNDS_ONLY = "a read was compared only with bounds, because the possible sums were too far apart to list"
 INDEX = OptionType("the index of an op", lambda value: type(value) is int and value >= 0)
 
 
@@ -342,8 +343,9 @@ class PnCounter(Running):
             "reads": self._reads,
             "reads_judged": judged,
         }
+        inexact = self._bounds_only_checks if self.exact else 0
         if self.exact:
-            coverage["judged_by_bounds_only"] = self._bounds_only_checks
+            coverage["judged_by_bounds_only"] = inexact
         self._bounds_only_checks = coarse
         none = "no read succeeded" if self._check_all_reads else "no read succeeded in the final phase"
         if not self._check_all_reads and not self._final and any(key.late for key in self._keys.values()):
@@ -353,7 +355,8 @@ class PnCounter(Running):
             )
         result = conclude(self.name, self.anomalies, found, coverage, "" if judged else none)
         what = "a read did not return the sum of the additions that were acknowledged before it"
-        return tolerating(result, shared.stale_reads(self._stale, what))
+        bounded = Tolerated("bounds-only", inexact, BOUNDS_ONLY)
+        return tolerating(result, shared.stale_reads(self._stale, what), bounded)
 
 
 class Counter(PnCounter):

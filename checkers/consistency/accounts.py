@@ -51,6 +51,8 @@ class ExpectedBalances:
         self._reads: dict[Hashable, _Read] = {}
         """balances -> the last read that showed them"""
         self._by_node: dict[str, _Read] = {}
+        self.allowed_divergences = 0
+        """1 if ``judge`` found a lasting disagreement that ``unacknowledged_converge`` allows"""
 
     def begin(self, op: Op, position: int) -> None:
         """Record the invocation of a transfer."""
@@ -84,6 +86,7 @@ class ExpectedBalances:
     def judge(self, found: Findings) -> dict[str, Any]:
         """Add lost transfers and stuck replicas to ``found``. Return statistics on what was checked."""
         reads = [read for read in self._reads.values() if self._is_final(read)] or list(self._reads.values())
+        self.allowed_divergences = 0
         subsets = Subsets(self._unsure)
         agrees = {_key(read.balances): self._agrees(read.balances, subsets) for read in reads}
         if set(agrees.values()) != {False}:
@@ -148,8 +151,12 @@ class ExpectedBalances:
         for one, other in combinations(final, 2):
             differing = [a for a, n in one.balances.items() if other.balances.get(a, n) != n]
             behind = [read for read in (one, other) if agrees.get(_key(read.balances)) is False]
-            persistent = self._converge_all and max(one.since, other.since) < min(one.begin, other.begin)
-            if differing and (behind or persistent) and found.room("divergence"):
+            persistent = max(one.since, other.since) < min(one.begin, other.begin)
+            if not differing or not (behind or persistent):
+                continue
+            if not behind and not self._converge_all:
+                self.allowed_divergences = 1
+            elif found.room("divergence"):
                 shown = (
                     f"{who(r.op)} read {_shown(r.balances, differing)} at {moment(r.op)}"
                     for r in (one, other)

@@ -25,11 +25,15 @@ from checkers.declarations import AMOUNT, BOOLEAN, LIST, Anomalies, AnomalyType,
 from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
-from checkers.options import UNACKNOWLEDGED_CONVERGE
+from checkers.options import UNACKNOWLEDGED_CONVERGE, diverged
 from checkers.result import Result, Tolerated
 from checkers.running import Running, conclude
 from checkers.scope import tolerating
 
+BOUNDS_ONLY = (
+    "the final balances were compared only with bounds, because the transfers of unknown outcome could not be "
+    "tried in all combinations"
+)
 READS = frozenset({"read", "txn"})
 ROUNDING = 1e-12
 """the fraction of the total by which two amounts may differ: some thousand times the precision of a double"""
@@ -155,7 +159,10 @@ class Bank(Running):
             result.guarantee = "The total of all accounts never changes. Lost transfers were not checked."
         what = "a read showed an overdrawn account"
         overdrawn = Tolerated("negative-balance", self._overdrawn, what, {"negative_balances": False})
-        return tolerating(result, overdrawn)
+        is_bounded = coverage.get("final_balances") == "ranges"
+        bounded = Tolerated("bounds-only", int(is_bounded), BOUNDS_ONLY)
+        disagreements = 0 if self._expected is None else self._expected.allowed_divergences
+        return tolerating(result, overdrawn, bounded, diverged(disagreements))
 
 
 def _same(total: Any, other: Any) -> bool:

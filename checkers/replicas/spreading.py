@@ -27,7 +27,8 @@ from checkers.faults import away
 from checkers.formatting import quantiles_ms, seconds
 from checkers.history import Op
 from checkers.record import TraceEvent
-from checkers.result import Result
+from checkers.result import Result, Tolerated
+from checkers.scope import tolerating
 from checkers.stepwise import MS, SECOND, FaultAware, names, number
 
 CHANGES = frozenset({"add", "broadcast", "remove", "write"})
@@ -131,7 +132,15 @@ class Spreading(FaultAware):
             self._late(i, waits[i])
         slow = sum(self._bound is not None and last - first > self._bound for first, last, *_ in self._lags)
         exemption = Exemption(slow - len(late), len(taken), "update receipt", "late while a fault was active")
-        return with_exemptions(self._verdict(coverage, self._unknown(spread=bool(taken))), exemption)
+        result = self._verdict(coverage, self._unknown(spread=bool(taken)))
+        return with_exemptions(tolerating(result, self._never_learned(gone)), exemption)
+
+    def _never_learned(self, gone: frozenset[str]) -> Tolerated:
+        """Describe the updates that some member never reported, other than the members that are ``gone``."""
+        remaining = self._everybody & ~sum(1 << at for node, at in self._places.items() if node in gone)
+        count = sum(bool(remaining & ~update.holders) for update in self._open.values())
+        what = "a node never reported receiving an update, which a newer one may have replaced"
+        return Tolerated("never-learned", count, what)
 
     def _unknown(self, *, spread: bool) -> str:
         """Return why the verdict must be unknown, or "" if there is no such reason. A run with only reads gives "".

@@ -81,6 +81,15 @@ def test_a_green_hunt_counts_its_verdicts_in_the_terminal_and_in_its_summary(tmp
         assert text in summary
 
 
+@pytest.mark.nightly
+def test_a_green_hunt_lists_what_it_tolerated(tmp_path):
+    (tmp_path / "test_gate.py").write_text(
+        "import splitbrain\ndef test_hunt(): splitbrain.hunt('gossip', workload='g-set', runs=4, nodes=3, rate=20)"
+    )
+    out = pytest_in(tmp_path)
+    assert re.search(r"(?s)splitbrain hunts.*tolerated by set-full.*consistency=linearizable", out), out
+
+
 def test_a_project_that_does_not_use_the_plugin_imports_none_of_our_packages(tmp_path):
     (tmp_path / "test_other.py").write_text(
         "import sys, pytest_splitbrain\ndef test(): assert not sys.modules.keys() & pytest_splitbrain.PACKAGES"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from checkers.collections.counters import PnCounter
 from tests.checkers.histories import History, types
 
@@ -46,3 +48,14 @@ def test_of_a_history_with_phases_only_the_final_reads_count() -> None:
     assert h.judge(PnCounter()).verdict == "unknown"
     h.done(2, "read", result=2)
     assert types(h.judge(PnCounter())) == ["impossible-value"]
+
+
+@pytest.mark.parametrize(("amount", "tolerated"), [(10, []), (10**9, ["bounds-only"])])
+def test_a_read_that_was_compared_only_with_bounds_is_mentioned(amount: int, tolerated: list[str]) -> None:
+    h = History()
+    h.invoke(1, "add", amount)
+    h.op(1, "info", "add", amount)
+    h.phase("final")
+    h.done(0, "read", None, amount)
+    result = h.judge(PnCounter())
+    assert (result.verdict, [one.type for one in result.tolerated]) == ("valid", tolerated)

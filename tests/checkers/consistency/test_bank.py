@@ -27,7 +27,7 @@ def test_the_search_agrees_with_trying_all_subsets(transfers, more):
     assert subsets.Subsets(transfers).reach(wanted) == any(changes(some) == wanted for some in each)
 
 
-def judged(*reads):
+def judged(*reads, **options):
     """Judge an acknowledged transfer of 1 and an unknown one of 4, then reads: (node, balance of a), or "final"."""
     h = History()
     h.done(0, "transfer", {"from": "b", "to": "a", "amount": 1})
@@ -38,7 +38,7 @@ def judged(*reads):
             h.phase("final")
         else:
             h.done(read[0], "read", result={"a": read[1], "b": 20 - read[1]})
-    return h.judge(Bank(), balance=10)
+    return h.judge(Bank(), balance=10, **options)
 
 
 @pytest.mark.parametrize(
@@ -68,3 +68,13 @@ def test_beyond_the_limit_ranges_are_checked(monkeypatch):
     result = judged((0, 10))
     assert (result.verdict, result.coverage["final_balances"]) == ("valid", "ranges")
     assert types(judged((0, 12))) == ["lost-transfer"]
+    assert [one.type for one in result.tolerated] == ["bounds-only"]
+
+
+def test_a_disagreement_on_an_unacknowledged_transfer_is_mentioned_if_it_is_allowed():
+    reads = [(0, 11), (1, 7), "final", (0, 11), (1, 7)]
+    result = judged(*reads, unacknowledged_converge=False)
+    [tolerated] = result.tolerated
+    assert result.verdict == "valid"
+    assert types(judged(*reads, **tolerated.options)) == ["divergence"]
+    assert not judged("final", (0, 11), (1, 11), unacknowledged_converge=False).tolerated

@@ -76,3 +76,13 @@ def test_a_permanent_fault_excuses_only_the_updates_from_and_to_its_node(away: s
     h.permanent("link", away, at_ms=0)
     events = [update(1, 1000), learned("n2", 1, 1010), learned("n1", 1, 9000)]
     assert judge(Spreading(), *events, ops=h.ops, nodes=NODES, max_convergence_s=1).verdict == verdict
+
+
+def test_updates_that_a_node_never_reported_are_mentioned() -> None:
+    everywhere = [update(1, 0), learned("n1", 1, 10), learned("n2", 1, 10)]
+    assert not judged(*everywhere).tolerated
+    result = judged(*everywhere, update(2, 20), update(3, 30), learned("n1", 3, 40))
+    assert (result.verdict, [(one.type, one.count) for one in result.tolerated]) == (
+        "valid",
+        [("never-learned", 2)],
+    )
