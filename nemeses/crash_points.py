@@ -67,15 +67,6 @@ class PointPort(ProcessPort, Protocol):
         ...
 
 
-def needs(fault: Fault) -> set[str]:
-    """Return what else the environment must have prepared for a fault, in the words of its capabilities."""
-    if not is_at_points(fault):
-        return set()
-    if is_hold(fault):
-        return set(HOLDS[:1])
-    return {CAPABILITY, *([POWER_LOSS] if how(fault) == POWER_LOSS else [])}
-
-
 def interfaces(fault: Fault) -> tuple[Interface, ...]:
     """Return the interfaces that a fault uses because of its parameters."""
     return (PowerPort,) if is_at_points(fault) and how(fault) == POWER_LOSS else ()

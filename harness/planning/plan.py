@@ -79,7 +79,6 @@ def make_plan(spec: RunSpec, schedule: Schedule | None = None) -> Plan:
         planned.nemesis, schedule = _planned_faults(planned, planned.streams, spec.swarm)
     planned.schedule = schedule
     planned.families = {fault.family: nemeses.get(fault.family) for fault in schedule.faults}
-    planned.implied = frozenset().union(*map(crash_points.needs, schedule.faults))
     planned.interfaces = frozenset(chain.from_iterable(map(_interfaces, schedule.faults)))
     return planned
 

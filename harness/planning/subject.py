@@ -38,8 +38,6 @@ class Subject(msgspec.Struct, kw_only=True):
     sut: SystemUnderTest
     families: Mapping[str, Family] | None = None
     """the families of faults that the run's schedule may have, by name; None before faults are planned"""
-    implied: frozenset[str] = frozenset()
-    """further capabilities that the schedule uses, such as ``power-loss`` for a power loss at a crash point"""
     interfaces: frozenset[Interface] | None = None
     """the fault interfaces that the run's schedule uses; None if any fault of its ``families`` may come"""
     client_keys: Path | None = None
@@ -132,7 +130,7 @@ class Subject(msgspec.Struct, kw_only=True):
 
     def may_have(self, family: str) -> bool:
         """Return whether this run's schedule can contain faults of the given family."""
-        return self.families is None or family in self.families or family in self.implied
+        return self.families is None or family in self.families
 
 
 def fair_damage(spec: RunSpec, system: System | None, damage: Damage) -> Damage:

@@ -17,6 +17,8 @@ BACK_OFF_S = 0.1
 BACK_OFF_MAX_S = 5.0
 STABLE_S = 10.0
 """As with the engine, the wait before a restart doubles until a container has run for ``STABLE_S``."""
+DIAL_S = 2.0
+"""A service that has stopped accepting would otherwise hold a connection attempt for minutes."""
 
 
 class Service(Slot):
@@ -94,7 +96,8 @@ class Service(Slot):
             return ""
         for port in self._ports:
             with suppress(OSError):
-                (await self._pod.dial(port))[1].close()
+                _, writer = await asyncio.wait_for(self._pod.dial(port), DIAL_S)
+                writer.close()
                 return ""
         return f"does not listen on port {' or '.join(map(str, self._ports))}"
 

@@ -12,7 +12,7 @@ from datetime import datetime
 from io import BytesIO
 from pathlib import Path
 from subprocess import CalledProcessError
-from typing import Any
+from typing import Any, NamedTuple
 
 import docker.errors
 
@@ -34,6 +34,8 @@ STEP, ATTEMPTS = 256 << 10, 8
 FREEZE_ATTEMPTS, FREEZE_AGAIN_S = 5, 0.02
 EXIT_S = 60.0
 """how long the engine may take to report the exit of a container that it was asked to end"""
+DYING_S = 5.0
+"""how long it may take to report the exit of a container that has run out of memory"""
 SIGNALLED = 128
 """the exit status of a process that a signal ended is 128 and the signal's number"""
 LOCAL_ENGINE = "http+docker://localhost"
@@ -44,6 +46,18 @@ PIECE_BYTES = 16384
 
 Watch = Callable[[str, Callable[[int], None]], None]
 """takes a container's id and a function to call in the loop, with the exit status, when that container ends"""
+
+
+class MemoryLimit(NamedTuple):
+    """A container's limits in bytes: on its memory, and on its memory and swap together."""
+
+    memory: int = NO_LIMIT
+    with_swap: int = NO_LIMIT
+
+    @classmethod
+    def of(cls, container: Any) -> MemoryLimit:
+        config = container.attrs["HostConfig"]
+        return cls(config.get("Memory") or NO_LIMIT, config.get("MemorySwap") or NO_LIMIT)
 
 
 class Slot(ABC):
@@ -100,6 +114,8 @@ class ContainerRunner(LocalRunner):
         self._ending: asyncio.Task[None] | None = None
         self._was_paused = False
         self._limited = False
+        self._own_limit = MemoryLimit()
+        """what the container was created with, as by a service's ``mem_limit``"""
         self._copying = asyncio.Lock()
         self._logged = ("", 0)
         """the container whose log was last copied to the node's folder, and how many bytes were copied"""
@@ -114,6 +130,7 @@ class ContainerRunner(LocalRunner):
         try:
             if self.container is None:
                 self.container = await asyncio.to_thread(self._slot.provide, incarnation)
+                self._own_limit = MemoryLimit.of(self.container)
             self._attend()
             await asyncio.to_thread(self._start_container)
             await self._slot.started(self.container, incarnation)
@@ -133,7 +150,7 @@ class ContainerRunner(LocalRunner):
 
     def _start_container(self) -> None:
         if self._limited:  # the limit was based on the previous process's usage
-            limit_memory(self.container, None)
+            limit_memory(self.container, None, self._own_limit)
             self._limited = False
         self.container.start()
 
@@ -205,13 +222,24 @@ class ContainerRunner(LocalRunner):
         return self.container is not None and bool(self.container.attrs["State"]["Paused"])
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
-        if self.up and self.container is not None:
+        if not self.up or self.container is None:
+            return
+        self._limited = True
+        try:
+            await asyncio.to_thread(self._limit_memory, headroom_kb)
+        except TROUBLE as e:
+            with suppress(TimeoutError):  # the limit may just have killed the container
+                await asyncio.wait_for(self._ended.wait(), DYING_S)
+            if self.up:
+                raise RemoteError(f"{self.name}: {one_line(e)}") from e
+        else:
             self._limited = headroom_kb is not None
-            try:
-                await asyncio.to_thread(limit_memory, self.container, headroom_kb)
-            except TROUBLE as e:
-                if self.up:  # ignore the error if the new limit killed the container
-                    raise RemoteError(f"{self.name}: {one_line(e)}") from e
+
+    def _limit_memory(self, headroom_kb: int | None) -> None:
+        limit_memory(self.container, headroom_kb, self._own_limit)
+        # The engine's limit is coarse. Our own nodes exit if an allocation fails, so they get an exact one too.
+        if self.program.is_ours and is_here(self.container):
+            limit_own_memory(int(self.container.attrs["State"]["Pid"]), headroom_kb)
 
     async def _vacate(self) -> None:
         """If the container has ended, wait until its log is copied and its exit is reported."""
@@ -268,27 +296,27 @@ class ContainerRunner(LocalRunner):
         self._logged = (container.id, len(written))
 
 
-def limit_memory(container: Any, headroom_kb: int | None) -> None:
-    """Limit a container's memory to its current usage plus ``headroom_kb``, without swap. None removes the limit.
+def limit_memory(container: Any, headroom_kb: int | None, own: MemoryLimit) -> None:
+    """Limit a container's memory to its current usage plus ``headroom_kb``, without swap. None restores ``own``.
 
     Current usage excludes the page cache, which the kernel can reclaim. The limit is approximate, because the kernel
-    charges about 64 pages per CPU in advance. If the container runs on this machine, the address space of its process
-    is limited too. This call blocks, and Docker errors propagate.
+    charges about 64 pages per CPU in advance. This call blocks, and Docker errors propagate.
     """
-    limit = NO_LIMIT
-    if headroom_kb is not None:
-        memory = container.client.api.stats(container.id, stream=False, one_shot=True)["memory_stats"]
-        counted = memory.get("stats", {})
-        cached = counted.get("total_cache", counted.get("file", 0))
-        limit = max(memory.get("usage", 0) - cached + (headroom_kb << 10), LEAST)
+    if headroom_kb is None:
+        container.update(mem_limit=own.memory, memswap_limit=own.with_swap)
+        return
+    # The engine rejects a limit below the usage, which may keep growing. If it always does, the fault has no effect.
     for attempt in range(ATTEMPTS):
-        try:
+        wanted = max(_usage(container) + (headroom_kb << 10), LEAST) + attempt * STEP
+        limit = min(wanted, own.memory)
+        with suppress(docker.errors.APIError):
             container.update(mem_limit=limit, memswap_limit=limit)
-            break
-        except docker.errors.APIError:
-            # Docker rejects a limit below the current usage, which may have grown. Retry with a higher limit.
-            if headroom_kb is None or attempt == ATTEMPTS - 1:
-                raise
-            limit += STEP
-    if is_here(container):
-        limit_own_memory(int(container.attrs["State"]["Pid"]), headroom_kb)
+            return
+
+
+def _usage(container: Any) -> int:
+    """Return the bytes of memory that a container uses, without the page cache."""
+    memory = container.client.api.stats(container.id, stream=False, one_shot=True)["memory_stats"]
+    counted = memory.get("stats", {})
+    cached = counted.get("total_cache", counted.get("file", 0))
+    return int(memory.get("usage", 0) - cached)

@@ -56,6 +56,7 @@ from harness.planning.environment import Environment
 from harness.planning.run_options import LINKS
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
+from nemeses.port import TrafficPort
 from nemeses.upgrade import NEW
 
 NODES_MAX = 100
@@ -119,7 +120,7 @@ class Containers:
             return
         self.firewall = Firewall(self._remotes, self._addresses, PEER)
         self.means = {"partition": "packet filter"}
-        if not (self._spec.options.get("latency") or self._subject.may_have("link")):
+        if not (self._spec.options.get("latency") or self._subject.may_use(TrafficPort)):
             return
         if await asyncio.to_thread(self._uses_netem):
             with closing(LocalRemote("this machine")) as here:

@@ -1,6 +1,8 @@
-"""Limits the address space of a process. CPU time is limited by harness/live/members/throttle.py."""
+"""Limits the memory of processes. CPU time is limited by harness/live/members/throttle.py."""
 
 from __future__ import annotations
+
+from contextlib import suppress
 
 import psutil
 
@@ -19,19 +21,27 @@ def limit_memory(remote: Remote, pid: int, headroom_kb: int | None) -> None:
     checked(remote, script, repeatable=True)
 
 
-def limit_own_memory(pid: int, headroom_kb: int | None) -> None:
-    """Limit a local process of this user, if alive, to its size plus ``headroom_kb``; None lifts the limit."""
+def limit_own_memory(pid: int, headroom_kb: int | None, *, only_data: bool = False) -> None:
+    """Limit a local process and its descendants, each to its size plus ``headroom_kb``; None lifts the limit.
+
+    A child inherits the limit, so lifting it for the parent alone would not heal the fault. ``only_data`` limits
+    writable memory instead of the address space, which threads and many runtimes reserve long before they use it.
+    """
     import resource  # noqa: PLC0415  not on every system that can read a store
 
-    limit = resource.RLIM_INFINITY
+    kind = resource.RLIMIT_DATA if only_data else resource.RLIMIT_AS
     try:
-        if headroom_kb is not None:
-            limit = psutil.Process(pid).memory_info().vms + (headroom_kb << 10)
-        hard = resource.prlimit(pid, resource.RLIMIT_AS)[1]
-        resource.prlimit(
-            pid,
-            resource.RLIMIT_AS,
-            (limit if hard == -1 else min(limit, hard) if limit != -1 else hard, hard),
-        )
-    except (ProcessLookupError, psutil.NoSuchProcess):
+        leader = psutil.Process(pid)
+        family = [leader, *leader.children(recursive=True)]
+    except psutil.NoSuchProcess:
         return
+    for process in family:
+        # It may have exited, or belong to another user.
+        with suppress(ProcessLookupError, PermissionError, psutil.Error):
+            hard = resource.prlimit(process.pid, kind)[1]
+            soft = hard
+            if headroom_kb is not None:
+                size = process.memory_info()
+                wanted = (size.data if only_data else size.vms) + (headroom_kb << 10)
+                soft = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
+            resource.prlimit(process.pid, kind, (soft, hard))

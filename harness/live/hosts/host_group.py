@@ -35,6 +35,7 @@ from harness.live.remote.port import RemoteError
 from harness.live.settings import latency
 from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.subject import Subject
+from nemeses.port import NetworkPort, TrafficPort
 from nemeses.upgrade import NEW
 from splitbrain_io.printable import printable
 
@@ -92,8 +93,8 @@ class Fleet:
             )
 
         self.proxies: Relays | None = None
-        relayed = ("link", "partition") if found.no_filters else ("link",)
-        if spec.options.get("latency") or any(map(subject.may_have, relayed)):
+        relayed = (TrafficPort, NetworkPort) if found.no_filters else (TrafficPort,)
+        if spec.options.get("latency") or any(map(subject.may_use, relayed)):
             self.means["link"] = "relays"
             self.proxies = Relays(
                 {n: partial(m.relay, n) for n, m in self._machines.items()},

@@ -57,6 +57,10 @@ class Machine:
         self._throttle = Throttle(self._hold, self._release)
         self.waited = 0
         """messages that came while the node was stopped to limit its processor time"""
+        self._waited_before = 0
+        """the value of ``waited`` when the present limit was set"""
+        self._traffic: int | None = None
+        """the runner's count of stalled traffic when the present stop began, if it is being measured"""
 
     @property
     def short(self) -> int:
@@ -135,6 +139,7 @@ class Machine:
     # --- processor and memory -------------------------------------------------------------------------------
 
     async def limit_cpu(self, percent: int) -> None:
+        self._waited_before = self.waited
         await self._throttle.set(percent)
 
     async def _hold(self) -> bool:
@@ -147,16 +152,27 @@ class Machine:
             self._held = member.incarnation
             if member.holds == 1:
                 await member.runner.pause()
+                if self.waited == self._waited_before:  # measuring is slow, so stop once there is evidence
+                    self._traffic = await member.runner.stalled_traffic(is_paused=True)
             return True
 
     async def _release(self) -> None:
         member = self._member
         async with member.changing:
             if member.up and self.short:
+                await self._count_traffic()
                 member.holds -= 1
                 if not member.holds:
                     await member.runner.resume()
             self._held = 0
+            self._traffic = None
+
+    async def _count_traffic(self) -> None:
+        """Count what has reached the stopped node without passing through the harness."""
+        if self._traffic is not None:
+            runner = self._member.runner
+            self.waited += max(0, await runner.stalled_traffic(is_paused=True) - self._traffic)
+            await runner.stalled_traffic(is_paused=False)  # the stop is over
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
         self._headroom_kb = headroom_kb

@@ -323,7 +323,7 @@ class ProcessRunner(LocalRunner):
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
         if self.up:
-            limit_own_memory(self.pid, headroom_kb)
+            limit_own_memory(self.pid, headroom_kb, only_data=not self.program.is_ours)
 
     async def flush(self) -> None:
         if self._disk is not None:

@@ -16,6 +16,7 @@ PEERS = dict(pair.split("=") for pair in os.environ["SPLITBRAIN_MEMBERS"].split(
 JOURNAL = Path(os.environ["SPLITBRAIN_DATA"], "journal")
 
 lock = threading.Lock()
+ballast: list[bytes] = []
 view = {"changed": 0.0, "members": PEERS}
 
 
@@ -24,6 +25,7 @@ def answer(request: dict) -> dict:
     if kind == "echo":
         with JOURNAL.open("a") as journal:
             print(request["echo"], file=journal)
+        ballast.append(b"x" * 30_000)  # so that a memory limit is reached
         return {"echo": request["echo"]}
     if kind == "clock":
         return {"now": time.time()}
@@ -47,6 +49,10 @@ class Handler(socketserver.StreamRequestHandler):
 
 class Server(socketserver.ThreadingTCPServer):
     allow_reuse_address = daemon_threads = True
+
+    def handle_error(self, *_: object) -> None:
+        if not isinstance(sys.exception(), OSError):
+            os._exit(1)
 
 
 def gossip() -> None:
