@@ -67,6 +67,10 @@ class PointPort(ProcessPort, Protocol):
         ...
 
 
+class LockPointPort(PointPort, Protocol):
+    """Also has points at the calls that lock and map files."""
+
+
 def interfaces(fault: Fault) -> tuple[Interface, ...]:
     """Return the interfaces that a fault uses because of its parameters."""
     return (PowerPort,) if is_at_points(fault) and how(fault) == POWER_LOSS else ()
@@ -164,9 +168,11 @@ SHAPES = (
         0,
         parameters=(_POINT, _DELAY),
         third_party=True,
-        uses=(PointPort,),
+        uses=(PointPort, LockPointPort),
     ),
     _sweep(
-        SWEEP_HOLDS, "threads wait at the least tried points, one point after another, and nothing crashes"
+        SWEEP_HOLDS,
+        "threads wait at the least tried points, one point after another, and nothing crashes",
+        LockPointPort,
     ),
 )

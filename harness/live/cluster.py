@@ -17,6 +17,7 @@ from harness.live.errors import OutOfReachError, StartError
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem
 from harness.live.links.linkfaults import LinkFaults, Replies
+from harness.live.links.message_replies import MessageReplies
 from harness.live.links.recorded_network import RecordedNetwork
 from harness.live.links.stdio_network import Network
 from harness.live.links.tcp_proxies import LinkProxies
@@ -36,6 +37,7 @@ from harness.live.third_party.maintenance import Maintenance
 from harness.live.third_party.points import Points
 from harness.live.trace import Event, Follower, Line
 from harness.planning.random_streams import Streams
+from harness.planning.run_options import REPLY_PATTERN
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject, fair_damage
 from harness.planning.upgrades import version_names
@@ -45,9 +47,9 @@ from harness.storage.logs import write_times
 from harness.storage.messages_file import REPLY, REQUEST
 from harness.systems.port import UNANSWERED, UNSERVED
 from harness.systems.user_client import run_in_thread
-from nemeses.crash_points import FOLLOWER, HOLDS, LEADER, RECOVERY, SERVICE, Answer, Arrival
+from nemeses.crash_points import FOLLOWER, LEADER, RECOVERY, SERVICE, Answer, Arrival, LockPointPort
 from nemeses.disk import LOST
-from nemeses.lose_reply import ReplyLoss
+from nemeses.lose_reply import CLIENTS, ReplyLoss
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
 from nemeses.types.maintenance import Outcomes, Work
 from nodes.description import minority
@@ -71,7 +73,7 @@ class LiveCluster(LiveRuntime):
     called with each trace event.
 
     Nodes communicate through ``proxies`` if given; otherwise the harness forwards their messages. The optional
-    ``firewall`` creates partitions, ``netem`` delays and drops packets, ``replies`` drops replies, and ``points``
+    ``firewall`` creates partitions, ``netem`` delays and drops packets, ``replies`` drops TCP replies, and ``points``
     holds threads at crash points. ``rules`` and ``operators`` say how the system is started and kept running.
     """
 
@@ -125,11 +127,12 @@ class LiveCluster(LiveRuntime):
             proxies.latency = latency
             proxies.arrived = self._router.arrived
         self.counts_all_messages = bool(spec.bin) and self.network is self._carrier
-        self._replies = replies
+        self._message_replies = MessageReplies(REPLY_PATTERN.of(spec))
+        self._replies = replies or self._message_replies
         self._maintenance = maintenance
         self._points = points or Points()
         self._points.role = self.role
-        self._points.sees_locks = not subject.implied.isdisjoint(HOLDS)
+        self._points.sees_locks = subject.may_use(LockPointPort)
         self._operators = operators
         for operator in operators:
             operator.cluster = self
@@ -297,6 +300,7 @@ class LiveCluster(LiveRuntime):
         state = self._states[node]
         if self.recorded is not None:
             self.recorded.keep(REQUEST, client, node, data)
+        self._message_replies.asked(client, node, data)
         if client in self._own_clients:
             self._router.hand(node, data)
         elif (refusal := self._roster.refusal(node)) is not None:
@@ -308,12 +312,15 @@ class LiveCluster(LiveRuntime):
             self.refuse(node, {"type": "error", "code": UNSERVED, "text": text}, but=self._own_clients)
 
     def _replied(self, node: str, client: str, body: dict[str, Any]) -> None:
+        if client not in self._own_clients and self._message_replies.drops((node, CLIENTS), client, body):
+            return
         if self.recorded is not None:
             self.recorded.keep(REPLY, node, client, line(node, client, body))
         self.replied(node, client, body)
 
     def _send(self, src: str, dst: str, data: bytes) -> None:
-        self._carrier.send(src, dst, data)
+        if self._message_replies.passes(src, dst, data):
+            self._carrier.send(src, dst, data)
 
     def _on_exit(self, node: str) -> None:
         state = self._states[node]
@@ -419,11 +426,9 @@ class LiveCluster(LiveRuntime):
         await self._link_faults.release(handle)
 
     async def lose_replies(self, loss: ReplyLoss) -> None:
-        assert self._replies is not None  # the fault is offered only with the means
         await self._replies.lose(loss)
 
     async def deliver_replies(self, loss: ReplyLoss) -> None:
-        assert self._replies is not None
         await self._replies.deliver(loss)
 
     async def maintenance_operations(self) -> Sequence[str]:

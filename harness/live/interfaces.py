@@ -7,7 +7,7 @@ from harness.live.links import packets
 from harness.live.third_party import namespaces, points
 from harness.planning.subject import Subject
 from harness.planning.support import ALWAYS, IF_DECLARED, IF_UPGRADED, Condition, Support
-from nemeses.crash_points import PointPort
+from nemeses.crash_points import LockPointPort, PointPort
 from nemeses.lose_reply import ReplyPort
 from nemeses.port import (
     ByzantinePort,
@@ -74,6 +74,7 @@ _EVERYWHERE: dict[Interface, Condition] = {
     ProcessPort: ALWAYS,
     NetworkPort: ALWAYS,
     TrafficPort: ALWAYS,
+    ReplyPort: ALWAYS,
     ResourcePort: ALWAYS,
 }
 _REASONS: dict[Interface, str] = {
@@ -102,10 +103,21 @@ PROTOCOL_REMOTE = Support(
 )
 """a protocol in containers or on SSH hosts"""
 
-PROTOCOL_PROCESSES = Support({**PROTOCOL_REMOTE.interfaces, UpgradePort: IF_UPGRADED}, _REASONS)
+PROTOCOL_PROCESSES = Support(
+    {**PROTOCOL_REMOTE.interfaces, PointPort: SECCOMP, LockPointPort: ALWAYS, UpgradePort: IF_UPGRADED},
+    _REASONS,
+)
 
 MAELSTROM_PROCESSES = Support(
-    {**_EVERYWHERE, ClockPort: LIBFAKETIME, DataPort: ALWAYS, ByzantinePort: ALWAYS},
+    {
+        **_EVERYWHERE,
+        ClockPort: LIBFAKETIME,
+        PowerPort: FUSE,
+        DataPort: ALWAYS,
+        PointPort: SECCOMP,
+        LockPointPort: ALWAYS,
+        ByzantinePort: ALWAYS,
+    },
     _REASONS,
 )
 
@@ -121,6 +133,7 @@ THIRD_PARTY_PROCESSES = Support(
         DataPort: ALWAYS,
         PointPort: SECCOMP,
         UpgradePort: IF_UPGRADED,
+        LockPointPort: ALWAYS,
         MaintenancePort: IF_MAINTAINED,
         MembershipPort: IF_DECLARED,
         ClientPort: ALWAYS,
@@ -143,6 +156,4 @@ THIRD_PARTY_CONTAINERS = Support(
     _REASONS,
 )
 
-COMPOSE = Support(
-    {**_EVERYWHERE, ReplyPort: ALWAYS, ClientPort: ALWAYS, MaintenancePort: IF_MAINTAINED}, _REASONS
-)
+COMPOSE = Support({**_EVERYWHERE, ClientPort: ALWAYS, MaintenancePort: IF_MAINTAINED}, _REASONS)

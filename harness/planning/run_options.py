@@ -47,9 +47,9 @@ THIRD_PARTY_IN_DOCKER = Scope(
     "to a third-party system in Docker", lambda spec, sut: spec.env == "docker" and sut.adapter is not None
 )
 THIRD_PARTY_PROCESSES = Scope(
-    "to a third-party system's processes", lambda spec, sut: spec.env == "process" and sut.adapter is not None
+    "to the processes of third-party systems and Maelstrom nodes",
+    lambda spec, sut: spec.env == "process" and sut.protocol is None,
 )
-THIRD_PARTY = Scope("to third-party systems", lambda _, sut: sut.adapter is not None)
 POLLED = Scope("to third-party systems and Maelstrom nodes", lambda _, sut: "settle_s" not in sut.stated)
 COMPOSE_FILES = Scope("to a Compose file", lambda spec, _: spec.bin is None and is_compose(spec.system))
 WITH_FUNCTIONS = Scope("to runs with drivers or checks", lambda spec, _: bool(spec.functions))
@@ -133,7 +133,7 @@ BASE_IMAGE: Option[str | None] = Option("base_image", IMAGE_NAME, None, DOCKER)
 IMAGE: Option[str | None] = Option("image", IMAGE_NAME, None, THIRD_PARTY_IN_DOCKER)
 LINKS: Option[Links | None] = Option("links", _choice(Links), None, PROTOCOL_IN_DOCKER)
 LINK_FAULTS: Option[LinkFaults] = Option("link_faults", _choice(LinkFaults), "proxies", PROTOCOL_IN_DOCKER)
-REPLY_PATTERN: Option[str | None] = Option("reply_pattern", PATTERN, None, THIRD_PARTY)
+REPLY_PATTERN: Option[str | None] = Option("reply_pattern", PATTERN, None, REAL_CLUSTERS)
 
 OPTIONS: dict[str, Option[Any]] = {
     one.name: one for one in list(globals().values()) if isinstance(one, Option)

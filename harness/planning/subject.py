@@ -14,6 +14,7 @@ from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from harness.systems.port import Adapter, blame
+from nemeses.crash_points import PointPort
 from nemeses.disk import LOST_SNAPSHOTS
 from nemeses.family import Family
 from nemeses.port import Damage, Interface
@@ -126,7 +127,9 @@ class Subject(msgspec.Struct, kw_only=True):
         """Return whether a fault of this run may act through an interface (nemeses/port.py)."""
         if self.interfaces is not None:
             return interface in self.interfaces
-        return self.families is None or any(interface in family.uses for family in self.families.values())
+        if self.families is None:
+            return interface is not PointPort  # interception slows a node, so it must be planned
+        return any(interface in family.uses for family in self.families.values())
 
     def may_have(self, family: str) -> bool:
         """Return whether this run's schedule can contain faults of the given family."""

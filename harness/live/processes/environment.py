@@ -13,6 +13,7 @@ from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.drive import drive
 from harness.live.faults.faketime import FakeClock
+from harness.live.faults.lazyfs import Lossy, sweep
 from harness.live.interfaces import MAELSTROM_PROCESSES, PROTOCOL_PROCESSES
 from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.members.channel import StdioChannel, TcpChannel
@@ -23,10 +24,13 @@ from harness.live.processes.tcp import LocalPorts
 from harness.live.processes.versions import builds_of, check_versions
 from harness.live.reaper import Reaper
 from harness.live.settings import latency
+from harness.live.third_party.points import Points
 from harness.planning.environment import Environment
+from harness.planning.run_options import WRITE_BACK_S
 from harness.planning.subject import Subject
 from harness.planning.support import Support
-from nemeses.port import ClockPort
+from nemeses.crash_points import PointPort
+from nemeses.port import ClockPort, PowerPort
 
 TCP_NODES_MAX = 50
 
@@ -62,6 +66,10 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     if spec.bin is not None:
         find_binary(spec.bin)
     fake_clock = spec.bin is not None and MAELSTROM_PROCESSES.provides(subject, ClockPort)
+    loses_power = spec.bin is not None and MAELSTROM_PROCESSES.provides(subject, PowerPort)
+    if loses_power:
+        sweep()
+    points = Points() if support(subject).provides(subject, PointPort) else None
     builds = builds_of(spec, folder)
     reaper = Reaper()
     proxies = LinkProxies(spec.node_names(), streams) if spec.transport == "tcp" else None
@@ -69,28 +77,25 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
 
     def member(name: str) -> Member:
         home = node_folder(folder, name)
+        process = partial(ProcessRunner, name, home, reaper=reaper, points=points)
         if spec.bin is not None:
             clock = FakeClock(home) if fake_clock else None
-            runner = ProcessRunner(
-                name, home, Binary(spec.bin, spec.args), reaper, piped=True, fake_clock=clock
-            )
+            disk = Lossy(name, home / "data", WRITE_BACK_S.of(spec)) if loses_power else None
+            runner = process(Binary(spec.bin, spec.args), piped=True, fake_clock=clock, disk=disk)
             return Member(runner, StdioChannel(runner.pipes))
         protocol = partial(ProtocolProgram, name, builds, streams, str(home), python=sys.executable)
         if proxies is None:
-            runner = ProcessRunner(name, home, protocol(), reaper, piped=True)
+            runner = process(protocol(), piped=True)
             return Member(runner, StdioChannel(runner.pipes))
         ports = LocalPorts(name, home, proxies)
-        return Member(
-            ProcessRunner(name, home, protocol(links=ports.arguments, secret=secret), reaper),
-            TcpChannel(ports),
-        )
+        return Member(process(protocol(links=ports.arguments, secret=secret)), TcpChannel(ports))
 
     try:
         if proxies is not None:
             signing_keys.generate(subject, folder)
             await proxies.open()
         members = [member(name) for name in spec.node_names()]
-        yield LiveCluster(subject, support(subject).prepared(subject), members, hear, proxies)
+        yield LiveCluster(subject, support(subject).prepared(subject), members, hear, proxies, points=points)
     finally:
         if proxies is not None:
             proxies.close()

@@ -259,7 +259,7 @@ class ProcessRunner(LocalRunner):
             await self._orphans.reap()
 
     def _find_family(self) -> None:
-        if not self.program.is_ours:
+        if not self.program.is_ours or self._points is not None:  # an intercepted program is a child
             self._orphans.add_family(self.pid)
 
     def _kill_all(self) -> None:

@@ -4,20 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
+from inspect import getmembers, isfunction
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import docker
 import pytest
+from msgspec.structs import replace
 
 from harness.cli.fault_support import COLUMNS, Column, Row, rows
 from harness.errors import UsageError
+from harness.live.cluster import LiveCluster
 from harness.live.containers.base import BASE
 from harness.live.third_party.systemimage import ensure
 from harness.planning.plan import check_spec
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import adapter
 from harness.running.run import Outcome, execute
+from harness.sim.cluster import SimCluster
 from nemeses.port import ByzantinePort, CorePort
 from nemeses.registry import FAMILIES
 from nemeses.upgrade import UpgradePort
@@ -132,3 +136,28 @@ def test_a_supported_fault_takes_effect(cell: Cell, place: dict[str, Any], tmp_p
 def test_an_unsupported_fault_is_rejected(cell: Cell, place: dict[str, Any]) -> None:
     with pytest.raises(UsageError, match=cell.row.family.name):
         check_spec(cell.spec(**place))
+
+
+@pytest.mark.parametrize(
+    "cell",
+    [
+        pytest.param(cell, id=cell.name, marks=cell.marks())
+        for cell in SUPPORTED
+        if cell.nemesis == "resource" and cell.column.system in ("Client file", "Compose file")
+    ],
+)
+def test_a_memory_limit_ends_a_growing_node_and_heals(
+    cell: Cell, place: dict[str, Any], tmp_path: Path
+) -> None:
+    spec = replace(cell.spec(seed=1, **place), nemesis=["resource:memory"], rate=200)
+    outcome = execute(spec, tmp_path / "run", report=False)
+    assert effective(outcome, cell)
+    assert outcome.verdict == "valid"
+
+
+@pytest.mark.parametrize("column", COLUMNS, ids=lambda column: column.title)
+def test_a_cluster_has_the_methods_of_its_interfaces(column: Column) -> None:
+    cluster = SimCluster if "sim" in column.environments else LiveCluster
+    for interface in column.support.interfaces:
+        methods = [name for name, _ in getmembers(interface, isfunction) if not name.startswith("_")]
+        assert [name for name in methods if not hasattr(cluster, name)] == []

@@ -62,8 +62,8 @@ def test_an_option_accepts_only_its_type(name: str) -> None:
     ("fields", "used"),
     [
         ({}, SIMULATED),
-        ({"env": "process"}, {"init_timeout_s"}),
-        ({"env": "docker"}, {"init_timeout_s", "base_image", "links", "link_faults"}),
+        ({"env": "process"}, {"init_timeout_s", "reply_pattern"}),
+        ({"env": "docker"}, {"init_timeout_s", "reply_pattern", "base_image", "links", "link_faults"}),
         ({"env": "process", "system": "redis"}, {*THIRD_PARTY, "write_back_s"}),
         (
             {"env": "docker", "system": "redis", "always": ["checks.py:sound"]},
