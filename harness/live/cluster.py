@@ -111,10 +111,10 @@ class LiveCluster(LiveRuntime):
         latency = settings.latency(spec)
         self.startup = Startup(rules or StartRules(settings.init_timeout_s(spec)), members, self._init)
         super().__init__(self._request)
-        self._states = {member.name: member for member in members}
+        self._members = {member.name: member for member in members}
         self.versions = version_names(spec) if spec.upgrade_from is not None else {}
         self._router = Router(
-            self._states, services(streams), self._send, self._replied, numbered=bool(spec.bin)
+            self._members, services(streams), self._send, self._replied, numbered=bool(spec.bin)
         )
         self.recorded = (
             RecordedNetwork(latency, streams, self._router.deliver, time.monotonic_ns, self.up)
@@ -143,19 +143,19 @@ class LiveCluster(LiveRuntime):
         self._own_clients = {CONTROL}
         """the clients that are the harness itself"""
         listener = Listener(self._router.on_line, self._on_exit, self.note, self.fail)
-        for state in members:
-            state.attach(listener)
-            ask = partial(self._control, state, seconds=READING_S)
-            state.machine = Machine(state, ask)
-            state.byzantine = NativeLiar(ask) if self.own else self._interceptor(state, streams)
+        for member in members:
+            member.attach(listener)
+            ask = partial(self._control, member, seconds=READING_S)
+            member.machine = Machine(member, ask)
+            member.byzantine = NativeLiar(ask) if self.own else self._interceptor(member, streams)
 
-    def _interceptor(self, state: Member, streams: Streams) -> Interceptor:
-        name = state.name
+    def _interceptor(self, member: Member, streams: Streams) -> Interceptor:
+        name = member.name
         return Interceptor(
             name,
             self.nodes,
             streams.stream("lies", name),
-            write=state.channel.write,
+            write=member.channel.write,
             send=partial(self._send, name),
             reply=partial(self.replied, name),
             trace=partial(self.note, name),
@@ -167,8 +167,8 @@ class LiveCluster(LiveRuntime):
         """Start every node, and start the run's clock once the cluster is set up. Raises StartError."""
         for operator in self._operators:
             await operator.prepare()
-        awake = [state for name, state in self._states.items() if self._roster.may_start(name)]
-        tasks = [asyncio.ensure_future(self._start_first(state)) for state in awake]
+        awake = [member for name, member in self._members.items() if self._roster.may_start(name)]
+        tasks = [asyncio.ensure_future(self._start_first(member)) for member in awake]
         try:
             await asyncio.gather(*tasks)
         finally:
@@ -179,18 +179,18 @@ class LiveCluster(LiveRuntime):
             await operator.set_up()
         self.begin()
 
-    async def _start_first(self, state: Member) -> None:
+    async def _start_first(self, member: Member) -> None:
         """Start a node for the first time, and again if it exits and the rules say so. Raises StartError."""
         rules = self.startup.rules
         deadline = time.monotonic() + rules.timeout_s
         while True:
             try:
-                await self._spawn(state)
-                return await self._initialise_or_kill(state)
+                await self._spawn(member)
+                return await self._initialise_or_kill(member)
             except StartError:
-                if self._follower.panicked.get(state.name) == EXCEPTION:
+                if self._follower.panicked.get(member.name) == EXCEPTION:
                     return None  # an exception in the protocol is a finding, so the run goes on
-                has_crashed = state.exited.is_set() and not state.killing
+                has_crashed = member.exited.is_set() and not member.killing
                 if rules.retry_s is None or not has_crashed or time.monotonic() + rules.retry_s > deadline:
                     raise
                 await asyncio.sleep(rules.retry_s)
@@ -198,7 +198,7 @@ class LiveCluster(LiveRuntime):
     async def tend(self) -> None:
         """Wait until the system has recovered from the last fault, and have the operators repair it."""
         await asyncio.gather(
-            until_serving(self._states.values(), self.startup.rules.timeout_s),
+            until_serving(self._members.values(), self.startup.rules.timeout_s),
             *(operator.await_recovery() for operator in self._operators),
         )
         for operator in self._operators:
@@ -207,22 +207,22 @@ class LiveCluster(LiveRuntime):
     async def close(self) -> None:
         """Kill every node and release its resources."""
         await self.cancel()
-        for name, state in self._states.items():
-            if not self.own and state.initialised and state.spoke_ns and state.unanswered:
-                self.note(name, "silent", {"received": state.unanswered}, state.spoke_ns)
-        await asyncio.gather(*(state.close() for state in self._states.values()))
+        for name, member in self._members.items():
+            if not self.own and member.initialised and member.spoke_ns and member.unanswered:
+                self.note(name, "silent", {"received": member.unanswered}, member.spoke_ns)
+        await asyncio.gather(*(member.close() for member in self._members.values()))
         self._follower.close()
         for operator in self._operators:
             await operator.close()
 
     async def watch_logs(self) -> None:
         """Date the lines of the logs that local processes write. Containers date their own."""
-        members = [state.runner for state in self._states.values() if state.runner.writes_log]
-        await watch_sizes({member.folder: member.log_sizes for member in members})
+        runners = [member.runner for member in self._members.values() if member.runner.writes_log]
+        await watch_sizes({runner.folder: runner.log_sizes for runner in runners})
 
     def write_log_times(self) -> None:
-        for name, state in self._states.items():
-            if sizes := state.runner.log_sizes:
+        for name, member in self._members.items():
+            if sizes := member.runner.log_sizes:
                 with suppress(OSError):  # the folder of an interactive cluster may have been deleted
                     write_times(self.folders[name], ((at - self.origin_ns, size) for at, size in sizes))
 
@@ -233,9 +233,9 @@ class LiveCluster(LiveRuntime):
             **{name: value for operator in self._operators for name, value in operator.figures().items()},
             "delivered": sum(c.delivered for c in counts.values()),
             "refused": sum(c.refused for c in counts.values()),
-            "garbage": {name: state.garbage for name, state in self._states.items() if state.garbage},
+            "garbage": {name: member.garbage for name, member in self._members.items() if member.garbage},
             **({"means": self.means} if self.means else {}),
-            "incarnations": {name: state.incarnation for name, state in self._states.items()},
+            "incarnations": {name: member.incarnation for name, member in self._members.items()},
         }
 
     async def _follow(self) -> None:
@@ -243,41 +243,41 @@ class LiveCluster(LiveRuntime):
             self._follower.poll()
             await asyncio.sleep(POLL_S)
 
-    async def _spawn(self, state: Member) -> None:
+    async def _spawn(self, member: Member) -> None:
         """Start a new process for the node. Raises StartError if that fails."""
-        await state.spawn()
+        await member.spawn()
         if self.traced:
-            self._follower.started(state.name, state.folder / f"trace-{state.incarnation}.jsonl")
+            self._follower.started(member.name, member.folder / f"trace-{member.incarnation}.jsonl")
 
-    async def _initialise(self, state: Member) -> None:
+    async def _initialise(self, member: Member) -> None:
         """Wait for the node's ``init_ok``, and apply the faults that outlast a restart. Raises StartError."""
-        await self.startup.await_init(state)
-        if state.up:  # it may have exited right after its answer
-            self._router.admit(state.name)
+        await self.startup.await_init(member)
+        if member.up:  # it may have exited right after its answer
+            self._router.admit(member.name)
         if not self.own:
-            self.note(state.name, "started", {})
+            self.note(member.name, "started", {})
         if self.own and "clock" in self.capabilities:
-            await self._set_clock(state)
-        await state.machine.started()
-        await state.byzantine.started()
+            await self._set_clock(member)
+        await member.machine.started()
+        await member.byzantine.started()
 
-    async def _initialise_or_kill(self, state: Member) -> None:
+    async def _initialise_or_kill(self, member: Member) -> None:
         try:
-            await self._initialise(state)
+            await self._initialise(member)
         except BaseException:
-            state.gone()
-            await state.kill()
+            member.gone()
+            await member.kill()
             raise
 
-    async def _initialise_eventually(self, state: Member, incarnation: int) -> None:
-        while state.up and state.incarnation == incarnation and not state.initialised:
+    async def _initialise_eventually(self, member: Member, incarnation: int) -> None:
+        while member.up and member.incarnation == incarnation and not member.initialised:
             # On StartError the node is either still starting (retry) or has exited (already in the trace).
             with suppress(StartError):
-                await self._initialise(state)
+                await self._initialise(member)
 
     async def _init(self, node: str, seconds: float) -> dict[str, Any]:
         """Send ``init`` to a node and return the reply. Raises CallTimeoutError."""
-        members = self._states[node].runner.program.members or self.nodes[: self.size]
+        members = self._members[node].runner.program.members or self.nodes[: self.size]
         body = {"type": "init", "node_id": node, "node_ids": members}
         if spares := tuple(name for name in self.nodes if name not in members):
             body["spares"] = spares
@@ -285,10 +285,10 @@ class LiveCluster(LiveRuntime):
         self._own_clients.add(client)
         return await self.call(client, node, body, 1, int(seconds * SECOND))
 
-    async def _control(self, state: Member, body: dict[str, Any], seconds: float) -> dict[str, Any]:
+    async def _control(self, member: Member, body: dict[str, Any], seconds: float) -> dict[str, Any]:
         """Send a control request from the harness to a node and return the reply. Raises CallTimeoutError."""
         self._control_id += 1
-        name = state.name
+        name = member.name
         return await self.call(CONTROL, name, body, self._control_id, int(seconds * SECOND))
 
     # --- messages -----------------------------------------------------------------------------------------
@@ -297,7 +297,7 @@ class LiveCluster(LiveRuntime):
         """Send a client's request. If the node is a third-party program that is down, fail the request
         immediately.
         """
-        state = self._states[node]
+        member = self._members[node]
         if self.recorded is not None:
             self.recorded.keep(REQUEST, client, node, data)
         self._message_replies.asked(client, node, data)
@@ -305,10 +305,10 @@ class LiveCluster(LiveRuntime):
             self._router.hand(node, data)
         elif (refusal := self._roster.refusal(node)) is not None:
             self.refuse(node, refusal, but=self._own_clients)
-        elif self.own or state.initialised:
+        elif self.own or member.initialised:
             self._router.deliver(node, data)
         else:
-            text = f"{node} is down" + (f": it {state.end}" if state.end else "")
+            text = f"{node} is down" + (f": it {member.end}" if member.end else "")
             self.refuse(node, {"type": "error", "code": UNSERVED, "text": text}, but=self._own_clients)
 
     def _replied(self, node: str, client: str, body: dict[str, Any]) -> None:
@@ -323,35 +323,35 @@ class LiveCluster(LiveRuntime):
             self._carrier.send(src, dst, data)
 
     def _on_exit(self, node: str) -> None:
-        state = self._states[node]
+        member = self._members[node]
         self._follower.ended(node)
-        status = state.runner.exit_status
+        status = member.runner.exit_status
         # An exit is unexpected unless the harness killed the node, the host became unreachable (no exit status), or
         # the node is being removed from the cluster.
-        by_itself = not state.killing and status is not None and node not in self._roster.leaving
+        by_itself = not member.killing and status is not None and node not in self._roster.leaving
         if by_itself:
-            state.end = f"exited with status {status}: {state.channel.last_words()}".rstrip(": ")
+            member.end = f"exited with status {status}: {member.channel.last_words()}".rstrip(": ")
         if not self.own:
-            text = f"{node} {state.end or 'was killed'}"
+            text = f"{node} {member.end or 'was killed'}"
             self.refuse(node, {"type": "error", "code": UNANSWERED, "text": text}, but=self._own_clients)
-        if state.losing_power:
+        if member.losing_power:
             return  # ``power_loss`` writes the event to the trace, once it knows how much data was lost
         if by_itself:
             if node not in self._follower.panicked:
                 joining = {} if self.own or node in self._roster.members else {"joining": True}
-                self.note(node, "panic", {"why": state.end, **joining})
-            self._ended_by_itself(state)
+                self.note(node, "panic", {"why": member.end, **joining})
+            self._ended_by_itself(member)
         else:
             self.note(node, "killed", {"exit_status": status})
 
-    def _ended_by_itself(self, state: Member) -> None:
+    def _ended_by_itself(self, member: Member) -> None:
         for operator in self._operators:
-            if (delay_s := operator.restart_delay_s(state)) is not None:
-                self.spawn(self._restart(state.name, delay_s))
+            if (delay_s := operator.restart_delay_s(member)) is not None:
+                self.spawn(self._restart(member.name, delay_s))
                 return
         # If the node crashed on a disk fault that has already been healed, nothing else will restart it.
-        if state.machine.outlived:
-            self.spawn(self.start(state.name))
+        if member.machine.outlived:
+            self.spawn(self.start(member.name))
 
     async def _restart(self, node: str, after_s: float) -> None:
         await asyncio.sleep(after_s)
@@ -359,13 +359,13 @@ class LiveCluster(LiveRuntime):
 
     async def serve(self, workload: str) -> None:
         """Get ready for the requests of another workload."""
-        await asyncio.gather(*(state.channel.serve(workload) for state in self._states.values()))
+        await asyncio.gather(*(member.channel.serve(workload) for member in self._members.values()))
 
     # --- for operators and users' code --------------------------------------------------------------------
 
     def exit_reason(self, node: str) -> str:
         """Return how a node exited by itself, or "" if it runs or was killed."""
-        return self._states[node].end
+        return self._members[node].end
 
     def address(self, node: str, port: int) -> str:
         """Return the ``host:port`` at which this machine reaches a node's port. Any thread may call this."""
@@ -375,7 +375,7 @@ class LiveCluster(LiveRuntime):
         except UsageError as e:
             self._loop.call_soon_threadsafe(self.fail, e)  # a driver's exception alone would not end the run
             raise
-        endpoint = self._states[node].channel.endpoint(port)
+        endpoint = self._members[node].channel.endpoint(port)
         if endpoint is None:
             raise UsageError(f"{node}: only the nodes of third-party systems have addresses for drivers")
         return "{}:{}".format(*endpoint)
@@ -384,13 +384,13 @@ class LiveCluster(LiveRuntime):
         """Run a program beside a node, and return its output. Any thread may call this, and it blocks."""
         if not self.up(node):
             raise ConnectionError(f"{node} is down")
-        return self._states[node].runner.exec(list(argv))
+        return self._members[node].runner.exec(list(argv))
 
     def member(self, node: str) -> Member:
-        return self._states[node]
+        return self._members[node]
 
     def in_progress(self, node: str, client: str, msg_id: int) -> bool:
-        return self._states[node].channel.in_progress(client, msg_id)
+        return self._members[node].channel.in_progress(client, msg_id)
 
     def fail(self, error: Exception) -> None:
         """End the run with an error."""
@@ -398,12 +398,12 @@ class LiveCluster(LiveRuntime):
             self.failed.set_exception(error)
 
     def last_words(self, node: str) -> str:
-        return self._states[node].channel.last_words()
+        return self._members[node].channel.last_words()
 
     def note(self, node: str, kind: str, data: dict[str, Any], at_ns: int = 0) -> None:
         """Add an event about a node to the trace. It happens now, unless ``at_ns`` gives its monotonic time."""
-        state = self._states[node]
-        self.world.append(Event(at_ns or time.monotonic_ns(), node, state.incarnation, 1 << 60, kind, data))
+        member = self._members[node]
+        self.world.append(Event(at_ns or time.monotonic_ns(), node, member.incarnation, 1 << 60, kind, data))
 
     # --- FaultPort interface ------------------------------------------------------------------------------
 
@@ -444,8 +444,8 @@ class LiveCluster(LiveRuntime):
 
     def role(self, node: str) -> str:
         """Return the role by which crash points are told apart."""
-        state = self._states[node]
-        if not (state.initialised and state.channel.has_recovered):
+        member = self._members[node]
+        if not (member.initialised and member.channel.has_recovered):
             return RECOVERY
         leader = self.leader()
         if leader is None:
@@ -473,10 +473,10 @@ class LiveCluster(LiveRuntime):
         return await self._roster.member_lists()
 
     def up(self, node: str) -> bool:
-        return self._states[node].up
+        return self._members[node].up
 
     def serving(self, node: str) -> bool:
-        return self._states[node].initialised and not self._states[node].holds
+        return self._members[node].initialised and not self._members[node].holds
 
     async def admit(self, node: str, members: Sequence[str]) -> None:
         """Restart a node so that it joins ``members``."""
@@ -489,7 +489,7 @@ class LiveCluster(LiveRuntime):
     async def retire(self, node: str) -> None:
         """Make a spare of a node that is no member: stop it, and delete its data."""
         await self._roster.retire(node)
-        member = self._states[node]
+        member = self._members[node]
         if member.incarnation:
             await member.runner.damage(Damage(LOST))
             await member.runner.keep()
@@ -497,34 +497,34 @@ class LiveCluster(LiveRuntime):
     async def swap(self, come: str | None, go: str | None, deadline_ns: int) -> str:
         """Add a retired node, remove a member, or both. Return why that failed, or "" if it did not."""
         if come is not None:
-            self._states[come].runner.program.members = self.members
+            self._members[come].runner.program.members = self.members
         return await self._roster.swap(come, go, deadline_ns)
 
     async def kill(self, node: str) -> None:
-        state = self._states[node]
+        member = self._members[node]
         await self.refresh()  # read the packet counters, which vanish with the node's network
-        async with state.changing:
-            if state.up:
-                await state.kill()
+        async with member.changing:
+            if member.up:
+                await member.kill()
 
     async def stop(self, node: str) -> None:
         """Stop the node gracefully. A paused node is resumed first, so that it can handle the signal."""
-        state = self._states[node]
+        member = self._members[node]
         await self.refresh()
-        async with state.changing:
-            if not state.up:
+        async with member.changing:
+            if not member.up:
                 return
-            if state.holds > state.machine.short:
+            if member.holds > member.machine.short:
                 self.note(node, "resumed", {})
-            if state.holds:
-                state.holds = 0
-                await state.runner.resume()
-            state.killing = True
-            await state.runner.stop()
+            if member.holds:
+                member.holds = 0
+                await member.runner.resume()
+            member.killing = True
+            await member.runner.stop()
 
     async def keep_down(self, node: str) -> None:
         self._roster.kept_down.add(node)
-        if self._states[node].incarnation:
+        if self._members[node].incarnation:
             await self.kill(node)
 
     def is_kept_down(self, node: str) -> bool:
@@ -536,83 +536,83 @@ class LiveCluster(LiveRuntime):
             raise UsageError(
                 f"cannot inject power-loss on {node}: the node does not track what it has synced"
             )
-        state = self._states[node]
+        member = self._members[node]
         await self.refresh()
-        async with state.changing:
-            if state.up:
-                state.killing = state.losing_power = True
+        async with member.changing:
+            if member.up:
+                member.killing = member.losing_power = True
                 try:
-                    await state.kill()
+                    await member.kill()
                 finally:
-                    state.losing_power = False
+                    member.losing_power = False
                 ended_ns = time.monotonic_ns()
-                lost = await state.runner.lose_power(self._power[node])
-                state.lost_bytes += lost
+                lost = await member.runner.lose_power(self._power[node])
+                member.lost_bytes += lost
                 self.note(node, "power_lost", {"lost_bytes": lost}, ended_ns)
 
     async def start(self, node: str) -> None:
         """Start a dead node. If it does not come up it stays dead, and the trace records a panic of the node."""
-        state = self._states[node]
+        member = self._members[node]
         wait_s = self.startup.rules.restart_wait_s
-        async with state.changing:
-            if state.up or not self._roster.may_start(node):
+        async with member.changing:
+            if member.up or not self._roster.may_start(node):
                 return
             try:
-                await self._spawn(state)
+                await self._spawn(member)
                 if wait_s is None:
-                    await self._initialise_or_kill(state)
+                    await self._initialise_or_kill(member)
             except OutOfReachError:
                 return  # the node stays down; its unreachable host has already been reported
             except StartError as e:
                 self.note(node, "panic", {"why": str(e)})
                 return
         if wait_s is not None:
-            self.spawn(self._initialise_eventually(state, state.incarnation))
-            await until_serving([state], wait_s)
+            self.spawn(self._initialise_eventually(member, member.incarnation))
+            await until_serving([member], wait_s)
 
     async def pause(self, node: str) -> None:
         """Pause the node unless it is dead. Pauses nest: each one needs its own ``resume``."""
-        state = self._states[node]
-        async with state.changing:
-            if not state.up:
+        member = self._members[node]
+        async with member.changing:
+            if not member.up:
                 return
-            state.holds += 1
-            if state.holds == 1:
-                await state.runner.pause()
-                state.stalled += self.under_way(node)
+            member.holds += 1
+            if member.holds == 1:
+                await member.runner.pause()
+                member.stalled += self.under_way(node)
                 self.note(node, "paused", {})
 
     async def resume(self, node: str) -> None:
         """Undo one pause. The node continues when all its pauses are undone."""
-        state = self._states[node]
-        async with state.changing:
-            if not state.up or not state.holds:
+        member = self._members[node]
+        async with member.changing:
+            if not member.up or not member.holds:
                 return
-            state.holds -= 1
-            if not state.holds:
+            member.holds -= 1
+            if not member.holds:
                 self.note(node, "resumed", {})
-                await state.runner.resume()
+                await member.runner.resume()
 
     async def set_clock(self, node: str, offset_ns: int, rate_ppm: int) -> None:
         """Set the node's clock offset and drift: immediately if it responds, otherwise at its next start."""
-        state = self._states[node]
-        state.clock = (offset_ns, rate_ppm)
-        if state.up or state.runner.fake_clock is not None:
-            await self._set_clock(state)
+        member = self._members[node]
+        member.clock = (offset_ns, rate_ppm)
+        if member.up or member.runner.fake_clock is not None:
+            await self._set_clock(member)
             self.note(node, "clock", {"offset_ns": offset_ns, "rate_ppm": rate_ppm})
 
-    async def _set_clock(self, state: Member) -> None:
-        offset_ns, rate_ppm = state.clock
-        if state.runner.fake_clock is not None:
-            await state.runner.fake_clock.set(offset_ns, rate_ppm)
+    async def _set_clock(self, member: Member) -> None:
+        offset_ns, rate_ppm = member.clock
+        if member.runner.fake_clock is not None:
+            await member.runner.fake_clock.set(offset_ns, rate_ppm)
             return
         body = {"type": "splitbrain_clock", "offset_ns": offset_ns, "rate_ppm": rate_ppm}
-        state.set_reading = await self._reading(state, body)
+        member.set_reading = await self._reading(member, body)
 
-    async def _reading(self, state: Member, body: dict[str, Any]) -> Reading | None:
+    async def _reading(self, member: Member, body: dict[str, Any]) -> Reading | None:
         """Read the node's clock; None if it does not answer because it is dead, paused or too busy."""
         try:
-            reply = await self._control(state, body, READING_S)
+            reply = await self._control(member, body, READING_S)
             return msgspec.convert(reply, Reading)
         except (CallTimeoutError, msgspec.ValidationError):
             return None
@@ -622,35 +622,35 @@ class LiveCluster(LiveRuntime):
 
         It may reject requests until it is restarted, which the fault does. Only a restart shows what it has lost.
         """
-        state = self._states[node]
+        member = self._members[node]
         if self.own:
-            await state.machine.set_disk(trouble)
-        elif await state.runner.set_disk(trouble):
+            await member.machine.set_disk(trouble)
+        elif await member.runner.set_disk(trouble):
             await self.kill(node)
 
     async def damage(self, node: str, damage: Damage) -> int:
-        changed = await self._states[node].machine.damage(self._fair(damage))
+        changed = await self._members[node].machine.damage(self._fair(damage))
         if damage.how == LOST and changed:
             self.note(node, "disk_lost", {"lost_bytes": changed})
         return changed
 
     async def mend(self, node: str) -> None:
-        await self._states[node].machine.mend()
+        await self._members[node].machine.mend()
 
     async def limit_cpu(self, node: str, percent: int) -> None:
-        await self._states[node].machine.limit_cpu(percent)
+        await self._members[node].machine.limit_cpu(percent)
 
     async def limit_memory(self, node: str, headroom_kb: int | None) -> None:
-        await self._states[node].machine.limit_memory(headroom_kb)
+        await self._members[node].machine.limit_memory(headroom_kb)
 
     async def install(self, node: str, version: str) -> None:
         """Set the node's next version. A third-party node is stopped gracefully, as many upgrades require."""
         if not self.own:
             await self.stop(node)
-        self._states[node].runner.program.install(version)
+        self._members[node].runner.program.install(version)
 
     async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:
-        endpoint = self._states[node].channel.endpoint()
+        endpoint = self._members[node].channel.endpoint()
         if endpoint is None:
             raise UsageError(
                 f"{node}: a custom fault needs a third-party node with a port; aim it at another group"
@@ -658,42 +658,42 @@ class LiveCluster(LiveRuntime):
         return await run_in_thread(lambda: act(*endpoint))
 
     async def lie(self, node: str, lie: Lie) -> None:
-        await self._states[node].byzantine.tell(lie)
+        await self._members[node].byzantine.tell(lie)
 
     async def observe(self) -> dict[str, NodeState]:
-        observed = await asyncio.gather(*(self._observe(self._states[name]) for name in self.nodes))
+        observed = await asyncio.gather(*(self._observe(self._members[name]) for name in self.nodes))
         return dict(zip(self.nodes, observed, strict=True))
 
-    async def _observe(self, state: Member) -> NodeState:
-        member = state.runner
-        paused = await member.paused() and state.holds > state.machine.short
-        answers = self.own and state.initialised and not paused
+    async def _observe(self, member: Member) -> NodeState:
+        runner = member.runner
+        paused = await runner.paused() and member.holds > member.machine.short
+        answers = self.own and member.initialised and not paused
         if answers and "disk" in self.capabilities:
-            await state.machine.read()
-        if answers and state.byzantine.way:
-            await state.byzantine.read()
+            await member.machine.read()
+        if answers and member.byzantine.way:
+            await member.byzantine.read()
         if answers and "clock" in self.capabilities:
-            now = await self._reading(state, {"type": "splitbrain_clock"})
+            now = await self._reading(member, {"type": "splitbrain_clock"})
             if now is not None:
-                state.last_state = error_of_clock(state.set_reading, now)
-        elif state.runner.fake_clock is not None:
-            state.last_state = await state.runner.fake_clock.error()
+                member.last_state = error_of_clock(member.set_reading, now)
+        elif runner.fake_clock is not None:
+            member.last_state = await runner.fake_clock.error()
         observed = NodeState(
-            incarnation=state.incarnation,
-            up=member.up,
-            exit_status=member.exit_status,
+            incarnation=member.incarnation,
+            up=runner.up,
+            exit_status=runner.exit_status,
             paused=paused,
-            stalled=state.stalled + await member.stalled_traffic(is_paused=paused),
-            version=member.program.version,
-            clock_offset_ns=state.last_state[0],
-            clock_rate_ppm=state.last_state[1],
-            lost_bytes=state.lost_bytes,
-            lying=state.byzantine.way,
-            lies=state.byzantine.lies,
-            asleep=member.name in self._roster.asleep,
+            stalled=member.stalled + await runner.stalled_traffic(is_paused=paused),
+            version=runner.program.version,
+            clock_offset_ns=member.last_state[0],
+            clock_rate_ppm=member.last_state[1],
+            lost_bytes=member.lost_bytes,
+            lying=member.byzantine.way,
+            lies=member.byzantine.lies,
+            asleep=runner.name in self._roster.asleep,
         )
-        state.machine.fill(observed)
-        await member.observe_disk(observed)
+        member.machine.fill(observed)
+        await runner.observe_disk(observed)
         return observed
 
     async def refresh(self) -> None:
