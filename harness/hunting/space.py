@@ -203,7 +203,8 @@ def _faults(one: RunSpec, unfit: Container[str]) -> dict[str, list[str]]:
     moot = OF_SEVERAL if one.nodes == 1 else ()
     faults: dict[str, list[str]] = {}
     for name in (name for name in nemeses.names() if name not in unfit):
-        shapes = (f"{name}:{s.name}" for s in nemeses.get(name).shapes if s.weight and s.name not in moot)
+        skipped = () if is_upgrade(name) and not one.simulated else moot  # one node has rolling upgrades too
+        shapes = (f"{name}:{s.name}" for s in nemeses.get(name).shapes if s.weight and s.name not in skipped)
         if possible := [shape for shape in shapes if shape not in unfit and runnable(one, nemesis=[shape])]:
             faults[name] = possible
     return faults

@@ -76,7 +76,7 @@ def test_an_adapter_that_excludes_kills_is_not_restarted(tmp_path: Path) -> None
         ({}, {"restart"}),
         ({"env": "process"}, {"restart", "lose-reply", "step"}),
         ({"env": "process", "bin": "/bin/cat"}, {"restart", "lose-reply", "step", "disk", "power-loss"}),
-        ({"env": "process", "system": CLIENT}, {"restart", "resource"}),
+        ({"env": "process", "system": CLIENT}, {"resource"}),
     ],
     ids=["sim", "process", "bin", "client"],
 )

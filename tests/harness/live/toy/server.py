@@ -24,7 +24,8 @@ def answer(request: dict) -> dict:
     kind = request["type"]
     if kind == "echo":
         with JOURNAL.open("a") as journal:
-            print(request["echo"], file=journal)
+            print(request["echo"], file=journal, flush=True)
+            os.fsync(journal.fileno())
         ballast.append(b"x" * 30_000)  # so that a memory limit is reached
         return {"echo": request["echo"]}
     if kind == "clock":
