@@ -109,7 +109,9 @@ ROWS = (
         "duplicate inconsistent-offsets nonmonotonic-send",
     ),
     Row(
-        "duplicate: polled by who was aborted", "0 T >x1a; 0 fail >x2b; 1 fail <x11a,x12b; 2 T <", "duplicate"
+        "duplicate: polled by who was aborted",
+        "0 T >x1a; 0 fail >x2b; 1 fail <x11a,x12b; 2 T <",
+        "duplicate unseen",
     ),
     Row("nothing done", "0 T assign x", "?", "not valid"),
     Row("G0", "0 invoke >x.a >y.a; 1 invoke >x.b >y.b; 0 ok >x0a >y1a; 1 ok >x1b >y0b", "G0", options=WW),
