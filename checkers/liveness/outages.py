@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from checkers.exemptions import Exemption
 from checkers.formatting import listing, plural, seconds
+from checkers.liveness.contention import RETURNS, TAKES
 from checkers.liveness.quorums import CONTESTED, Health, Quorum
 from checkers.liveness.streaks import SHED, UNCODED, Failure, Streak, error_text
 from checkers.liveness.timeline import Timeline
@@ -22,6 +23,8 @@ from checkers.stepwise import SECOND, names
 OVERDUE_MIN = 3
 SHOWN_MAX = 5
 """how many failed requests an anomaly lists"""
+CONTESTABLE = frozenset(f"`{f}` requests" for f in (*TAKES, *RETURNS, "renew"))
+"""the kinds of streak whose requests a working lock service or job queue may reject"""
 UNREADY, ELECTING = "a node that they needed was not ready", "elections kept failing"
 
 
@@ -249,6 +252,8 @@ class Rule:
             yield f"If the system need not serve without {listing(sorted(missing))}, declare `may_fail`"
         if outage.quorum.disturbed and "half_connected" in assumed and not self._groups:
             yield "If a half-connected or degraded node may disrupt it, declare `half_connected=False`"
+        if outage.streak.kind in CONTESTABLE and refused(outage.overdue[-1].error):
+            yield "If these rejections are conflicts, report them with error 22"
         if "recovery_s" in assumed:
             yield "If it needs longer to recover, declare `recovery_s`"
 

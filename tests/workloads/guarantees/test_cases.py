@@ -93,7 +93,10 @@ def test_undelivered_messages_are_mentioned_if_nobody_polled_to_the_end() -> Non
 )
 def test_a_holder_must_be_served_even_if_conflicts_have_no_code(workload: str, request_type: str) -> None:
     assert run(Cell(ROW[workload], HasOneErrorCode), 1).verdict == "valid"
-    assert run(Cell(ROW[workload], RejectsWithOneErrorCode, request_type), 1).verdict == "invalid"
+    trial = run(Cell(ROW[workload], RejectsWithOneErrorCode, request_type), 1)
+    assert trial.verdict == "invalid"
+    result = next(result for result in trial.results if result.checker == "progress")
+    assert any(mentions(anomaly.explanation, "error 22") for anomaly in result.anomalies)
 
 
 def test_an_operation_that_is_too_rare_to_prove_an_outage_is_mentioned() -> None:
