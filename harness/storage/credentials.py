@@ -92,6 +92,10 @@ _UNNAMED = (
     _form(r"""curl [^\n]{0,200}?(?:-u|--user)[ =]?["']?[\w.@-]{0,99}:(?![${])(?P<value>[^\s"']{1,500})"""),
     _form(r"""(?:mysql|mariadb)[\w-]{0,9} [^\n]{0,200}?(?<= )-p["']?(?![${])(?P<value>[^\s"']{1,500})"""),
     _form(r"""redis-cli [^\n]{0,200}?(?<= )-a ["']?(?![${])(?P<value>[^\s"']{1,500})"""),
+    # The same commands as lists of arguments, and a pair of a user and a password.
+    _form(r"""(?:mysql|mariadb)[\w-]{0,9}["'],[^\n]{0,200}?["']-p(?![${])(?P<value>[^\s"']{1,500})"""),
+    _form(rf"""redis-cli["'],[^\n]{{0,200}}?["']-a["'],[ ]?{_QUOTED}"""),
+    _form(rf"""(?i:auth["']?[ ]?[:=][ ]?|(?:basic|digest)_?auth)\(["'][^\n"']{{0,99}}["'],[ ]?{_QUOTED}"""),
 )
 _GO_ADDRESS = re.compile(r"@(?:tcp[46]?|unix)\(")
 _GO_USER = re.compile(r"""\w:(?![${%])(?P<value>[^\s"'`:]+)\Z""")

@@ -41,6 +41,10 @@ SPELLED = {
     "curl.sh": "curl -s -u shop:{} localhost",
     "mysql.sh": "mysqladmin ping -uroot -p{}",
     "redis.conf": "masterauth {}",
+    "mysql.py": 'run(["mysql", "-uroot", "-p{}"])',
+    "cli.py": 'run(["redis-cli", "-h", host, "-a", "{}"])',
+    "pair.py": 'get(url, auth=("admin", "{}"))',
+    "basic.go": 'request.SetBasicAuth("admin", "{}")',
 }
 
 
@@ -95,6 +99,8 @@ def test_passwords_in_files_become_dummies_and_leave_the_logs(export, tmp_path):
         "PASSWORD: ${PASSWORD}",
         "use_password: false",
         "Bearer token",
+        'require_auth("role", "admin1")',
+        'run(["mysql", "-p", database])',
         "fencing_token=123456",
     ],
 )
