@@ -75,10 +75,15 @@ def _outcome(call: Callable[[], T], done: asyncio.Future[T]) -> Callable[[], Non
     """Run ``call``, and return the function with which the event loop passes its result or exception to ``done``."""
     try:
         put = partial(done.set_result, call())
+    except StopIteration as e:  # a future rejects it
+        error = RuntimeError("it raised StopIteration").with_traceback(e.__traceback__)
+        put = partial(done.set_exception, error)
     except Exception as e:  # noqa: BLE001  the caller that waits raises it
         put = partial(done.set_exception, e)
     except SystemExit as e:
         put = partial(done.set_exception, RuntimeError(f"it called exit({e.code!r})"))
+    except BaseException as e:  # noqa: BLE001  such as the CancelledError of an asynchronous driver
+        put = partial(done.set_exception, UnknownError(f"{type(e).__name__}: {e}"))
 
     def settle() -> None:
         if not done.cancelled():
@@ -227,6 +232,9 @@ class ThreadedClient:
         def ask() -> None:
             settle = _outcome(partial(worker.invoke, body), done)
             self._completions.put(loop, partial(finish, settle))
+            if self._is_closed:  # the event loop may be gone, and then ``finish`` is never called
+                worker.close()
+                worker.stop()
 
         worker.submit(ask)
         return await done

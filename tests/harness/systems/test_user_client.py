@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from harness.systems.user_client import ThreadedClient
+from harness.systems.port import UnknownError
+from harness.systems.user_client import THREADS, ThreadedClient
 from tests.command_line import Call
 
 
@@ -91,3 +92,54 @@ def test_a_client_that_is_busy_at_the_end_closes_after_its_request() -> None:
 
     asyncio.run(main())
     assert closed.wait(10)
+
+
+def test_a_request_that_outlasts_the_event_loop_leaves_no_thread_or_client() -> None:
+    began = Event()
+    released = Event()
+    closed = Event()
+    threads = []
+
+    class Client:
+        def open(self, *_: Any) -> None: ...
+        def invoke(self, _: Any) -> None:
+            threads.append(current_thread())
+            began.set()
+            released.wait(10)
+
+        def close(self) -> None:
+            closed.set()
+
+    async def main() -> None:
+        client = ThreadedClient(Client, ("", 0))
+        request = asyncio.ensure_future(client.request({"type": "write"}))
+        await asyncio.to_thread(began.wait, 10)
+        request.cancel()
+        await client.close()
+
+    asyncio.run(main())
+    released.set()
+    assert closed.wait(10)
+    threads[0].join(10)
+    assert not threads[0].is_alive()
+
+
+@pytest.mark.parametrize(
+    ("raised", "reported"), [(asyncio.CancelledError, UnknownError), (StopIteration, RuntimeError)]
+)
+def test_exceptions_that_futures_cannot_carry_still_end_their_requests(
+    raised: type[BaseException], reported: type[Exception]
+) -> None:
+    class Client:
+        def open(self, *_: Any) -> None: ...
+        def close(self) -> None: ...
+        def invoke(self, _: Any) -> None:
+            raise raised
+
+    async def main() -> None:
+        client = ThreadedClient(Client, ("", 0))
+        for _ in range(THREADS + 1):
+            with pytest.raises(reported, match=raised.__name__):
+                await asyncio.wait_for(client.request({"type": "write"}), 10)
+
+    asyncio.run(main())
