@@ -140,7 +140,7 @@ class SqlClient:
         if isinstance(error, RefusedError):
             return RefusedError(error.code, str(error))
         text = _describe(error)
-        code = self._dialect.rejection(error)
+        code = None if isinstance(error, UnknownError) else self._dialect.rejection(error)
         if code is not None:
             return RefusedError(code, text)
         self.close()

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from hashlib import blake2b
 from typing import Any, TypeVar
 
+from harness.systems.port import UnknownError
 from harness.systems.sql.dialects import Dialect
 
 T = TypeVar("T")
@@ -126,8 +127,11 @@ class Statements:
         self.execute(f"UPDATE {ROWS} SET {assignment} WHERE {self._condition(key)}{condition}")
         if self._dialect.count_changes is None:
             return bool(self._cursor.rowcount > 0)
-        self._cursor.execute(self._dialect.count_changes)
-        [(count,)] = self._cursor.fetchall()
+        try:
+            self._cursor.execute(self._dialect.count_changes)
+            [(count,)] = self._cursor.fetchall()
+        except Exception as e:  # even a rejection of this query does not undo the update
+            raise UnknownError(f"cannot count the updated rows: {e}") from e
         return bool(count)
 
 

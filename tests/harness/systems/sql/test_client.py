@@ -217,3 +217,15 @@ def test_a_run_can_promise_another_level(tmp_path, promise):
 def test_a_mistake_in_the_class_is_rejected(tmp_path, body, word):
     with pytest.raises(UsageError, match=word):
         make_plan(spec_of(tmp_path, body))
+
+
+def test_a_committed_update_is_unknown_if_its_rows_cannot_be_counted(client):
+    client.invoke({"type": "write", "key": 1, "value": 1})
+    client.breaks = "SELECT changes", sqlite3.OperationalError("database is locked")
+    with pytest.raises(UnknownError):
+        client.invoke({"type": "cas", "key": 1, "from": 1, "to": 2})
+    assert read(client, 1) == 2
+    client.breaks = "SELECT changes", sqlite3.OperationalError("database is locked")
+    with pytest.raises(RefusedError):
+        client.invoke({"type": "transfer", "from": 1, "to": 2, "amount": 1})
+    assert read(client, 1) == 2
