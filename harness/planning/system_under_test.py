@@ -109,6 +109,7 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
     recovery_s, may_fail = adapter.recovery_s, adapter.may_fail
     groups, promises = groups_of(adapter), adapter.promises
     stated = {"may_fail": groups or adapter.may_fail, "recovery_s": recovery_s, "restart": recovery_s}
+    nodes = adapter.default_nodes if isinstance(adapter, ClientFileAdapter) else None
     return of_program(
         adapter.name,
         {} if adapter.restart_s is None else {"panics_max": SUPERVISED},
@@ -128,7 +129,7 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
         max_clusters=adapter.max_clusters,
         is_probed=True,
         clients_start_servers=isinstance(adapter, ClientFileAdapter) and adapter.clients_start_servers,
-        run_defaults={"nodes": adapter.default_nodes} if adapter.default_nodes and not groups else {},
+        run_defaults={"nodes": nodes} if nodes and not groups else {},
     )
 
 

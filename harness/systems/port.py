@@ -192,8 +192,6 @@ class Adapter:
     """after how many seconds a supervisor restarts a member that ended by itself; None: there is no supervisor"""
     helpers: int = 0
     """The number of auxiliary nodes at the end of the node list. They get faults but no client requests."""
-    default_nodes: int | None = None
-    """How many nodes a run has unless it says otherwise; None: the usual number."""
     max_clusters: int | None = None
     """The most clusters of this system that may run at once; 1 if its nodes use a fixed path or port."""
     groups: Sequence[Group] = ()

@@ -61,6 +61,9 @@ class ClientFileAdapter(Adapter):
     missing.
     """
 
+    default_nodes: int | None = None
+    """How many nodes a run has unless it says otherwise; None: the usual number."""
+
     def __init__(self, path: Path, namespace: Mapping[str, Any]) -> None:
         self.name = path.stem
         self.probe_timeout_s = 2 * READY_TIMEOUT_S if "ready" in namespace else READY_TIMEOUT_S

@@ -15,8 +15,9 @@ from harness.errors import UsageError
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import adapter
+from harness.planning.system_under_test import of_adapter
 from harness.systems.http import code_of
-from harness.systems.port import NotReadyError, Place, RefusedError, UnknownError, blame
+from harness.systems.port import Adapter, NotReadyError, Place, RefusedError, UnknownError, blame
 from harness.systems.user_client import ThreadedClient, reply
 
 WHOLE = """
@@ -281,3 +282,13 @@ def test_one_hook_does_not_hide_what_the_other_says(tmp_path, monkeypatch, ready
     else:
         with pytest.raises(expected):
             asyncio.run(probe)
+
+
+@pytest.mark.parametrize("own", [5, ["a", "b"]])
+def test_an_adapters_own_default_nodes_do_not_size_the_cluster(own):
+    class Own(Adapter):
+        name = "own"
+        requests = frozenset({"read"})
+        default_nodes = own
+
+    assert "nodes" not in of_adapter(Own()).run_defaults
