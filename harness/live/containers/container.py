@@ -228,15 +228,22 @@ class ContainerRunner(LocalRunner):
         try:
             await asyncio.to_thread(self._limit_memory, headroom_kb)
         except TROUBLE as e:
-            with suppress(TimeoutError):  # the limit may just have killed the container
-                await asyncio.wait_for(self._ended.wait(), DYING_S)
+            await self._await_death()
             if self.up:
                 raise RemoteError(f"{self.name}: {one_line(e)}") from e
-        else:
-            self._limited = headroom_kb is not None
+            return
+        self._limited = headroom_kb is not None
+        if not self.container.attrs["State"]["Running"]:
+            await self._await_death()
+
+    async def _await_death(self) -> None:
+        """Wait for the report of an exit, because a memory limit may just have killed the container."""
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._ended.wait(), DYING_S)
 
     def _limit_memory(self, headroom_kb: int | None) -> None:
         limit_memory(self.container, headroom_kb, self._own_limit)
+        self.container.reload()
         # The engine's limit is coarse. Our own nodes exit if an allocation fails, so they get an exact one too.
         if self.program.is_ours and is_here(self.container):
             limit_own_memory(int(self.container.attrs["State"]["Pid"]), headroom_kb)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -14,6 +15,8 @@ from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, NodeState
 from workloads.port import CallTimeoutError
 
+LATE_EXIT_S = 2.0
+"""A node that ran out of memory just before its limit was lifted may take this long to be seen to exit."""
 ERRNOS = {"full": errno.ENOSPC, "read-only": errno.EROFS, "failed-sync": errno.EIO}
 """how the disk fails -> the number of the error with which a node then ends"""
 
@@ -47,11 +50,13 @@ class Machine:
         case a disk error that the node reports comes from the real disk."""
         self.outlived = False
         """Whether the previous incarnation ended by a disk fault that had already been healed. This happens if the
-        node was paused during the fault, and met the error only when it went on."""
+        node was paused during the fault, and met the error only when it went on. A memory limit can do the same."""
         self._damaged = 0
         self._lost = False
         """whether the fault that damaged the node's data took the whole disk"""
         self._headroom_kb: int | None = None
+        self._starved_until = 0.0
+        """until this monotonic time, an exit is put down to the memory limit that has just been lifted"""
         self._held = 0
         """the number of the incarnation that is stopped to limit its processor time"""
         self._throttle = Throttle(self._hold, self._release)
@@ -81,12 +86,14 @@ class Machine:
             await self._member.runner.limit_memory(self._headroom_kb)
 
     def exited(self) -> None:
-        """Record whether the node exited because of an injected disk error, judging by its last log line."""
+        """Record whether the node exited because of a disk error, judging by its last log line, or a memory limit."""
         words = self._member.channel.last_words()
         number = ERRNOS.get(self._shown)
         refused = number is not None and not self._member.killing and f"[Errno {number}]" in words
         self._refused += refused
-        self.outlived = refused and not self._trouble.refuses
+        was_starved = not self._member.killing and time.monotonic() < self._starved_until
+        self.outlived = was_starved or (refused and not self._trouble.refuses)
+        self._starved_until = 0.0
         self._reading.refuses, self._reading.delay_us = self._trouble.refuses, self._trouble.delay_us
 
     async def close(self) -> None:
@@ -175,8 +182,11 @@ class Machine:
             await runner.stalled_traffic(is_paused=False)  # the stop is over
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
+        was_limited = self._headroom_kb is not None
         self._headroom_kb = headroom_kb
         await self._member.runner.limit_memory(headroom_kb)
+        if was_limited and headroom_kb is None and self._member.up:
+            self._starved_until = time.monotonic() + LATE_EXIT_S
 
     # --- observation ----------------------------------------------------------------------------------------
 

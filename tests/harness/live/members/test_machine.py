@@ -192,3 +192,13 @@ def test_refusals_of_clock_faults_say_what_to_do(monkeypatch: pytest.MonkeyPatch
     assert "install a C compiler" in faketime.refusal(sys.executable)
     assert faketime.refusal("sh") == ""
     assert "programs = [...]" in faketime.refusal("")
+
+
+def test_a_node_that_exits_just_after_its_memory_limit_is_lifted_is_restarted(tmp_path: Path) -> None:
+    async def main(cluster: LiveCluster) -> None:
+        await cluster.limit_memory("n0", 1 << 20)
+        await cluster.limit_memory("n0", None)
+        await cluster.member("n0").runner.kill()  # as the kernel would, unknown to the cluster
+        await until(lambda: cluster.member("n0").incarnation == 2 and cluster.serving("n0"))
+
+    live(main, tmp_path / "run", nodes=1)
