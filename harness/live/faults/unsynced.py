@@ -33,7 +33,7 @@ from typing import Protocol
 import msgspec
 
 PAGE, BLOCK = 4096, 512
-SYNCHRONOUS = os.O_SYNC | os.O_DSYNC
+SYNCHRONOUS = getattr(os, "O_SYNC", 0) | getattr(os, "O_DSYNC", 0)  # Windows imports this module too
 HIDDEN = ".fuse_hidden"
 """how libfuse names a file that is open and has no other name any more"""
 
