@@ -4,11 +4,14 @@ from typing import Any
 
 import pymysql
 
+from splitbrain import Promises
 from splitbrain.adapters import Place, SqlClient, without_root
 
 port = 3306
 programs = ["mariadbd", "mariadb-install-db"]
 settings = {"flags": "further arguments of mariadbd, such as --innodb-snapshot-isolation=ON"}
+# InnoDB shows a commit to other sessions before its log is on disk.
+__splitbrain__ = {"promises": Promises(unacknowledged_converge=False)}
 COMMON = "--no-defaults --datadir=$PWD/db --innodb-log-file-size=8M --innodb-buffer-pool-size=32M"
 
 

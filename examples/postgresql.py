@@ -10,8 +10,9 @@ CREATE = "initdb -U postgres -A trust db && echo host all all samenet trust >> d
 
 
 def command(place):
-    serve = f"exec postgres -D db -h {place.address} -k ''"
-    return without_root(place, ["sh", "-c", f"test -d db || ({CREATE}) && {serve}"])
+    # A crash during the start can leave an empty lock file. PostgreSQL asks its operator to delete that.
+    serve = f"find db -name postmaster.pid -empty -delete; exec postgres -D db -h {place.address} -k ''"
+    return without_root(place, ["sh", "-c", f"test -d db || ({CREATE}); {serve}"])
 
 
 class Client(SqlClient):

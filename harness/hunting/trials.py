@@ -190,8 +190,9 @@ def _lead(base: RunSpec, workload: str, history: list[Op], results: list[Result]
     retry = replace(
         _trial(base, workload), quiet=base.quiet, recovery_s=base.recovery_s, options=base.options
     )
+    doubt = "" if is_first else " (on the data that earlier trials left)"
     return Lead(
-        why=one_line(f"in the trial of {workload} without faults, {why(results, 'invalid')}"),
+        why=one_line(f"in the trial of {workload} without faults{doubt}, {why(results, 'invalid')}"),
         spec=retry,
         history=history,
         results=results,

@@ -12,7 +12,7 @@ from msgspec.structs import asdict, replace
 
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.port import Adapter, groups_of
-from harness.systems.user_file import ClientFileAdapter
+from harness.systems.user_file import ClientFileAdapter, SqlAdapter
 from nodes.description import Roles, System, constant, minority
 from nodes.promises import Group, Promises, check_groups
 from workloads import drivers, registry
@@ -108,7 +108,15 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
     """Describe a third-party system, given by an adapter or a client file."""
     recovery_s, may_fail = adapter.recovery_s, adapter.may_fail
     groups, promises = groups_of(adapter), adapter.promises
-    stated = {"may_fail": groups or adapter.may_fail, "recovery_s": recovery_s, "restart": recovery_s}
+    stated: dict[str, object] = {
+        "may_fail": groups or adapter.may_fail,
+        "recovery_s": recovery_s,
+        "restart": recovery_s,
+    }
+    if isinstance(
+        adapter, SqlAdapter
+    ):  # our own client needs no trials, whose workloads would share its rows
+        stated["requests"] = adapter.requests
     nodes = adapter.default_nodes if isinstance(adapter, ClientFileAdapter) else None
     return of_program(
         adapter.name,

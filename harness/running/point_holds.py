@@ -8,7 +8,7 @@ point for a moment, and then the next one.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import cast
@@ -33,6 +33,30 @@ LOG_RANK = 3
 """log lines get this many times fewer turns than other points"""
 
 
+class _Holder:
+    """Decides which threads one ``hold-at`` delays, and counts them for each node in ``holds``."""
+
+    def __init__(self, fault: Fault, now_ns: Callable[[], int], hear: Callable[[Arrival], None]) -> None:
+        self.fault = fault
+        self.holds: Counter[str] = Counter()
+        self.is_healed = False
+        self._now_ns = now_ns
+        self._hear = hear
+        self._busy_until_ns: dict[str, int] = {}
+
+    def decide(self, arrival: Arrival) -> Answer:
+        self._hear(arrival)
+        if self.is_healed or arrival.point != self.fault.parameters["point"]:
+            return "ignore"
+        now_ns = self._now_ns()
+        if now_ns < self._busy_until_ns.get(arrival.node, 0) or not crash_points.watches(self.fault, arrival):
+            return "pass"
+        hold_ms = int(self.fault.parameters["hold_ms"])
+        self._busy_until_ns[arrival.node] = now_ns + hold_ms * MS
+        self.holds[arrival.node] += 1
+        return Delay(hold_ms)
+
+
 class PointHolds:
     """The holds of one scheduled fault. ``scheduled`` keeps its time, and records the faults that it injects."""
 
@@ -45,7 +69,7 @@ class PointHolds:
 
     async def hold_at(self, fault: Fault) -> None:
         """Delay threads at the fault's point until its ``stop_ms``."""
-        await self._scheduled.inject(fault, partial(self._holding, fault), self._cluster.now())
+        await self._inject(self._holder(fault), self._cluster.now())
 
     async def sweep(self, fault: Fault, tally: PointTally, draws: Draws) -> None:
         """Give the points their turns until the sweep's time is over."""
@@ -67,7 +91,15 @@ class PointHolds:
                 target=fault.target,
                 parameters={"point": point[1], "hold_ms": hold_ms},
             )
-            await self.hold_at(turn)
+            await self._take_turn(turn)
+
+    async def _take_turn(self, turn: Fault) -> None:
+        """Hold threads at a point. If none comes in time, nothing has happened, and no fault is recorded."""
+        holder = self._holder(turn)
+        since = self._cluster.now()
+        await self._port.hold(holder.decide, lambda: bool(holder.holds) or self._scheduled.is_over(turn))
+        if holder.holds:
+            await self._inject(holder, since)
 
     async def _listen(self, fault: Fault) -> None:
         until_ms = self._scheduled.now_ms() + LISTEN_MS
@@ -82,36 +114,27 @@ class PointHolds:
         if crash_points.watches(fault, arrival):
             self._heard[crash_points.SERVICE, arrival.point] = self._scheduled.now_ms()
 
+    def _holder(self, fault: Fault) -> _Holder:
+        return _Holder(fault, self._cluster.now, partial(self._hear, fault))
+
+    async def _inject(self, holder: _Holder, since: int) -> None:
+        await self._scheduled.inject(holder.fault, partial(self._holding, holder), since)
+
     @asynccontextmanager
-    async def _holding(self, fault: Fault, _port: FaultPort) -> AsyncIterator[Effect]:
-        hold_ms = int(fault.parameters["hold_ms"])
-        holds: Counter[str] = Counter()
-        busy_until_ns: dict[str, int] = {}
-        is_healed = False
-
-        def decide(arrival: Arrival) -> Answer:
-            self._hear(fault, arrival)
-            if is_healed or arrival.point != fault.parameters["point"]:
-                return "ignore"
-            now = self._cluster.now()
-            if now < busy_until_ns.get(arrival.node, 0) or not crash_points.watches(fault, arrival):
-                return "pass"
-            busy_until_ns[arrival.node] = now + hold_ms * MS
-            holds[arrival.node] += 1
-            return Delay(hold_ms)
-
+    async def _holding(self, holder: _Holder, _port: FaultPort) -> AsyncIterator[Effect]:
         async def watch() -> None:
-            await self._port.hold(decide, lambda: is_healed)
+            await self._port.hold(holder.decide, lambda: holder.is_healed)
 
+        fault = holder.fault
         nodes = self._cluster.nodes if isinstance(fault.target, str) else fault.target
         effect = Effect(list(nodes), {"shape": fault.shape, **fault.parameters})
         self._cluster.spawn(watch())
         try:
             yield effect
         finally:
-            is_healed = True
-        effect.evidence = {"holds": dict(holds), "bit": bool(holds)}
-        if not holds:
+            holder.is_healed = True
+        effect.evidence = {"holds": dict(holder.holds), "bit": bool(holder.holds)}
+        if not holder.holds:
             effect.evidence["idle"] = "no thread reached the point"
 
 
