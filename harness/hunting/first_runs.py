@@ -53,8 +53,9 @@ def first_runs(space: SearchSpace) -> list[tuple[str, str]]:
     """Return the workload and the fault of each of the first runs: ``OPENING``, disk errors, other severe faults."""
     best = telling(space.workloads)
     possible = {shape for shapes in space.faults.values() for shape in shapes}
+    substitutes = {} if space.base.nodes == 1 else LEADERLESS  # one node is all nodes
     wanted = (
-        (position, fault if fault in possible else LEADERLESS.get(fault)) for position, fault in OPENING
+        (position, fault if fault in possible else substitutes.get(fault)) for position, fault in OPENING
     )
     opening = [
         (best[position % len(best)], fault) for position, fault in wanted if fault and fault in possible

@@ -46,4 +46,6 @@ class MaintenanceTurns:
         self._runs[kind] += 1
         if not is_due or any(map(is_maintenance, spec.nemesis)):
             return spec
-        return replace(spec, nemesis=[*spec.nemesis, maintenance.NAME])
+        # A sweep of holds gives each point only a moment, in which the operations must reach it often.
+        fault = f"{maintenance.NAME}:continuous" if kind == "holds" else maintenance.NAME
+        return replace(spec, nemesis=[*spec.nemesis, fault])

@@ -128,7 +128,7 @@ class RealScheduler(Scheduler):
         self._overheads_s: deque[float] = deque(maxlen=RECENT)
         """the time that recent runs spent outside their main phases"""
         self._begun: Counter[str] = Counter()
-        """the number of runs with faults of each workload"""
+        """the number of runs of each workload, without load runs and sweeps"""
         self._turns: Counter[str] = Counter()
         """the number of runs of any kind of each workload"""
         self._maintenance = MaintenanceTurns()
@@ -171,10 +171,11 @@ class RealScheduler(Scheduler):
             return None
         room_s = search_s - self.clusters.wait_s()
         for offset in range(self._next_offset, self._next_offset + SKIPS_MAX):
-            spec = self._sweep(offset, room_s) or self._holds(offset, room_s)
+            spec = self._holds(offset, room_s) or self._sweep(offset, room_s)
             is_inserted = spec is not None
             spec = spec or self._usual_run(offset)
-            if overlooked([*self.space.workloads, *self._untried], self._begun, spec.workload) is not None:
+            names = [*self.space.workloads, *self._untried]
+            if not is_inserted and overlooked(names, self._begun, spec.workload) is not None:
                 ready = overlooked(self.space.workloads, self._begun, spec.workload)
                 if ready is None:
                     return self._remaining_trials(search_s)
@@ -209,7 +210,7 @@ class RealScheduler(Scheduler):
     def _sweep(self, offset: int, room_s: float) -> RunSpec | None:
         """Return a run that sweeps over crash points, if one is due. It is shortened to end in time."""
         barred = self._risky.barred()
-        if "step" in barred or not sweeps.is_due(self.space, self._begun.total(), self._sweeps):
+        if "step" in barred or not sweeps.is_due(self.space, self._runs_with_faults(), self._sweeps):
             return None
         power = "power-loss" not in barred | self._risky.unproven
         spec = sweeps.sweep_run(self.space, self._seed + offset, self._stated, self._sweeps, power=power)
@@ -219,9 +220,12 @@ class RealScheduler(Scheduler):
         is_worthwhile = "time_limit" not in self._stated and spec.time_limit + spare_s >= sweeps.LAST_S
         return replace(spec, time_limit=round(spec.time_limit + spare_s)) if is_worthwhile else None
 
+    def _runs_with_faults(self) -> int:
+        return self._begun.total() + self._sweeps + self._hold_sweeps
+
     def _holds(self, offset: int, room_s: float) -> RunSpec | None:
         """Return a run that holds threads at points, if one is due and would end in time."""
-        is_due = sweeps.are_holds_due(self.space, self._begun.total(), self._hold_sweeps)
+        is_due = sweeps.are_holds_due(self.space, self._runs_with_faults(), self._hold_sweeps)
         if not is_due or "step" in self._risky.barred():
             return None
         spec = sweeps.holds_run(self.space, self._seed + offset, self._stated, self._hold_sweeps)
@@ -238,11 +242,12 @@ class RealScheduler(Scheduler):
 
     def _count(self, run: Planned, offset: int, *, is_inserted: bool) -> None:
         spec = run.spec
-        self._begun[spec.workload] += not load.is_load_run(spec)
+        is_hold_sweep = sweeps.HOLDS in spec.nemesis
+        self._begun[spec.workload] += not (load.is_load_run(spec) or sweeps.is_sweep(spec) or is_hold_sweep)
         self._turns[spec.workload] += 1
         self._load_runs.count(spec, self.expected_s(spec))
         self._sweeps += sweeps.is_sweep(spec)
-        self._hold_sweeps += sweeps.HOLDS in spec.nemesis
+        self._hold_sweeps += is_hold_sweep
         self._inserted += is_inserted
         self._next_offset = offset + 1
         self._risky.begin(run)

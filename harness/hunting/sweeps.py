@@ -27,7 +27,7 @@ from workloads import drivers
 KILLS, POWER_LOSSES = crash_points.SWEEPS
 _, HOLDS = crash_points.HOLDS
 HOLDS_S = 25.0
-HOLDS_ONE_IN = 5
+HOLDS_ONE_IN = 4
 HOLDS_DELAY = 1
 """Sweeps of holds last ``HOLDS_S``. They are one in ``HOLDS_ONE_IN`` runs with faults, after this many others."""
 ONE_IN = 3
