@@ -112,3 +112,50 @@ turso-0.8.4:
   install: {pip: [pyturso==0.8.4]}
   buggy: {config: {mode: mvcc}}
   fixed: {config: {mode: wal}}
+
+# Chosen without knowledge of the hunt, after commit db8316c5 had frozen it.
+
+etcd-3.4.16:
+  bug: A single server acknowledges a write before it is in the log, so a crash can lose it
+  source: https://github.com/etcd-io/etcd/issues/14370
+  system: benchmarks/published/etcd_single_client.py
+  symptoms: ["set-full:lost", "linearizability:*"]
+  flags: [--nodes=1]
+  buggy: {install: {conda: [etcd=3.4.16]}}
+  fixed: {install: {debian: {etcd: etcd-server}}}
+
+pysyncobj-0.3.15:
+  bug: Nodes forget their term and vote when they restart, so a stale node can win an election and overwrite committed entries
+  source: https://github.com/bakwc/PySyncObj/issues/201
+  system: benchmarks/published/pysyncobj_client.py
+  symptoms: ["set-full:lost", "convergence:*", "linearizability:*"]
+  buggy: {install: {pip: [pysyncobj==0.3.15]}}
+  fixed: {install: {pip: [pysyncobj==0.3.16]}}
+
+kuzu-0.11.1:
+  bug: Recovery leaves a torn record in the log, so the next recovery loses the transactions that were committed after it
+  source: https://github.com/kuzudb/kuzu/pull/5852
+  system: benchmarks/published/kuzu_client.py
+  symptoms: ["set-full:lost", "linearizability:*", "startup:*"]
+  flags: [--nodes=1]
+  buggy: {install: {pip: [kuzu==0.11.1]}}
+  fixed: {install: {pip: [kuzu==0.11.2]}}
+
+seaweedfs-4.09:
+  bug: The condition of an S3 write is checked before the write and without a lock, so conflicting conditional writes all succeed
+  source: https://github.com/seaweedfs/seaweedfs/issues/8800
+  system: benchmarks/published/seaweedfs_client.py
+  symptoms: ["linearizability:*"]
+  flags: [--nodes=1]
+  buggy: {install: {conda: [seaweedfs=4.09]}}
+  fixed: {install: {conda: [seaweedfs=4.18]}}
+
+deltalake-0.22.3:
+  bug: An overwrite from an outdated snapshot passes the conflict check and erases a concurrent commit
+  source: https://github.com/delta-io/delta-rs/issues/3622
+  system: benchmarks/published/deltalake_client.py
+  symptoms: ["bank:*", "rw-register:*"]
+  flags: [--nodes=1]
+  install: {pip: [pyarrow==18.1.0]}
+  buggy: {install: {pip: [deltalake==0.22.3]}}
+  fixed: {install: {pip: [deltalake==1.2.1]}}
