@@ -2,14 +2,14 @@
 
 import psycopg
 
-from splitbrain.adapters import SqlClient, without_root
+from splitbrain.adapters import Place, SqlClient, without_root
 
 port = 5432
 programs = ["postgres", "initdb"]
 CREATE = "initdb -U postgres -A trust db && echo host all all samenet trust >> db/pg_hba.conf"
 
 
-def command(place):
+def command(place: Place) -> list[str]:
     # A crash during the start can leave an empty lock file. PostgreSQL asks its operator to delete that.
     serve = f"find db -name postmaster.pid -empty -delete; exec postgres -D db -h {place.address} -k ''"
     return without_root(place, ["sh", "-c", f"test -d db || ({CREATE}); {serve}"])
@@ -18,5 +18,5 @@ def command(place):
 class Client(SqlClient):
     isolation = "serializable"
 
-    def connect(self, host, port):
+    def connect(self, host: str, port: int) -> psycopg.Connection:
         return psycopg.connect(host=host, port=port, user="postgres", connect_timeout=2)
