@@ -68,11 +68,15 @@ class Bug(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Hunt(msgspec.Struct):
-    """What a hunt showed. ``found_s`` is when it reported a symptom, and ``others`` are its other anomalies."""
+    """What a hunt showed. ``found_s`` is when it reported a symptom, in a run with ``faults``.
+
+    ``others`` are its other anomalies.
+    """
 
     runs: int
     unknown: int
     found_s: float | None
+    faults: str
     others: list[str]
     code: int
 
@@ -147,7 +151,9 @@ def hunt(bug: Bug, version: Version, name: str, root: Path, options: argparse.Na
     runs = _runs(store)
     unknown = sum(run["verdict"] == "unknown" for run in runs)
     others = sorted(one for one in _anomalies(runs) if not _matches(one, symptoms))
-    return Hunt(len(runs), unknown, found_s, others, process.returncode)
+    hits = (run for run in runs if any(_matches(one, symptoms) for one in _anomalies([run])))
+    faults = next((" + ".join(run["nemesis"]) or "no faults" for run in hits), "")
+    return Hunt(len(runs), unknown, found_s, faults, others, process.returncode)
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
@@ -168,7 +174,7 @@ def _matches(name: str, patterns: Sequence[str]) -> bool:
 
 def _buggy_cell(found: Hunt) -> str:
     if found.found_s is not None:
-        return f"{found.found_s:.0f} s"
+        return f"{found.found_s:.0f} s ({found.faults})"
     others = f"; found {', '.join(found.others)}" if found.others else ""
     return f"missed in {found.runs} runs{others}"
 
