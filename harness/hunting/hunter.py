@@ -117,7 +117,7 @@ class Hunter(CampaignRunner):
     def within_s(self) -> float:
         left_s = self._until + GRACE * self._bounds.seconds - time.monotonic()
         is_first = self.drawing() is not None and not self._has_attempted
-        return max(left_s, OVERTIME_S) if is_first else left_s
+        return max(0.0, left_s) + OVERTIME_S if is_first else left_s
 
     def excuse(self, job: Job, failure: Failure, shared: bool) -> str:
         return self.scheduler.excuse(job, failure, shared)
