@@ -75,7 +75,6 @@ SQLITE_REJECTIONS = {
 """By primary result code. After SQLITE_IOERR or SQLITE_FULL, a commit may still be in the log."""
 PRIMARY_CODE = 0xFF
 """the bits of an extended result code that hold the primary one"""
-SQLITE_BUSY_TEXT = "database is locked"
 
 
 def _postgresql_rejection(error: Exception) -> int | None:
@@ -98,7 +97,8 @@ def _sqlite_rejection(error: Exception) -> int | None:
     code = getattr(error, "sqlite_errorcode", None) or getattr(error, "result", None)  # sqlite3, apsw
     if isinstance(code, int):
         return SQLITE_REJECTIONS.get(code & PRIMARY_CODE)
-    return TXN_CONFLICT if SQLITE_BUSY_TEXT in str(error).lower() else None
+    # Turso has no codes, and can say "database is locked" about a statement that it has committed.
+    return None
 
 
 DIALECTS = {

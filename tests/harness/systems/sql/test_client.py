@@ -122,7 +122,7 @@ def test_a_failed_commit_or_single_statement_is_unknown(client, error):
 
 
 def test_a_rejected_commit_is_definite_and_rolled_back(client):
-    client.breaks = "COMMIT", sqlite3.OperationalError("database is locked")
+    client.breaks = "COMMIT", error(sqlite_errorcode=5)
     with pytest.raises(RefusedError) as refusal:
         txn(client, ("w", 1, 5))
     assert refusal.value.code == TXN_CONFLICT
@@ -166,6 +166,7 @@ def error(*arguments, **attributes):
         ("sqlite", error(sqlite_errorcode=517), TXN_CONFLICT),
         ("sqlite", error(result=5), TXN_CONFLICT),
         ("sqlite", error(sqlite_errorcode=1034), None),
+        ("sqlite", error("database is locked"), None),
     ],
 )
 def test_only_documented_rejections_are_definite(dialect, raised, code):
@@ -221,11 +222,11 @@ def test_a_mistake_in_the_class_is_rejected(tmp_path, body, word):
 
 def test_a_committed_update_is_unknown_if_its_rows_cannot_be_counted(client):
     client.invoke({"type": "write", "key": 1, "value": 1})
-    client.breaks = "SELECT changes", sqlite3.OperationalError("database is locked")
+    client.breaks = "SELECT changes", error(sqlite_errorcode=5)
     with pytest.raises(UnknownError):
         client.invoke({"type": "cas", "key": 1, "from": 1, "to": 2})
     assert read(client, 1) == 2
-    client.breaks = "SELECT changes", sqlite3.OperationalError("database is locked")
+    client.breaks = "SELECT changes", error(sqlite_errorcode=5)
     with pytest.raises(RefusedError):
         client.invoke({"type": "transfer", "from": 1, "to": 2, "amount": 1})
     assert read(client, 1) == 2
