@@ -223,7 +223,7 @@ def test_the_first_failure_stops_the_other_clusters(call: Call, monkeypatch: pyt
         return msgspec.structs.replace(space.base, seed=seed, time_limit=1 if seed == 2 else 3000, **fields)
 
     monkeypatch.setattr("harness.hunting.real_scheduler.drawn", by_seed)
-    code, out = hunted(call, monkeypatch, "--first", "--clusters", "2", "--minutes", "100")
+    code, out = hunted(call, monkeypatch, "--first", "--clusters", "2", "--minutes", "100", "--rate", "20")
     assert code == 1, out
     assert [folder.name[-2:] for folder in Path("store/hunt-db/latest/runs").iterdir()] == ["-2"]
 
