@@ -219,6 +219,8 @@ def main() -> int:
     parser.add_argument("--commit", help="measure this commit's hunt")
     parser.add_argument("--directory", type=Path, default=Path(tempfile.gettempdir(), "splitbrain-published"))
     options = parser.parse_args()
+    # In the background of a script SIGINT is ignored, and the hunts would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     bugs = {name: bug for name, bug in read_bugs().items() if _matches(name, options.names)}
     if not bugs:
         parser.error(f"no such bug; the names are {', '.join(read_bugs())}")
