@@ -33,6 +33,8 @@ class Lead(msgspec.Struct, kw_only=True):
     """whether a real cluster did not serve after the last fault of ``spec``, so its recovery time is unknown"""
     is_proof: bool = False
     """whether neither an earlier trial nor a short deadline can explain it, so a run that passes does not clear it"""
+    had_old_data: bool = False
+    """whether the cluster held what earlier trials had left, which is the likeliest explanation"""
 
     def store(self, folder: Path) -> None:
         """Write the evidence to a new directory."""

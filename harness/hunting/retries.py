@@ -41,7 +41,13 @@ class Retries:
             self._leads[place] = lead
             self._waiting.append(place)
             self._open[place] = "the hunt ended before a run could check it; allow more --minutes"
-            lines.append(f"{lead.why}; stored in {folder / place}, and tried again first")
+            if lead.had_old_data:
+                lines.append(
+                    f"the trial of {lead.spec.workload} failed on the data that earlier trials left, so it is "
+                    f"repeated on a new cluster; stored in {folder / place}"
+                )
+            else:
+                lines.append(f"{lead.why}; stored in {folder / place}, and tried again first")
         return lines
 
     def take(self, number: int) -> RunSpec | None:

@@ -197,6 +197,7 @@ def _lead(base: RunSpec, workload: str, history: list[Op], results: list[Result]
         history=history,
         results=results,
         is_proof=is_first and not all(is_timing(sign, retry.eventually) for sign in signs(results)),
+        had_old_data=not is_first,
     )
 
 
