@@ -29,7 +29,7 @@ from harness.campaigns.known_failures import Failure as KnownFailure
 from harness.campaigns.markdown_summary import summary
 from harness.campaigns.recovery_calibration import Recoveries
 from harness.campaigns.recurrence import Recurrence
-from harness.campaigns.side_by_side import CLUSTERS_MAX, SideBySide, is_doubtful, most_clusters
+from harness.campaigns.side_by_side import CLUSTERS_MAX, SideBySide, is_doubtful, most_clusters, saturates
 from harness.campaigns.worker_pool import LocalPool
 from harness.planning.spec import RunSpec
 from harness.storage import logs, node_data
@@ -189,6 +189,7 @@ class CampaignRunner:
         self._failed_starts: Counter[int] = Counter()
         self._doubtful: dict[int, tuple[Job, Entry]] = {}
         """by their numbers, the runs whose timing anomalies wait for confirmation"""
+        self._repeated_signs: set[str] = set()
 
     def open(self, *, resume: bool) -> bool:
         """Create the folder or, with ``resume``, reopen the newest unfinished one of this plan; True if reopened."""
@@ -265,7 +266,7 @@ class CampaignRunner:
         """Return the next job for a real cluster in a worker, or None if there is no room or it must run alone."""
         lane = next((lane for lane in self._lanes.values() if lane.live and lane.is_ready), None)
         spec = self._restarts[0].spec if self._restarts else lane.waiting[0].spec if lane else self.drawing()
-        if spec is None or spec.env == "ssh":
+        if spec is None or spec.env == "ssh" or self._urgent() is not None:
             return None
         machines = 0 if remote is None else remote.machines_for(spec)
         self.clusters.machines = max(1, machines)
@@ -280,13 +281,17 @@ class CampaignRunner:
         job = self._job(run) if isinstance(run, Planned) else run
         if job is None:
             return None
-        delay_s = self.clusters.begin(job.name)
+        delay_s = self.clusters.begin(job.name, is_saturating=isinstance(job, Job) and saturates(job.spec))
         if isinstance(job, Job):
             job = self._beside[job.name] = msgspec.structs.replace(job, delay_s=delay_s)
         return job
 
     def _next_alone(self) -> Job | Batch | None:
-        """Return the next job for this process. Confirmations come last, because they must run alone."""
+        """Return the next job for this process. Most confirmations come last, because they must run alone."""
+        if (urgent := self._urgent()) is not None:
+            first, entry = urgent
+            self._repeated_signs.add(entry.sign)
+            return self._job(first.planned)
         job = self._job(self._restarts.popleft()) if self._restarts else self._next(live=True)
         while job is None and self._doubtful:
             first, entry = next(iter(self._doubtful.values()))
@@ -299,10 +304,25 @@ class CampaignRunner:
                 self._unconfirmed(first, entry)
         return job
 
+    def _urgent(self) -> tuple[Job, Entry] | None:
+        """Return the doubtful run that is confirmed before further runs begin, if there is one.
+
+        A hunt generates runs until its time is over, and would then have none left. It therefore stops for the
+        first failure of each kind.
+        """
+        if self.drawing() is None:
+            return None
+        for job, entry in self._doubtful.values():
+            is_new = entry.sign not in self._repeated_signs and not self._is_established(entry.sign)
+            if is_new and self.fits(job.spec):
+                return job, entry
+        return None
+
     def _ended(self, job: Job | Batch, result: Any) -> None:
         """Count the result of a job, unless other clusters or the end of the time may have caused it."""
         self._beside.pop(job.name, None)
-        shared = self.clusters.end(job.name, result.use if isinstance(result, Entry) else None)
+        is_typical = isinstance(job, Job) and isinstance(result, Entry) and not saturates(job.spec)
+        shared = self.clusters.end(job.name, result.use if is_typical else None)
         if isinstance(job, Batch):
             self._finished(job, result)
             return

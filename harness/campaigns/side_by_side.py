@@ -21,6 +21,8 @@ from harness.running.resource_use import STARVED, Use, cores, free_memory_mb
 from nemeses.crash_points import SWEEPS
 
 CLUSTERS_MAX = 64
+UNLIMITED_RATE = 1e6
+"""the rate of a run whose clients send as fast as the system responds"""
 CPU_SHARE, MEMORY_SHARE = 0.75, 0.5
 """the shares of the machine's CPUs and available memory that the clusters may use together"""
 PER_CORE, USUAL_NODES = 4, 3
@@ -45,6 +47,11 @@ TIMING = frozenset(
 def most_clusters(spec: RunSpec) -> int:
     """Return how many clusters of this system can run at once. Runs over SSH would share the hosts."""
     return 1 if spec.env == "ssh" else under_test(spec).max_clusters or CLUSTERS_MAX
+
+
+def saturates(spec: RunSpec) -> bool:
+    """Return whether a run takes all the CPU that it gets, so that its use says nothing about other runs."""
+    return spec.rate >= UNLIMITED_RATE
 
 
 def is_doubtful(entry: Entry, spec: RunSpec) -> bool:
@@ -100,6 +107,9 @@ class SideBySide:
         self._cores, self._memory_mb = (cores(), free_memory_mb()) if clusters is None else (1.0, 0)
         self._running: dict[str, bool] = {}
         """name of a job -> whether another cluster ran at the same time"""
+        self._saturating: set[str] = set()
+        self._beside_saturating: set[str] = set()
+        """the jobs that saw no idle CPU because of a saturating run, and not because of other work"""
         self._before_cut: set[str] = set()
         """the jobs that began before the limit was last lowered, and so say nothing about the new one"""
         self._next_start = 0.0
@@ -136,6 +146,10 @@ class SideBySide:
     def is_busy(self) -> bool:
         return bool(self._running)
 
+    @property
+    def is_saturated(self) -> bool:
+        return bool(self._saturating)
+
     def has_room(self, most: int = CLUSTERS_MAX) -> bool:
         """Return whether another cluster may start, of a system that allows ``most`` at once."""
         return len(self._running) < min(self.limit, most)
@@ -144,10 +158,14 @@ class SideBySide:
         """Return how long a cluster that begins now would have to wait for its turn to start."""
         return max(0.0, self._next_start - time.monotonic()) if self._running else 0.0
 
-    def begin(self, name: str) -> float:
+    def begin(self, name: str, *, is_saturating: bool = False) -> float:
         """Register a cluster, and return the seconds that it must wait. At most one cluster per CPU is starting."""
         wait_s = self.wait_s()
         self._running = dict.fromkeys((*self._running, name), bool(self._running))
+        if is_saturating:
+            self._saturating.add(name)
+        if self._saturating:
+            self._beside_saturating.update(self._running)
         cpu_s = self._uses[-1].cpu_s / cores() if self._uses else 0.0
         gap_s = max(min(max(cpu_s, GAP_S[0]), GAP_S[1]), self._start_s / cores())
         self._next_start = time.monotonic() + wait_s + gap_s / self.machines
@@ -157,8 +175,10 @@ class SideBySide:
         """Note that a cluster has ended, and return whether another one ran at the same time."""
         if use is not None and self._stated is None:
             self._uses.append(use)
-            if use.idle is not None:
+            if use.idle is not None and name not in self._beside_saturating:
                 self._available = use.idle + use.load * math.ceil(max(1, len(self._running)) / self.machines)
+        self._saturating.discard(name)
+        self._beside_saturating.discard(name)
         return self._running.pop(name, False)
 
     def halve(self, name: str) -> bool:

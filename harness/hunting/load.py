@@ -11,6 +11,7 @@ from collections.abc import Container, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from harness.campaigns.side_by_side import UNLIMITED_RATE
 from harness.hunting.space import LIVE_NODES, SearchSpace
 from harness.planning.maintenance import without_maintenance
 from harness.planning.random_streams import Streams
@@ -18,7 +19,6 @@ from harness.planning.spec import RunSpec
 from workloads import drivers
 from workloads import registry as workloads
 
-UNLIMITED_RATE = 1e6
 HEAVY_RATE = 1000.0
 """The rate of heavy runs with faults. Without a limit, rejections by a dead node would fill the history."""
 HEAVY_ONE_IN = 3
@@ -134,10 +134,10 @@ class LoadRuns:
         rotation = [*isolating[:1], *isolating[:1], *isolating] or telling
         return rotation[len(self._begun) % len(rotation)], LATER_S
 
-    def count(self, spec: RunSpec, expected_s: float) -> None:
-        """Note that a run of any kind has begun."""
+    def count(self, spec: RunSpec, expected_s: float, clusters: int = 1) -> None:
+        """Note that a run of any kind has begun. Other runs than load runs share their time among ``clusters``."""
         if not is_load_run(spec):
-            self._other_s += expected_s
+            self._other_s += expected_s / clusters
             return
         self._left -= 1
         self._begun.append(spec.workload)

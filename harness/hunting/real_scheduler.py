@@ -137,8 +137,6 @@ class RealScheduler(Scheduler):
         usual = self._usual_run(0)
         spec = self._load_run(usual.workload, 0) if bounds.seconds > 2 * self.expected_s(usual) else None
         self.first = self._first_run(self._completed(self._shortened(spec or usual), bounds.seconds))
-        if self.begins_with_first:
-            self._count(self.first, 0, is_inserted=spec is not None)
         self.clusters = SideBySide(
             bounds.clusters,
             prepared.use,
@@ -146,6 +144,8 @@ class RealScheduler(Scheduler):
             self._trials.start_s,
             self.first.spec.nodes,
         )
+        if self.begins_with_first:
+            self._count(self.first, 0, is_inserted=spec is not None)
 
     def _most_load_runs(self) -> float:
         if not self._chooses_load or self.space.nemesis:
@@ -181,7 +181,7 @@ class RealScheduler(Scheduler):
                     return self._remaining_trials(search_s)
                 spec = self._run_of(ready, offset)
                 is_inserted = True
-            if loaded := self._load_run(spec.workload, offset):
+            if not self.clusters.is_saturated and (loaded := self._load_run(spec.workload, offset)):
                 return self._begin(loaded, offset, room_s, is_inserted=True)
             if self._risky.allow(spec):
                 return self._begin(spec, offset, room_s, is_inserted=is_inserted)
@@ -224,9 +224,13 @@ class RealScheduler(Scheduler):
         return self._begun.total() + self._sweeps + self._hold_sweeps
 
     def _holds(self, offset: int, room_s: float) -> RunSpec | None:
-        """Return a run that holds threads at points, if one is due and would end in time."""
-        is_due = sweeps.are_holds_due(self.space, self._runs_with_faults(), self._hold_sweeps)
-        if not is_due or "step" in self._risky.barred():
+        """Return a run that holds threads at points, if one is due and would end in time.
+
+        Like a load run, it saturates the machine, so there is only one of them at a time, beside the lighter runs.
+        """
+        others = math.ceil((self._runs_with_faults() - self._hold_sweeps) / self.clusters.limit)
+        is_due = sweeps.are_holds_due(self.space, others + self._hold_sweeps, self._hold_sweeps)
+        if not is_due or self.clusters.is_saturated or "step" in self._risky.barred():
             return None
         spec = sweeps.holds_run(self.space, self._seed + offset, self._stated, self._hold_sweeps)
         return spec if self.expected_s(spec) <= room_s else None
@@ -245,7 +249,7 @@ class RealScheduler(Scheduler):
         is_hold_sweep = sweeps.HOLDS in spec.nemesis
         self._begun[spec.workload] += not (load.is_load_run(spec) or sweeps.is_sweep(spec) or is_hold_sweep)
         self._turns[spec.workload] += 1
-        self._load_runs.count(spec, self.expected_s(spec))
+        self._load_runs.count(spec, self.expected_s(spec), self.clusters.limit)
         self._sweeps += sweeps.is_sweep(spec)
         self._hold_sweeps += is_hold_sweep
         self._inserted += is_inserted

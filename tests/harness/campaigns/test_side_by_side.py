@@ -87,6 +87,22 @@ def test_the_number_follows_from_cpu_and_memory(
     assert clusters.limit == 1
 
 
+@pytest.mark.parametrize(("is_saturating", "limit"), [(True, 16), (False, 4)])
+def test_only_other_work_makes_the_machine_count_as_busy(
+    monkeypatch: pytest.MonkeyPatch, is_saturating: bool, limit: int
+) -> None:
+    monkeypatch.setattr("harness.campaigns.side_by_side.cores", lambda: 4.0)
+    monkeypatch.setattr("harness.campaigns.side_by_side.free_memory_mb", lambda: 8000)
+    clusters = SideBySide(None, Use(10, 0.1, 100, idle=3.9))
+    clusters.begin("load", is_saturating=is_saturating)
+    clusters.begin("light")
+    assert clusters.is_saturated == is_saturating
+    clusters.end("load")
+    clusters.end("light", Use(10, 0.1, 100, idle=0.0))
+    assert clusters.limit == limit
+    assert not clusters.is_saturated
+
+
 def test_large_clusters_are_fewer(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.campaigns.side_by_side.cores", lambda: 2.0)
     assert [SideBySide(None, Use(10, 0.1, 1), nodes=nodes).limit for nodes in (1, 3, 6)] == [8, 8, 4]

@@ -27,7 +27,7 @@ from harness.planning.spec import RunSpec
 from harness.running.resource_use import Use
 from nemeses.targets import LEADERS
 from tests.command_line import Call, refused
-from tests.harness.campaigns.fakes import install, side_by_side
+from tests.harness.campaigns.fakes import install, is_alone, side_by_side
 from tests.text import mentions
 
 CLIENT = """
@@ -282,3 +282,20 @@ def test_no_run_begins_that_cannot_end_in_time_and_one_that_is_cut_off_does_not_
     assert (code, len(tries)) == (2, 1), out
     assert "the time was over" in out
     assert "0 runs" in out
+
+
+def test_a_hunt_confirms_a_starved_failure_before_it_goes_on(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    seeds: list[tuple[int, bool]] = []
+
+    def judge(spec: RunSpec) -> Verdict:
+        seeds.append((spec.seed, is_alone()))
+        time.sleep(0.05)  # so that the runs overlap
+        return "invalid" if spec.seed == 2 else "valid"
+
+    side_by_side(monkeypatch, starved=0.9)
+    install(monkeypatch, judge, lambda _: ("progress", "slow-recovery"))
+    code, _ = hunted(call, monkeypatch, "--runs=12", "--clusters=3", "--nemesis=kill:all")
+    assert code == 1
+    assert (2, True) in seeds[:-1]
