@@ -1,14 +1,17 @@
-"""Hunts published bugs in released databases, and counts the false alarms on their fixed versions.
+"""Hunts published bugs in released databases and libraries, and counts the false alarms on their fixed versions.
 
-    python benchmarks/published_bugs.py [--minutes 5] [--only buggy|fixed] [--tries 1] [--commit REF] [NAME...]
+    python benchmarks/published_bugs.py [--minutes M] [--only buggy|fixed] [--tries 1] [--commit REF] [NAME...]
 
-benchmarks/published/bugs.yaml lists the bugs. Each hunt is told only the client file and the version or setting. It
-finds a bug if a run fails with one of the bug's symptoms; other failures are listed. Any failure of a fixed version
-is a false alarm. Times include the hunt's preparation. A NAME may be a pattern.
+benchmarks/published/bugs.yaml lists the bugs. Each hunt is told only the client file, or the Compose file and its
+checks, and the version or setting. It lasts five minutes for a database and ten for a stack. It finds a bug if a run
+fails with one of the bug's symptoms; other failures are listed. A failure of a fixed version is a false alarm, unless
+the list names it as another defect of that system. Times include the hunt's preparation, but not the first build of
+a stack's images. A NAME may be a pattern.
 
-It needs root, `micromamba`, Debian's `python3-venv`, and the extra `fuse`. It installs the programs into
-``--directory``, where it also keeps the hunts, and missing Debian packages into the system. The exit code is 1 if
-there was a false alarm, or if fewer than four in five bugs were found.
+It needs root, `micromamba`, Debian's `python3-venv`, and the extra `fuse`; stacks need `npm` and `docker-compose`,
+and BASE_IMAGE as in benchmarks/shop.py. It installs the programs into ``--directory``, where it also keeps the
+hunts, and missing Debian packages into the system. The exit code is 1 if there was a false alarm, or if fewer than
+four in five bugs were found.
 """
 
 from __future__ import annotations
@@ -40,11 +43,14 @@ SYSTEM_PYTHON = "/usr/bin/python3"
 """Programs from PyPI are installed with it, because a database's own user may be unable to reach another one."""
 FOUND_SHARE = 0.8
 POLL_S = 0.5
+DATABASE_MINUTES = 5.0
+STACK_MINUTES = 10.0
 
 
 class Packages(msgspec.Struct, forbid_unknown_fields=True):
     conda: list[str] = []
     pip: list[str] = []
+    npm: list[str] = []
     debian: dict[str, str] = {}
     """program -> its package"""
 
@@ -54,6 +60,7 @@ class Version(msgspec.Struct, forbid_unknown_fields=True):
 
     install: Packages = msgspec.field(default_factory=Packages)
     config: dict[str, Any] = {}
+    environment: dict[str, str] = {}
 
 
 class Bug(msgspec.Struct, forbid_unknown_fields=True):
@@ -65,12 +72,16 @@ class Bug(msgspec.Struct, forbid_unknown_fields=True):
     fixed: Version | None = None
     install: Packages = msgspec.field(default_factory=Packages)
     flags: list[str] = []
+    checks: str | None = None
+    """the file with the drivers and checks of a Compose stack"""
+    other_defects: dict[str, str] = {}
+    """fault -> the defect that it exposes in both versions, with the same symptoms. That is no find, and no alarm."""
 
 
 class Hunt(msgspec.Struct):
     """What a hunt showed. ``found_s`` is when it reported a symptom, in a run with ``faults``.
 
-    ``others`` are its other anomalies.
+    ``others`` are its other anomalies, and ``defects`` those of the bug's other defects that it met.
     """
 
     runs: int
@@ -78,7 +89,12 @@ class Hunt(msgspec.Struct):
     found_s: float | None
     faults: str
     others: list[str]
+    defects: list[str]
     code: int
+
+    @property
+    def has_passed(self) -> bool:
+        return self.code == 0 or (self.code == 1 and bool(self.defects) and not self.others)
 
 
 def read_bugs() -> dict[str, Bug]:
@@ -87,7 +103,7 @@ def read_bugs() -> dict[str, Bug]:
 
 def installed(bug: Bug, version: Version, directory: Path) -> dict[str, str]:
     """Install the packages of a version, unless they are there, and return the environment in which it runs."""
-    environment = dict(os.environ)
+    environment = os.environ | version.environment
     for program, package in (bug.install.debian | version.install.debian).items():
         if not shutil.which(program):
             _quietly("apt-get", "install", "--yes", "--no-install-recommends", package)
@@ -103,6 +119,13 @@ def installed(bug: Bug, version: Version, directory: Path) -> dict[str, str]:
         [libraries] = prefix.glob("lib/python*/site-packages")
         environment["PATH"] = f"{prefix / 'bin'}:{environment['PATH']}"
         environment["PYTHONPATH"] = str(libraries)
+    if npm := [*bug.install.npm, *version.install.npm]:
+        prefix = _prefix(directory, npm)
+        _once(prefix, ("npm", "install", "--ignore-scripts", "--prefix", prefix, *npm))
+        environment["NODE_PATH"] = str(prefix / "node_modules")
+    if bug.checks:  # fills the engine's build cache
+        compose = ("docker-compose", "--project-name", "splitbrain-published", "--file", ROOT / bug.system)
+        _quietly(*compose, "build", environment=environment)
     return environment
 
 
@@ -119,9 +142,9 @@ def _once(prefix: Path, *commands: Sequence[object]) -> None:
         marker.touch()
 
 
-def _quietly(*command: object) -> None:
+def _quietly(*command: object, environment: dict[str, str] | None = None) -> None:
     words = [str(word) for word in command]
-    done = subprocess.run(words, capture_output=True, text=True, check=False)
+    done = subprocess.run(words, env=environment, capture_output=True, text=True, check=False)
     if done.returncode:
         raise SystemExit(f"{' '.join(words)} failed:\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
 
@@ -131,9 +154,12 @@ def hunt(bug: Bug, version: Version, name: str, root: Path, options: argparse.Na
     environment = installed(bug, version, options.directory)
     store = Path(tempfile.mkdtemp(prefix=f"{name}-", dir=options.directory))
     store.chmod(0o755)
-    system = ROOT / bug.system if bug.system.endswith(".py") else bug.system
+    system = ROOT / bug.system if Path(bug.system).suffix else bug.system
     command = [sys.executable, "-m", "splitbrain", "hunt", f"--system={system}", *bug.flags]
-    command += [f"--minutes={options.minutes}", "--no-shrink", f"--store={store}"]
+    minutes = options.minutes or (STACK_MINUTES if bug.checks else DATABASE_MINUTES)
+    command += [f"--minutes={minutes}", "--no-shrink", f"--store={store}"]
+    if bug.checks:
+        command.append(f"--checks={ROOT / bug.checks}")
     if version.config:
         command.append(f"--option=config={json.dumps(version.config)}")
     symptoms = bug.symptoms if version is bug.buggy else []
@@ -145,15 +171,30 @@ def hunt(bug: Bug, version: Version, name: str, root: Path, options: argparse.Na
     ):
         while process.poll() is None:
             time.sleep(POLL_S)
-            if found_s is None and any(_matches(one, symptoms) for one in _anomalies(_runs(store))):
+            if found_s is None and _hits(_runs(store), bug, symptoms):
                 found_s = time.monotonic() - began
                 process.send_signal(signal.SIGINT)
     runs = _runs(store)
     unknown = sum(run["verdict"] == "unknown" for run in runs)
-    others = sorted(one for one in _anomalies(runs) if not _matches(one, symptoms))
-    hits = (run for run in runs if any(_matches(one, symptoms) for one in _anomalies([run])))
-    faults = next((" + ".join(run["nemesis"]) or "no faults" for run in hits), "")
-    return Hunt(len(runs), unknown, found_s, faults, others, process.returncode)
+    unexplained = [run for run in runs if not _other_defect(run, bug)]
+    others = sorted(one for one in _anomalies(unexplained) if not _matches(one, symptoms))
+    defects = sorted({_other_defect(run, bug) for run in runs} - {""})
+    faults = next((" + ".join(run["nemesis"]) or "no faults" for run in _hits(runs, bug, symptoms)), "")
+    return Hunt(len(runs), unknown, found_s, faults, others, defects, process.returncode)
+
+
+def _hits(runs: Sequence[dict[str, Any]], bug: Bug, symptoms: Sequence[str]) -> list[dict[str, Any]]:
+    """Return the runs that show one of ``symptoms``, and that no other defect explains."""
+    failed = [run for run in runs if any(_matches(one, symptoms) for one in _anomalies([run]))]
+    return [run for run in failed if not _other_defect(run, bug)]
+
+
+def _other_defect(run: dict[str, Any], bug: Bug) -> str:
+    """Return the other defect that can explain every anomaly of a failed run; "" if there is none."""
+    anomalies = _anomalies([run])
+    if not anomalies or not all(_matches(one, bug.symptoms) for one in anomalies):
+        return ""
+    return next((bug.other_defects[fault] for fault in run["nemesis"] if fault in bug.other_defects), "")
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
@@ -181,8 +222,9 @@ def _buggy_cell(found: Hunt) -> str:
 
 def _fixed_cell(found: Hunt) -> str:
     alarms = ", ".join(found.others) or "none"
-    ending = f", exit code {found.code}" if found.code and not found.others else ""
-    return f"{alarms} in {found.runs} runs ({found.unknown} unknown{ending})"
+    ending = f", exit code {found.code}" if not found.has_passed and not found.others else ""
+    defects = "".join(f"; another defect: {defect}" for defect in found.defects)
+    return f"{alarms} in {found.runs} runs ({found.unknown} unknown{ending}){defects}"
 
 
 def table(bugs: dict[str, Bug], root: Path, options: argparse.Namespace) -> int:
@@ -201,7 +243,7 @@ def table(bugs: dict[str, Bug], root: Path, options: argparse.Namespace) -> int:
         buggy += finds
         fixed += passes
     hits = sum(one.found_s is not None for one in buggy)
-    failed = sum(one.code != 0 for one in fixed)
+    failed = sum(not one.has_passed for one in fixed)
     print(
         f"\nFound in {hits} of {len(buggy)} hunts. {failed} of {len(fixed)} hunts of fixed versions did not pass."
     )
@@ -213,7 +255,7 @@ def main() -> int:
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("names", nargs="*", default=["*"], metavar="NAME")
-    parser.add_argument("--minutes", type=float, default=5.0)
+    parser.add_argument("--minutes", type=float)
     parser.add_argument("--only", choices=["buggy", "fixed", "install"])
     parser.add_argument("--tries", type=int, default=1)
     parser.add_argument("--commit", help="measure this commit's hunt")

@@ -1,8 +1,10 @@
 # The published bugs of benchmarks/published_bugs.py. Add to this list, and never remove a bug that the hunt misses.
 #
-# `system` is a client file, relative to the project, or a built-in adapter. `symptoms` are patterns of the anomalies
-# that the bug causes. `buggy` and `fixed` add to the bug's `install` and `flags`; a bug without a fix has no `fixed`.
-# `install` lists packages from `conda` (conda-forge), `debian` (as program: package) and `pip`.
+# `system` is a client file or a Compose file, relative to the project, or a built-in adapter. `symptoms` are patterns
+# of the anomalies that the bug causes. `buggy` and `fixed` add to the bug's `install`, and set its `config` or
+# `environment`; a bug without a fix has no `fixed`.
+# `install` lists packages from `conda` (conda-forge), `debian` (as program: package), `pip` and `npm`. A stack
+# finds the last two in the variables PYTHONPATH and NODE_PATH.
 
 postgresql-12.3:
   bug: Serializable transactions allow write skew on new rows
@@ -29,6 +31,7 @@ sqlite-3.51.2:
   symptoms: ["set-full:lost", "list-append:*", "rw-register:*", "linearizability:*", "bank:*"]
   buggy: {install: {pip: [apsw==3.51.2.0]}}
   fixed: {install: {pip: [apsw==3.51.3.0]}}
+  other_defects: {"disk:failed-sync": commits that follow a failed sync of the log are lost}
 
 redis-7.4.0:
   bug: WAITAOF returns before the write is synced
@@ -39,6 +42,7 @@ redis-7.4.0:
   install: {pip: [redis]}
   buggy: {install: {conda: [redis-server=7.4.0]}}
   fixed: {install: {conda: [redis-server=7.4.7]}}
+  other_defects: {"disk:failed-sync": WAITAOF confirms writes that a failed sync has dropped}
 
 consul-1.7.3:
   bug: A restarted leader serves default reads before it has applied its log
@@ -159,3 +163,45 @@ deltalake-0.22.3:
   install: {pip: [pyarrow==18.1.0]}
   buggy: {install: {pip: [deltalake==0.22.3]}}
   fixed: {install: {pip: [deltalake==1.2.1]}}
+
+# Applications, as Compose stacks.
+
+saq-0.16.1:
+  bug: A worker takes no more jobs after PostgreSQL has restarted
+  source: https://github.com/tobymao/saq/issues/162
+  system: benchmarks/published/stacks/saq/compose.yaml
+  checks: benchmarks/published/stacks/checks.py
+  symptoms: ["assertions:*", "progress:*"]
+  install: {pip: [aiohttp, "psycopg[binary,pool]"]}
+  buggy: {install: {pip: [saq==0.16.1]}}
+  fixed: {install: {pip: [saq==0.26.4]}}
+
+bullmq-6.1.0:
+  bug: A worker takes no more jobs after Redis was down for over six seconds
+  source: https://github.com/taskforcesh/bullmq/issues/4585
+  system: benchmarks/published/stacks/bullmq/compose.yaml
+  checks: benchmarks/published/stacks/checks.py
+  symptoms: ["assertions:*", "progress:*"]
+  install: {npm: [ioredis@5]}
+  buggy: {install: {npm: [bullmq@6.1.0]}}
+  fixed: {install: {npm: [bullmq@6.3.16]}}
+
+nginx-upstream:
+  bug: The proxy keeps the old address of a container that was replaced
+  source: https://github.com/docker/compose/issues/3314
+  system: benchmarks/published/stacks/nginx/compose.yaml
+  checks: benchmarks/published/stacks/checks.py
+  symptoms: ["assertions:*", "progress:*"]
+  install: {pip: [redis]}
+  buggy: {}
+  fixed: {environment: {NGINX_CONF: resolve_again.conf}}
+
+node-postgres:
+  bug: A query waits for ever on a half-open connection
+  source: https://github.com/brianc/node-postgres/issues/3399
+  system: benchmarks/published/stacks/node_postgres/compose.yaml
+  checks: benchmarks/published/stacks/checks.py
+  symptoms: ["assertions:*", "progress:*"]
+  install: {npm: [pg@8.23.1]}
+  buggy: {}
+  fixed: {environment: {QUERY_TIMEOUT_MS: "5000"}}
