@@ -15,6 +15,7 @@
 | `failure_rate` | confidence bounds on the failure rate |
 | `expected_bugs` | which planted bugs the runs caught |
 | `gate` | the conditions under which a campaign passes |
+| `conclusion`, `tally` | the result and the criterion that decided it; counts of the runs |
 | `markdown_summary`, `junit` | the result as Markdown and as JUnit's XML |
 | `html_report` | the result as an HTML page |
 | `matrix_labels` | labels such as `nodes=3` for the cells of a parameter matrix |

@@ -25,7 +25,7 @@ LINES_MAX = 200
 UNDER_WAY_MAX = 8
 
 COLOURS = {"valid": "green", "invalid": "red", "unknown": "yellow"}
-TONES = {**COLOURS, "expected": "magenta"}
+TONES = {**COLOURS, "expected": "magenta", "missed": "default"}
 
 
 def run_line(entry: Entry) -> str:
@@ -40,6 +40,8 @@ def run_line(entry: Entry) -> str:
     label = " ".join(part for part in what if part)
     counts = f"{entry.ok:,} of {entry.operations:,} ok"
     text = f"{entry.verdict:<8}{label}  seed {entry.seed}  {counts}  {entry.elapsed_s:.2f} s"
+    if entry.standing == "expected":
+        text += "  as expected"
     if entry.late_s is not None:
         text += f"  faults injected up to {entry.late_s:.0f} s late"
     if not surprising(entry):
@@ -145,9 +147,9 @@ class LiveProgress:
         table = Table(
             title=f"{self._name}: {self._done} of {count(self._total, 'run')}", title_justify="left"
         )
-        for head in ("group", "system", "workload", "nemesis", "env"):
+        for head in ("group", "system", "workload", "nemesis", "env", "results"):
             table.add_column(head, overflow="fold")
-        for head in ("valid", "invalid", "unknown", "operations", "ok"):
+        for head in ("operations", "ok"):
             table.add_column(head, justify="right")
         table.add_column("effective faults", overflow="fold")
         for key, entries in self._rows.items():
@@ -157,11 +159,10 @@ class LiveProgress:
 
 
 def _cells(total: Figures) -> list[RenderableType]:
-    counts = {"valid": total.valid, "invalid": total.invalid, "unknown": total.unknown}
-    coloured = [Text(str(n), style=COLOURS[name] if n else "dim") for name, n in counts.items()]
+    results = Text(", ").join(Text(text, style=TONES[name]) for name, text in total.counts.parts.items())
     rates = {family: total.bite_rate(family) for family in total.bite}
     bite = ", ".join(f"{family} {100 * rate:.0f} %" for family, rate in rates.items() if rate is not None)
-    return [*coloured, f"{total.operations:,}", f"{100 * total.ok_fraction:.0f} %", bite]
+    return [results, f"{total.operations:,}", f"{100 * total.ok_fraction:.0f} %", bite]
 
 
 def show_table(console: Console, table: FaultTable, folder: Path, *, brief: bool = False) -> None:

@@ -9,6 +9,7 @@ from typing import Annotated, ClassVar
 import msgspec
 
 from checkers.formatting import plural
+from harness.campaigns.conclusion import MET, NOT_MET, Conclusion, conclude
 from harness.campaigns.expected_bugs import describe, hunts
 from harness.campaigns.hunt_coverage import SHORT, ShortRuns
 from harness.campaigns.journal_entry import Entry, Figures, figures
@@ -62,6 +63,12 @@ class Judgement(msgspec.Struct):
     code: int
     names: list[str] = []
     """names of the conditions, without figures, so that they stay the same from one execution to the next"""
+    codes: list[int] = []
+    """for each line, the exit code that its criterion alone would cause"""
+
+    @property
+    def conclusion(self) -> Conclusion:
+        return conclude(self.code, self.lines, self.codes)
 
 
 def judge(
@@ -98,9 +105,8 @@ def judge(
 
     def demand(met: bool, name: str, text: str, code: int) -> None:
         names.append(name)  # a JUnit test case's name: CI servers track it, so it stays when ``text`` changes
-        lines.append(f"{'met' if met else 'NOT MET'}: {text}")
-        if not met:
-            codes.append(code)
+        lines.append(f"{MET if met else NOT_MET}{text}")
+        codes.append(OK if met else code)
 
     broken = sum(e.failed for e in (*entries, *baseline))
     if broken:
@@ -147,7 +153,7 @@ def judge(
         demand(False, "something ran", "no runs were executed", UNKNOWN)
     # The most severe exit code wins: internal error, invalid, could not start, unknown.
     code = next((code for code in (FAILED, INVALID, USAGE, UNKNOWN) if code in codes), OK)
-    return Judgement(not codes, lines, code, names)
+    return Judgement(code == OK, lines, code, names, codes)
 
 
 def _check_limits(gate: Gate, total: Figures, entries: Sequence[Entry], demand: _Demand) -> None:

@@ -12,15 +12,18 @@ from urllib.parse import quote
 
 import msgspec
 
+from checkers.result import Verdict
+from harness.campaigns.conclusion import Conclusion, StoredGate
 from harness.campaigns.failure_rate import said
 from harness.campaigns.fault_table import FaultTable, fault_table
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, CrashPoints, ShortRuns
 from harness.campaigns.journal_entry import Entry, by_workload
 from harness.campaigns.recurrence import Recurrence
+from harness.campaigns.tally import LABELS, Standing, Tally, standing
 from harness.campaigns.workload_totals import WorkloadTotals, caveat_lines
 from harness.diagnosis import declared, prose
 from harness.diagnosis.severity import is_late
-from harness.errors import UsageError
+from harness.errors import UNKNOWN, UsageError
 from harness.report import assets, run_report
 from harness.storage.logs import read_templates
 from harness.storage.shrunk import FOLDER
@@ -31,7 +34,7 @@ ROWS_MAX = 3000
 TREND_MAX = 200
 T = TypeVar("T")
 
-VERDICTS = ("valid", "invalid", "unknown")
+VERDICTS: tuple[Verdict, ...] = ("valid", "invalid", "unknown")
 
 
 class Row(msgspec.Struct):
@@ -44,7 +47,7 @@ class Row(msgspec.Struct):
     workload: str
     nemesis: str
     env: str
-    verdict: str
+    standing: Standing
     expected: bool
     why: str
     anomalies: str
@@ -76,25 +79,24 @@ def campaign_report(folder: Path) -> Path:
     state = _read(folder / "campaign.json")
     _compare_logs(folder)
     runs = _records(state.get("runs"))
-    gate = mapping(state.get("gate"))
     hunted = _records(state.get("hunts"))
     caught = {hunt.get("cell") for hunt in hunted if hunt.get("caught") is True}
     rows = [_row(run, folder, caught) for run in runs]
     kept, dropped = _limit_rows(rows)
-    passed = gate.get("passed") is True and state.get("state") != "running"
     short, code = _of_hunt(state, "short", ShortRuns), _of_hunt(state, "code", CodeCoverage)
     long = [run for run in runs if short is None or run.get("group") != SHORT]
     workloads = _workloads(state, runs)
     text = assets.render(
         "campaign.html.j2",
         ("campaign.js",),
-        title=f"{'Passed' if passed else 'Not passed'}: {state.get('name', folder.name)}",
         name=str(state.get("name", folder.name)),
         started=str(state.get("started", "unknown")),
         seeds=str(state.get("seeds") or ""),
-        passed=passed,
+        conclusion=_conclusion(state),
         running=state.get("state") == "running",
-        sentence=sentence(long, hunted) + (f" {short.verdicts}." if short is not None else ""),
+        tally=_tally(long, short),
+        labels=LABELS,
+        extent=_extent(long, hunted, short),
         fault_table=_fault_table(runs),
         minimized=_minimized(runs, folder),
         short=short,
@@ -104,14 +106,12 @@ def campaign_report(folder: Path) -> Path:
         failures=_failures(runs, folder, caught, short.failures if short is not None else {}),
         known=_tracked_failures(state.get("known"), folder),
         often="" if state.get("tried") else _failure_rate(long),
-        lines=[str(line) for line in _list(gate.get("lines"))],
-        cells=_cells(runs, caught),
+        cells=_cells(runs),
         hunts=_hunts(hunted),
         families=_families(runs),
         tried=_coverage(state.get("tried")),
         rows=kept,
         dropped=dropped,
-        total=len(rows),
         baseline=[_row(run, folder, frozenset()) for run in _records(state.get("baseline"))],
         trend=_trend(state.get("trend")),
         bars=bars(state.get("trend")),
@@ -178,22 +178,46 @@ def _expected(run: dict[str, Any], caught: AbstractSet[Any]) -> bool:
     return run.get("cell") in caught if run.get("expect") == "invalid" else run.get("verdict") == "valid"
 
 
-def sentence(runs: Sequence[dict[str, Any]], hunted: Sequence[dict[str, Any]]) -> str:
-    """Summarize the campaign's runs in one sentence, which the page prints after "Passed:" or "Not passed:"."""
-    if not runs:
-        return "no run has finished yet."
-    counts = {verdict: sum(run.get("verdict") == verdict for run in runs) for verdict in VERDICTS}
-    parts = [f"{n:,} {verdict}" for verdict, n in counts.items() if n]
+def _conclusion(state: dict[str, Any]) -> Conclusion:
+    """Return the result that the gate stored. A gate that cannot be read is inconclusive."""
+    try:
+        gate = msgspec.convert(state.get("gate"), StoredGate)
+        return gate.conclusion(msgspec.convert(state.get("code"), int | None))
+    except msgspec.ValidationError:
+        return Conclusion(UNKNOWN, [])
+
+
+def _standing(run: dict[str, Any]) -> Standing:
+    verdict = next((name for name in VERDICTS if name == run.get("verdict")), VERDICTS[-1])
+    is_caught = verdict == "invalid" and run.get("caught") is not False
+    return standing(verdict, should_fail=run.get("expect") == "invalid", is_caught=is_caught)
+
+
+def _tally(runs: Sequence[dict[str, Any]], short: ShortRuns | None = None) -> Tally:
+    """Count runs, together with a hunt's short runs."""
+    tally = Tally() if short is None else Tally(short.valid, short.invalid, short.unknown)
+    for run in runs:
+        tally.add(_standing(run))
+    return tally
+
+
+def _extent(runs: Sequence[dict[str, Any]], hunted: Sequence[dict[str, Any]], short: ShortRuns | None) -> str:
+    """Say how much the runs tested. ``runs`` excludes a hunt's short runs."""
     operations = sum(_int(run.get("operations")) for run in runs)
     ok = sum(_int(run.get("ok")) for run in runs)
-    share = f", {100 * ok / operations:.1f} % of them ok" if operations else ""
-    caught = sum(hunt.get("caught") is True for hunt in hunted)
-    bugs = "planted bug" if all(hunt.get("bug") for hunt in hunted) else "expected failure"
-    hunting = f"; {caught} of {prose.count(len(hunted), bugs)} caught" if hunted else ""
-    failed = sum(bool(run.get("failed")) for run in runs)
-    harness_errors = f"; the harness itself failed in {prose.count(failed, 'run')}" if failed else ""
-    head = f"{prose.count(len(runs), 'run')}: {prose.listing(parts)}"
-    return f"{head}; {prose.count(operations, 'operation')}{share}{hunting}{harness_errors}."
+    parts = []
+    if short is not None and short.runs:
+        parts.append(prose.count(short.runs, "short run"))
+    if operations:
+        where = f" in {prose.count(len(runs), 'long run')}" if parts else ""
+        parts.append(
+            f"{prose.count(operations, 'operation')}{where}, {100 * ok / operations:.1f} % of them ok"
+        )
+    if hunted:
+        bugs = "planted bug" if all(hunt.get("bug") for hunt in hunted) else "expected failure"
+        caught = sum(hunt.get("caught") is True for hunt in hunted)
+        parts.append(f"{caught} of {prose.count(len(hunted), bugs)} caught")
+    return "; ".join(parts)
 
 
 def _int(v: Any) -> int:
@@ -214,7 +238,7 @@ def _row(run: dict[str, Any], folder: Path, caught: AbstractSet[Any]) -> Row:
         workload=_workload_label(run),
         nemesis=_nemesis(run),
         env=str(run.get("env", "")),
-        verdict=str(run.get("verdict", "unknown")),
+        standing=_standing(run),
         expected=_expected(run, caught),
         why=prose.shorten(str(run.get("why") or ""), 400),
         anomalies=""
@@ -243,7 +267,7 @@ def _effect_count(family: str, counts: dict[str, Any]) -> str:
 
 def _limit_rows(rows: list[Row]) -> tuple[list[Row], int]:
     """Return at most ``ROWS_MAX`` rows, unexpected verdicts first, and the number of rows omitted."""
-    ordered = sorted(rows, key=lambda row: (row.expected, row.verdict != "invalid"))
+    ordered = sorted(rows, key=lambda row: (row.expected, row.standing not in ("invalid", "expected")))
     return ordered[:ROWS_MAX], max(len(rows) - ROWS_MAX, 0)
 
 
@@ -254,21 +278,12 @@ def _cell(run: dict[str, Any]) -> tuple[str, str, str, str]:
     return system, _workload_label(run), _nemesis(run), str(run.get("env", ""))
 
 
-def _cells(
-    runs: Sequence[dict[str, Any]], caught: AbstractSet[Any]
-) -> list[tuple[str, str, str, str, dict[str, int], bool]]:
-    """Return a row per configuration: (system, workload, nemesis, environment, runs per verdict, as expected?)."""
+def _cells(runs: Sequence[dict[str, Any]]) -> list[tuple[str, str, str, str, Tally]]:
+    """Return a row per configuration: (system, workload, nemesis, environment, the counts of its runs)."""
     cells: dict[tuple[str, str, str, str], list[dict[str, Any]]] = {}
     for run in runs:
         cells.setdefault(_cell(run), []).append(run)
-    return [
-        (
-            *key,
-            {verdict: sum(run.get("verdict") == verdict for run in cells[key]) for verdict in VERDICTS},
-            all(_expected(run, caught) for run in cells[key]),
-        )
-        for key in sorted(cells)
-    ]
+    return [(*key, _tally(cells[key])) for key in sorted(cells)]
 
 
 def _failures(
@@ -280,7 +295,7 @@ def _failures(
     """
     kinds: dict[str, list[dict[str, Any]]] = {}
     for run in runs:
-        if run.get("verdict") == "invalid" and not _expected(run, caught):
+        if _standing(run) == "invalid":
             sign = run.get("sign") or next(iter(_list(run.get("anomalies"))), "")
             kinds.setdefault(str(sign), []).append(run)
     found = []
@@ -398,18 +413,24 @@ def _families(runs: Sequence[dict[str, Any]]) -> list[tuple[str, int, int, int, 
     return out
 
 
-def _trend(trend: Any) -> list[dict[str, str]]:
+def _counts(execution: dict[str, Any]) -> Tally:
+    """Return the counts of a past execution's runs."""
+    with suppress(KeyError, msgspec.ValidationError):
+        return msgspec.convert(execution["tally"], Tally)
+    runs, invalid, unknown = (_int(execution.get(name)) for name in ("runs", "invalid", "unknown"))
+    return Tally(runs - invalid - unknown, invalid, unknown)
+
+
+def _trend(trend: Any) -> list[dict[str, str | Tally]]:
     """Format the statistics of past executions of this campaign as table rows, oldest first."""
-    out = []
+    out: list[dict[str, str | Tally]] = []
     for row in _records(trend)[-TREND_MAX:]:
         fraction, recovery = row.get("ok_fraction"), row.get("max_recovery_s")
         convergence = row.get("max_convergence_s")
         out.append(
             {
                 "started": str(row.get("started", "")),
-                "runs": f"{_int(row.get('runs')):,}",
-                "invalid": f"{_int(row.get('invalid')):,}",
-                "unknown": f"{_int(row.get('unknown')):,}",
+                "tally": _counts(row),
                 "operations": f"{_int(row.get('operations')):,}",
                 "ok": f"{100 * fraction:.1f} %" if isinstance(fraction, int | float) else "",
                 "recovery": f"{recovery:.2f} s" if isinstance(recovery, int | float) else "",
@@ -427,7 +448,7 @@ def bars(trend: Any) -> list[tuple[float, ...]]:
     width = 100 / len(rows)
     out = []
     for n, row in enumerate(rows):
-        runs = max(_int(row.get("runs")), 1)
-        bad, unsure = (100 * _int(row.get(name)) / runs for name in ("invalid", "unknown"))
+        counts = _counts(row)
+        bad, unsure = (100 * runs / max(counts.runs, 1) for runs in (counts.invalid, counts.unknown))
         out.append(tuple(round(x, 2) for x in (n * width, width * 0.8, 100 - bad - unsure, bad, unsure)))
     return out

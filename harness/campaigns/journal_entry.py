@@ -10,6 +10,7 @@ import msgspec
 
 from checkers.result import Result, Verdict
 from checkers.runs.antithesis import never_held
+from harness.campaigns.tally import Standing, Tally, standing
 from harness.campaigns.workload_totals import Scope, WorkloadTotals
 from harness.diagnosis.run_summary import MORE, convergence
 from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
@@ -114,6 +115,11 @@ class Entry(msgspec.Struct, kw_only=True):
         return f"{self.workload} ({self.setting})" if self.setting else self.workload
 
     @property
+    def standing(self) -> Standing:
+        """How the run counts: by its verdict, unless it is meant to fail."""
+        return standing(self.verdict, should_fail=self.expect == "invalid", is_caught=self.caught)
+
+    @property
     def brief(self) -> str:
         """The reason for the verdict (``why``), shortened for a list of many runs."""
         return shorten(self.why, BRIEF_MAX, placeholder=MORE)
@@ -140,13 +146,18 @@ class Figures(msgspec.Struct, kw_only=True):
     max_convergence_s: float | None = None
     bite: dict[str, Bite] = {}
     elapsed_s: float = 0.0
+    tally: Tally | None = None
+    """Unlike ``invalid``, this keeps expected failures apart. Releases before 0.6.0 did not store it."""
+
+    @property
+    def counts(self) -> Tally:
+        """The runs as summaries show them."""
+        return self.tally or Tally(self.valid, self.invalid, self.unknown)
 
     @property
     def verdicts(self) -> str:
         """The runs by verdict, as in ``4 runs: 1 valid, 3 invalid, 0 unknown``."""
-        return (
-            f"{count(self.runs, 'run')}: {self.valid} valid, {self.invalid} invalid, {self.unknown} unknown"
-        )
+        return f"{count(self.runs, 'run')}: {self.counts}"
 
     def bite_rate(self, family: str) -> float | None:
         """Return the fraction of a family's faults that had an observable effect; None if none was injected."""
@@ -157,10 +168,12 @@ class Figures(msgspec.Struct, kw_only=True):
 
 def figures(entries: Iterable[Entry], started: str = "") -> Figures:
     """Return the totals over the given runs."""
-    total = Figures(started=started)
+    tally = Tally()
+    total = Figures(started=started, tally=tally)
     bite: dict[str, Bite] = {}
     for entry in entries:
         total.runs += 1
+        tally.add(entry.standing)
         setattr(total, entry.verdict, getattr(total, entry.verdict) + 1)
         total.operations += entry.operations
         total.ok += entry.ok

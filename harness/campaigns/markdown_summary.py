@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Sequence
+from pathlib import Path
 from urllib.parse import quote
 
 from harness.campaigns.failure_rate import odds
@@ -17,7 +19,7 @@ from splitbrain_io.printable import printable
 FAILURES_MAX = 20
 TREND_MAX = 10
 
-VERDICTS = "valid / invalid / unknown"
+VERDICTS = "results"
 KINDS = ("group", "system", "workload", "nemesis", "env", "runs", VERDICTS, "ok", "effective faults")
 FAILURES = ("verdict", "group", "workload", "seed", "why", "replay")
 BASELINE = ("system", "workload", "env", "verdict", "operations", "ok")
@@ -35,6 +37,8 @@ TREND = (
 
 _MARKUP = re.compile(r"[\\`*\[\]<|~$&]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[#>+=-]", re.IGNORECASE)
 """the characters with which Markdown or GitHub begin markup or a link"""
+_LINK_START = re.compile(r"(?<!\\)\]\(")
+"""where the target of one of our links begins. In all other text, ``escaped`` has put a backslash before ``]``."""
 
 
 def escaped(text: str) -> str:
@@ -63,6 +67,17 @@ def _fault_table(entries: Sequence[Entry]) -> list[str]:
     head = ["<br>".join(map(escaped, (column.system, *column.details))) for column in table.columns]
     rows = [[escaped(label), *map(linked, cells)] for label, cells in table.rows.items()]
     return [f"| {' | '.join(row)} |" for row in (["Fault", *head], ["---"] * (len(head) + 1), *rows)] + [""]
+
+
+def relocated(text: str, directory: Path, copy: Path) -> str:
+    """Return the summary of the campaign in ``directory``, with links that work from the file ``copy``."""
+    try:
+        prefix = quote(
+            os.fsencode(Path(os.path.relpath(directory.resolve(), copy.resolve().parent)).as_posix())
+        )
+    except ValueError:  # Windows has no relative path to another drive
+        prefix = directory.resolve().as_uri()
+    return _LINK_START.sub(f"]({prefix}/", text)
 
 
 def bite_text(total: Figures) -> str:
@@ -95,8 +110,7 @@ def kind_rows(entries: Sequence[Entry]) -> list[list[str]]:
     rows = []
     for kind, members in kinds.items():
         part = figures(members)
-        verdicts = f"{part.valid} / {part.invalid} / {part.unknown}"
-        rows.append([*kind, str(part.runs), verdicts, f"{part.ok_fraction:.3f}", bite_text(part)])
+        rows.append([*kind, str(part.runs), part.counts.brief, f"{part.ok_fraction:.3f}", bite_text(part)])
     return rows
 
 
@@ -114,7 +128,7 @@ def trend_rows(trend: Sequence[Figures]) -> list[list[str]]:
         [
             t.started,
             str(t.runs),
-            f"{t.valid} / {t.invalid} / {t.unknown}",
+            t.counts.brief,
             f"{t.operations:,}",
             f"{t.ok_fraction:.3f}",
             "" if t.max_recovery_s is None else f"{t.max_recovery_s:.3f}",
@@ -147,7 +161,10 @@ def summary(
 ) -> str:
     """Return the Markdown summary of a campaign. A hunt's ``overview`` also counts the runs that have no entry."""
     total = figures(entries)
-    lines = [f"# {escaped(name)}: {'passed' if judgement.passed else 'NOT passed'}", ""]
+    conclusion = judgement.conclusion
+    lines = [f"# {escaped(name)}: {conclusion.word}", ""]
+    if not judgement.passed:
+        lines += [f"Not met: {escaped(conclusion.reason)}", ""]
     totals = [
         f"{total.verdicts}; {total.operations:,} operations, of which {100 * total.ok_fraction:.1f} % succeeded.",
         *([f"{said}."] if (said := odds(entries)) else []),

@@ -71,6 +71,8 @@ class GateState(msgspec.Struct):
 
     passed: bool
     lines: list[str]
+    codes: list[int] = []
+    """for each line, the exit code that its criterion alone would cause"""
 
 
 class State(msgspec.Struct, kw_only=True):
@@ -538,7 +540,7 @@ class CampaignRunner:
             seeds=f"{seeds[0]}..{seeds[-1]}" if len(seeds) > 1 else str(seeds[0]),
             digest=self.digest,
             code=judgement.code,
-            gate=GateState(judgement.passed, judgement.lines),
+            gate=GateState(judgement.passed, judgement.lines, judgement.codes),
             figures=total,
             hunts=hunts(runs),
             runs=runs,

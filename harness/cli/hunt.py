@@ -132,7 +132,7 @@ def _say_result(result: HuntResult) -> None:
     outcome = outcome_line(result.judgement.code, runs, unconfirmed=bool(hunter.tried().unconfirmed))
     if hunter.interrupted:
         outcome = f"interrupted after {count(len(runs), 'run')}; {outcome}"
-    say(f"{outcome}; report: {page}", STYLES["valid" if result.judgement.passed else "invalid"])
+    say(f"{outcome}; report: {page}", STYLES[result.judgement.conclusion.verdict])
 
 
 def hunt(

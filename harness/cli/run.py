@@ -12,14 +12,15 @@ import msgspec
 import typer
 
 from harness.campaigns.campaign import Overrides, Planned, load, plan
-from harness.campaigns.display import progress, show_table
+from harness.campaigns.conclusion import verdict_of
+from harness.campaigns.display import COLOURS, progress, show_table
 from harness.campaigns.failure_rate import odds
 from harness.campaigns.fault_table import fault_table
 from harness.campaigns.gate import LIMITS, Judgement
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.journal_entry import by_workload, warnings
 from harness.campaigns.known_failures import of_systems, remember, tries
-from harness.campaigns.markdown_summary import bite_text
+from harness.campaigns.markdown_summary import bite_text, relocated
 from harness.campaigns.runner import CampaignRunner, State
 from harness.campaigns.workload_totals import caveat_lines, workload_lines
 from harness.cli.common import (
@@ -118,12 +119,18 @@ def run(
         shrink_failures(runner.folder, runner.state.runs, processes, clusters=runner.clusters.limit)
     remember(where, runner.folder, runner.state.runs, runner.state.known, utc_now())
     page = campaign_report(runner.folder)
-    for path, name in ((junit, "junit.xml"), (summary, "summary.md")):
-        if path is not None:
-            write_atomic(path, (runner.folder / name).read_bytes())
+    _copy_results(runner.folder, junit, summary)
     say_outcome(runner.state, judgement, page)
     say_refused(runner.state, campaign)
     return judgement.code
+
+
+def _copy_results(directory: Path, junit: Path | None, summary: Path | None) -> None:
+    """Write the files that ``--junit`` and ``--summary`` ask for."""
+    if junit is not None:
+        write_atomic(junit, (directory / "junit.xml").read_bytes())
+    if summary is not None:
+        write_atomic(summary, relocated((directory / "summary.md").read_text("utf-8"), directory, summary))
 
 
 def slow_python() -> str:
@@ -152,19 +159,17 @@ def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
         say(f"faults that took effect: {bite_text(total)}")
     if len(state.trend) > 1:
         last = state.trend[-2]
-        say(
-            f"last time ({last.started}): {count(last.runs, 'run')}, {last.invalid} invalid, "
-            f"{last.unknown} unknown, {100 * last.ok_fraction:.1f} % ok"
-        )
+        say(f"last time ({last.started}): {last.verdicts}; {100 * last.ok_fraction:.1f} % ok")
     totals = by_workload(state.runs)
     for line in workload_lines(totals):
         say(line)
     for line in (*caveat_lines(totals), *warnings(state.runs)):
         say(line, "yellow")
-    for line in judgement.lines:
-        say(f"  {line}", "red" if line.startswith("NOT") else "green")
-    style = STYLES["valid" if judgement.passed else "invalid"]
-    say(f"{'passed' if judgement.passed else 'NOT passed'}; report: {page}", style)
+    for line, code in zip(judgement.lines, judgement.codes, strict=False):
+        say(f"  {line}", COLOURS[verdict_of(code)])
+    conclusion = judgement.conclusion
+    result = conclusion.word if judgement.passed else f"{conclusion.word} - {conclusion.reason}"
+    say(f"{result}; report: {page}", STYLES[conclusion.verdict])
 
 
 def say_known(state: State, folder: Path) -> None:

@@ -290,14 +290,16 @@ def progress_reporter(spec: RunSpec, quiet_s: float = 0.0) -> Iterator[Callable[
     if spec.simulated:
         yield None
         return
-    end_s = spec.time_limit + max(spec.quiet, quiet_s)
-
-    def text(now_ns: int, lines: int) -> str:
-        late = "; waiting for the final reads" if now_ns / SECOND > end_s else ""
-        return f"{now_ns // SECOND} of about {end_s:.0f} s, about {lines // 2:,} operations{late}"
-
+    planned_s = round(spec.time_limit + max(spec.quiet, quiet_s))
     with status_line("starting the nodes") as show:
-        yield lambda now_ns, lines: show(text(now_ns, lines))
+        yield lambda now_ns, lines: show(progress_text(now_ns // SECOND, planned_s, lines // 2))
+
+
+def progress_text(elapsed_s: int, planned_s: int, operations: int, awaited: str = "") -> str:
+    """Describe a run in progress. A run outlasts its plan while it waits for slow nodes or for its final checks."""
+    if elapsed_s <= planned_s and not awaited:
+        return f"{elapsed_s} of about {planned_s} s, about {operations:,} operations"
+    return f"{elapsed_s} s, about {operations:,} operations; waiting for {awaited or 'the final checks'}"
 
 
 def one_of_envs(name: str, where: str) -> EnvName:

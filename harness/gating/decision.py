@@ -68,6 +68,11 @@ class Decision(msgspec.Struct, kw_only=True):
         return "invalid" if "invalid" in verdicts else "unknown" if "unknown" in verdicts else "valid"
 
     @property
+    def deciding(self) -> list[Section]:
+        """The answers that keep the change from being merged: those that failed, or else those that are open."""
+        return [one for one in self.sections if one.answer.verdict == self.verdict != "valid"]
+
+    @property
     def headline(self) -> str:
         return (
             HEADLINES[self.verdict] if self.sections else "The change affects no protocol, so nothing was run"

@@ -67,6 +67,20 @@ def _outcome(section: Section) -> str:
     return " ".join(f"{answer.summary}{still_open}".split())
 
 
+def _reason(section: Section) -> str:
+    """Say why an answer fails the change, or why it is still open."""
+    stops = (_heading(finding) for finding in section.answer.findings if finding.stops)
+    return next(stops, f"Still open: {section.answer.undecided}.")
+
+
+def _tone(section: Section) -> str:
+    """Return the class that gives an answer its colour and sign on the page."""
+    answer = section.answer
+    if answer.verdict != "valid" or not answer.findings:
+        return answer.verdict
+    return "expected" if any(finding.accepted for finding in answer.findings) else "warning"
+
+
 def console_lines(section: Section) -> Iterator[str]:
     """Yield the lines of an answer. Each begins with our own text, so a CI server takes none for a command."""
     yield f"{section.title} {section.word.capitalize()}. {_outcome(section)}"
@@ -79,7 +93,13 @@ def console_lines(section: Section) -> Iterator[str]:
 
 def markdown(decision: Decision) -> str:
     """Return the summary for a pull request."""
-    lines = [f"## Splitbrain: {decision.headline}", "", escaped(decision.versions), ""]
+    lines = [f"## Splitbrain: {decision.headline}", ""]
+    for section in decision.deciding:
+        lines += [
+            f"**{escaped(section.title)} {section.word.capitalize()}.** {escaped(_reason(section))}",
+            "",
+        ]
+    lines += [escaped(decision.versions), ""]
     if not decision.sections:
         return "\n".join(lines)
     rows = [(one.protocol or "all", one.question, _marked(one), _outcome(one)) for one in decision.sections]
@@ -168,6 +188,8 @@ def html(decision: Decision, directory: Path) -> str:
         decision=decision,
         link=link,
         outcome=_outcome,
+        reason=_reason,
+        tone=_tone,
         findings=_worst_first,
         heading=_heading,
         actions=_actions,

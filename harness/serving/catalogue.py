@@ -13,6 +13,7 @@ from typing import Literal
 
 import msgspec
 
+from harness.campaigns.conclusion import Result, StoredGate
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.recurrence import Recurrence
 from harness.campaigns.runner import JOURNAL_FILE
@@ -29,12 +30,7 @@ SILENCE_S = 600
 """a campaign that was not finished and has written nothing for this long was interrupted"""
 
 STAMP = "%Y%m%dT%H%M%SZ"
-Condition = Literal["passed", "not passed", "running", "interrupted"]
-
-
-class _Gate(msgspec.Struct, frozen=True):
-    passed: bool = False
-    lines: list[str] = []
+Condition = Result | Literal["running", "interrupted"]
 
 
 class _State(msgspec.Struct):
@@ -43,7 +39,8 @@ class _State(msgspec.Struct):
     state: str = "running"
     started: str = ""
     seeds: str = ""
-    gate: _Gate = _Gate()
+    code: int | None = None
+    gate: StoredGate = StoredGate()
     known: list[Recurrence] = []
 
 
@@ -59,6 +56,8 @@ class Campaign(msgspec.Struct, frozen=True, kw_only=True):
     when: str
     state: Condition
     seeds: str
+    reason: str = ""
+    """the criterion that decided a campaign which did not pass"""
     lines: list[str]
     runs: tuple[Row, ...]
     under_way: tuple[str, ...]
@@ -106,12 +105,14 @@ class _CampaignReader:
             and (state, under_way) == (self.shown.state, self.shown.under_way)
         ):
             return False
+        conclusion = self._state.gate.conclusion(self._state.code)
         self.shown = Campaign(
             folder=self._name,
             name=self._name.partition("/")[0],
             when=started,
             state=state,
             seeds=self._state.seeds,
+            reason=conclusion.reason if state in ("failed", "inconclusive") else "",
             lines=[*self._state.gate.lines, *(failure.line for failure in self._state.known)],
             runs=tuple(self._entries[number] for number in sorted(self._entries)),
             under_way=under_way,
@@ -151,7 +152,7 @@ class _CampaignReader:
 
     def _condition(self, under_way: tuple[str, ...]) -> Condition:
         if self._state.state != "running":
-            return "passed" if self._state.gate.passed else "not passed"
+            return self._state.gate.conclusion(self._state.code).word
         places = [self._folder, self._folder / JOURNAL_FILE]
         places += [
             self._folder / "runs" / name / file for name in under_way for file in ("", "history.jsonl")

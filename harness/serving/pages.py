@@ -13,6 +13,7 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from harness.campaigns.html_report import bars
+from harness.campaigns.tally import LABELS
 from harness.diagnosis import declared, prose
 from harness.report import assets
 from harness.serving.catalogue import Campaign, View
@@ -28,7 +29,8 @@ CAMPAIGNS = 8
 """this many campaigns are listed until the reader asks for all of them"""
 COMPARABLE = 200
 
-STATES = {"passed": "valid", "not passed": "invalid", "running": "unknown", "interrupted": "unknown"}
+STATES = {"passed": "valid", "failed": "invalid"}
+"""the classes of a campaign's states; all others look like the verdict unknown"""
 TIMES = (("", "any time"), ("1", "last day"), ("7", "last 7 days"), ("30", "last 30 days"))
 
 
@@ -115,7 +117,8 @@ def _campaign(root: Path, view: View, campaign: Campaign, *, alone: bool) -> dic
     families = sorted({name.partition(":")[0] for row in campaign.runs for name in row.nemesis})
     return {
         "state": campaign.state,
-        "tag": STATES[campaign.state],
+        "tag": STATES.get(campaign.state, "unknown"),
+        "reason": campaign.reason,
         "name": campaign.folder if alone else campaign.name,
         "link": quote(campaign.folder),
         "systems": prose.listing(sorted({row.system for row in campaign.runs}), 3),
@@ -134,10 +137,10 @@ def _campaign(root: Path, view: View, campaign: Campaign, *, alone: bool) -> dic
 
 
 def _row(root: Path, row: Row) -> dict[str, Any]:
+    is_expected_failure = row.expected and row.verdict == "invalid"
     return {
-        "verdict": (row.verdict or "unfinished")
-        + (", as expected" if row.expected and row.verdict == "invalid" else ""),
-        "tag": row.verdict or "unknown",
+        "verdict": LABELS["expected"] if is_expected_failure else row.verdict or "unfinished",
+        "tag": "expected" if is_expected_failure else row.verdict or "unknown",
         "link": _quoted(row.folder),
         "report": (root / row.folder / PAGE).is_file(),
         "meaning": declared.of_signature(row.sign).meaning or row.sign,

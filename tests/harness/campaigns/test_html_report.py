@@ -50,9 +50,9 @@ def write(folder, runs, **changed):
 
 def test_sums_and_gate(tmp_path):
     page = write(tmp_path, [entry(), entry(seed=2, folder="runs/2")])
-    assert mentions(page, "Passed</span>: 2 runs", "2 valid", "2,000 operations", "95.0 %")
-    assert mentions(page, "met: invalid runs 0")
-    assert '<td class="num">75.0 %</td>' in page
+    assert mentions(page, "Passed</span>", "2 runs", "2 valid", "2,000 operations", "95.0 %")
+    assert mentions(page, "met</b> <span>invalid runs 0")
+    assert '"num">75.0 %</td>' in page
 
 
 def test_an_unexpected_run_comes_first_and_marks_its_combination(tmp_path):
@@ -61,10 +61,10 @@ def test_an_unexpected_run_comes_first_and_marks_its_combination(tmp_path):
         [entry(), entry(seed=77, verdict="invalid", why="key 3")],
         gate={"passed": False, "lines": []},
     )
-    assert "Failed</span>: 2 runs: 1 valid and 1 invalid" in page
-    assert page.index('<td class="num">77</td>') < page.index('<td class="num">1</td><td></td>')
+    assert mentions(page, "Failed</span>", "2 runs", "1 valid", "1 invalid")
+    assert page.index('"Seed" class="num">77<') < page.index('"Seed" class="num">1<')
     assert page.count('<tr data-state="surprise">') == 1
-    assert '<b class="tag invalid">no</b>' in page
+    assert '"tag invalid">1 invalid<' in page.partition("by combination")[2]
 
 
 def test_a_hunt_is_met_by_one_catch_and_its_other_seeds_are_no_surprise(tmp_path):
@@ -115,14 +115,14 @@ def test_baseline_and_trend_are_shown(tmp_path):
     ]
     page = write(tmp_path, [entry()], baseline=[entry(nemesis=[], seed=99)], trend=trend)
     assert "Without faults" in page
-    assert '<td class="num">99</td>' in page
+    assert '"num">99</td>' in page
     assert "20260102T000000Z" in page
     assert page.count("<g>") == 3
 
 
 def test_a_running_campaign_says_so(tmp_path):
-    assert "Still running</span>: 1 run" in write(tmp_path, [entry()], state="running")
-    assert "no run has finished" in write(tmp_path, [], state="running")
+    assert mentions(write(tmp_path, [entry()], state="running"), "Still running</span>", "1 run")
+    assert "No run has finished" in write(tmp_path, [], state="running")
 
 
 def test_ten_thousand_runs_still_fit(tmp_path):

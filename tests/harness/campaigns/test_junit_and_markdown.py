@@ -65,7 +65,7 @@ def test_the_summary_shows_what_to_look_at() -> None:
         [figures(entries, "20260101T000000Z")],
         judge(Gate(), entries, [], 0),
     )
-    assert text.startswith("# c: NOT passed")
+    assert text.startswith("# c: failed")
     assert "## Runs to investigate (1)" in text
     assert "&lt;5>" in text
     assert "\\|" in text

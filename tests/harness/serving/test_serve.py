@@ -65,7 +65,7 @@ def test_the_list_has_campaigns_and_runs(browser) -> None:
     page = browser.text("/")
     assert "4 of 4 runs" in page
     assert 'href="/?campaign=nightly/20261122T174500Z-1"' in page
-    assert "not passed" in page
+    assert '"tag invalid">failed<' in page
     assert "777" in page
 
 
@@ -113,7 +113,14 @@ def test_a_campaign_counts_failures_as_its_gate_does(browser, store) -> None:
     caught = [run(n, expect="invalid", verdict="invalid") for n in range(7)]
     campaign(store, "bugs", [*caught, run(7, verdict="invalid")])
     page = browser.text("/?campaign=bugs")
-    assert 'data-head="Failed" class="num bad">1</td>' in page
+    assert 'data-head="Invalid" class="num bad">1</td>' in page
+
+
+def test_an_inconclusive_campaign_is_not_listed_as_failed(browser, store) -> None:
+    file = campaign(store, "open", [run(0, verdict="unknown")]) / "campaign.json"
+    gate = {"passed": False, "lines": ["NOT MET: unknown runs: 1"]}
+    file.write_bytes(msgspec.json.encode(msgspec.json.decode(file.read_bytes()) | {"code": 2, "gate": gate}))
+    assert mentions(browser.text("/"), '"tag unknown">inconclusive<', "unknown runs: 1")
 
 
 def test_if_no_run_has_all_words_the_closest_are_shown(browser) -> None:

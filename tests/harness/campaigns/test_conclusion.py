@@ -1,0 +1,89 @@
+"""A campaign's summaries lead with its result and the criterion that decided it, and count runs as its gate does."""
+
+from __future__ import annotations
+
+import re
+from urllib.parse import unquote
+
+import msgspec
+import pytest
+
+from harness.campaigns.gate import Gate, judge
+from harness.campaigns.html_report import campaign_report
+from harness.campaigns.journal_entry import Figures, figures
+from harness.campaigns.markdown_summary import relocated, summary
+from harness.cli.test import progress_text
+from tests.harness.campaigns.entries import entry
+from tests.text import mentions
+
+CAUGHT = {"expect": "invalid", "verdict": "invalid", "caught": True, "cell": 9}
+
+
+def store(directory, runs, *, has_codes=True):
+    """Write a finished campaign, and return its judgement."""
+    judgement = judge(Gate(), runs, [], 0)
+    gate = {"passed": judgement.passed, "lines": judgement.lines}
+    if has_codes:
+        gate["codes"] = judgement.codes
+    state = {"name": "c", "code": judgement.code, "gate": gate, "runs": runs, "trend": [figures(runs)]}
+    (directory / "campaign.json").write_bytes(msgspec.json.encode(state))
+    return judgement
+
+
+@pytest.mark.parametrize(
+    ("other", "word", "reason"),
+    [
+        ([], "passed", "every criterion"),
+        ([{"verdict": "unknown"}], "inconclusive", "unknown runs: 1"),
+        ([{"verdict": "unknown"}, {"verdict": "invalid"}], "failed", "invalid runs: 1"),
+        ([{"verdict": "unknown", "refused": True}], "inconclusive", "could not start"),
+        ([{"verdict": "unknown", "refused": True}, {"verdict": "invalid"}], "failed", "invalid runs: 1"),
+        ([{"verdict": "unknown", "failed": True}], "inconclusive", "bug in splitbrain"),
+        ([{"verdict": "unknown"}, {"expect": "invalid", "cell": 5}], "failed", "not caught"),
+    ],
+)
+def test_the_page_and_the_summary_begin_with_what_decided(tmp_path, other, word, reason):
+    runs = [entry(n, **fields) for n, fields in enumerate([{}, CAUGHT, *other])]
+    judgement = store(tmp_path, runs)
+    headline = re.search("<h1>(.*)</h1>", campaign_report(tmp_path).read_text())[1]
+    assert mentions(headline, word.capitalize(), reason)
+    title, _, first, *_ = summary("c", runs, [], [], judgement).splitlines()
+    assert title == f"# c: {word}"
+    assert judgement.passed or reason in first
+
+
+def test_a_campaign_of_an_earlier_release_is_inconclusive_too(tmp_path):
+    store(tmp_path, [entry(verdict="unknown")], has_codes=False)
+    assert mentions(campaign_report(tmp_path).read_text(), "Inconclusive</span>", "unknown runs: 1")
+
+
+def test_expected_failures_are_nowhere_counted_as_invalid(tmp_path):
+    runs = [entry(0), entry(1, verdict="unknown"), entry(2, expect="invalid", cell=9), entry(3, **CAUGHT)]
+    judgement = store(tmp_path, runs)
+    page = campaign_report(tmp_path).read_text()
+    for text in (page, summary("c", runs, [], [figures(runs)], judgement)):
+        assert mentions(text, "1 valid", "1 unknown", "1 failed as expected", "1 without", "invalid runs: 0")
+        assert not re.search(r"\b(1 invalid|2 valid)", text)
+    assert "tag invalid" not in page
+
+
+def test_the_trend_keeps_its_fields_and_reads_older_lines():
+    assert figures([entry(**CAUGHT)]).invalid == 1
+    older = msgspec.json.decode(b'{"runs": 3, "valid": 2, "invalid": 1}', type=Figures)
+    assert older.verdicts == "3 runs: 2 valid, 1 invalid, 0 unknown"
+
+
+@pytest.mark.parametrize("name", ["summary.md", "out/deep/summary.md", "my (store)/c/copy.md"])
+def test_links_work_from_a_copy_of_the_summary(tmp_path, name):
+    directory = tmp_path / "my (store)" / "c"
+    runs = [entry(rows={"Crashes](x)": "kill"})]
+    text = summary("c", runs, [], [], judge(Gate(), runs, [], 0))
+    copy = tmp_path / name
+    [target] = re.findall(r"(?<!\\)\]\(([^\s()]+)\)", relocated(text, directory, copy))
+    assert (copy.parent / unquote(target)).resolve() == directory.resolve() / "runs/0/report.html"
+
+
+def test_progress_never_exceeds_its_total():
+    assert progress_text(62, 62, 1000).startswith("62 of about 62 s")
+    assert mentions(progress_text(94, 62, 1000), "94 s", "1,000")
+    assert "62" not in progress_text(94, 62, 1000)
