@@ -59,7 +59,7 @@ class Expected:
 KNOWN: dict[str, Expected | str] = {
     r"git clone .*": "the machine starts with a clone of this commit",
     r"cd splitbrain": "commands run in the clone",
-    r"(\.|source) \.venv/bin/activate": "only benchmarks need it; all else runs in the environment that uv made",
+    r"(\.|source) \.venv/bin/activate": "the commands run in the environment that uv made",
     r"pip install( \.| PATH_TO_THE_CLONE)?": "uv does this first, in an environment without pip",
     r"make (demo|fleet-demo|gate)": Expected(),
     r"make test": Expected(shows=r"\d+ passed", minutes=60),
@@ -69,11 +69,7 @@ KNOWN: dict[str, Expected | str] = {
     r"mkdir example && cd example": Expected("."),
     r"splitbrain init": Expected("example"),
     r"splitbrain run splitbrain/campaign\.yaml": Expected("example", 1, "older value"),
-    r"splitbrain cluster up --system client\.py": Expected("example", then="splitbrain cluster down"),
-    r"splitbrain test --system client\.py .*": Expected("example", 1, "invalid"),
     r"splitbrain init --protocol": Expected("protocol"),
-    r"splitbrain run (nats|redis)": "needs root, and the system under test",
-    r"python benchmarks/short_runs\.py .*": Expected(first="make setup && . .venv/bin/activate"),
 }
 """the pattern of a command -> what it must do, or why it is not run"""
 

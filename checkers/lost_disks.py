@@ -8,7 +8,7 @@ A node that lost its disk restarts empty under its old name. In the rewritten hi
 - The node's clients get new process ids, because their sessions are gone. Requests that were in flight have an
   unknown outcome.
 
-The trace events ``update`` and ``learned`` show which node stored which update (docs/formats.md). Without a trace the
+The trace events ``update`` and ``learned`` show which node stored which update (nodes/README.md). Without a trace the
 history is left unchanged. An overwritten update is not sent to an empty node, so it counts as lost once all nodes
 that stored it have lost their disks, however far apart in time. But a register's write is not lost if a write that
 replaced it survives.

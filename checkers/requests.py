@@ -1,6 +1,6 @@
 """Finding the client operation behind an entry of a replicated log.
 
-A trace names an entry by its identity, ``client:msg_id`` (docs/formats.md). The client of process 4 is ``c4``, and
+A trace names an entry by its identity, ``client:msg_id`` (nodes/README.md). The client of process 4 is ``c4``, and
 its ``msg_id`` counts that process's operations from 1. So ``c4:12`` is process 4's 12th operation, and the history
 has its key, its value and its outcome.
 """

@@ -1,4 +1,4 @@
-"""Cluster membership over time, reconstructed from the nodes' ``members`` trace events (docs/formats.md)."""
+"""Cluster membership over time, reconstructed from the nodes' ``members`` trace events (nodes/README.md)."""
 
 from __future__ import annotations
 

@@ -19,6 +19,27 @@ has the types and the default functions.
 |---|---|---|
 """
 
+IN_WORDS = {
+    "LED": "`Roles()`",
+    "minority": "a minority",
+    "nobody": "0",
+    "one": "1",
+    "no_tuning": "none",
+    "no_settings": "none",
+    "whole": "none",
+    "msgspec.field(default_factory=lambda: GAUGES)": "`commit_index`, `apply_index`",
+    "lambda _: True": "true",
+    "lambda _: False": "false",
+    "lambda n, _: n - 3": "n - 3",
+    "frozenset()": "none",
+}
+"""the defaults whose source would tell a reader nothing"""
+
+
+def _default(value: ast.expr) -> str:
+    source = ast.unparse(value)
+    return IN_WORDS.get(source, f"`{source}`")
+
 
 def page() -> str:
     [declaration] = ast.parse(inspect.getsource(System)).body
@@ -27,7 +48,7 @@ def page() -> str:
     for statements in pairwise(declaration.body):
         match statements:
             case ast.AnnAssign(ast.Name(name), value=value), ast.Expr(ast.Constant(str(doc))):
-                default = "required" if value is None else f"`{ast.unparse(value)}`"
+                default = "required" if value is None else _default(value)
                 meaning = " ".join(doc.split()).replace("``", "`").replace("|", "\\|")
                 rows.append(f"| `{name}` | {default} | {meaning} |\n")
     return HEAD + "".join(rows)

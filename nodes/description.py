@@ -192,9 +192,10 @@ class System(msgspec.Struct, frozen=True):
     monitors: tuple[str, ...] = ()
     """names of the checkers that check the trace of the protocol's nodes"""
     unpromised: tuple[str, ...] = ()
-    """the released form of ``Promises.skip``. It keeps ``monitors``, and the checks of a run's own workload"""
+    """the older form of ``Promises.skip``. Hunts leave out the workloads that use these checkers. It turns off
+    ``progress`` and the monitors that Splitbrain adds, but not those in ``monitors`` or a workload's own checks"""
     bears: frozenset[str] = frozenset()
-    """the released name of ``tolerates``"""
+    """the older name of ``tolerates``"""
     bugs: Mapping[str, Bug] = {}
     """planted bugs by name"""
     roles: Roles = LED
@@ -291,9 +292,9 @@ class System(msgspec.Struct, frozen=True):
     nodes_min: int = 1
     """the fewest nodes with which the whole protocol is in use; hunts draw no smaller clusters"""
     judging: Callable[[int, Mapping[str, Any]], dict[str, Any]] = no_settings
-    """the released name of ``checker_options``"""
+    """the older name of ``checker_options``"""
     usual: Mapping[str, Any] = {}
-    """the released name of ``defaults``"""
+    """the older name of ``defaults``"""
     tolerates: frozenset[str] = frozenset()
     """faults that this protocol tolerates and some others do not, such as ``disk:lost``"""
     checker_options: Callable[[int, Mapping[str, Any]], dict[str, Any]] = no_settings

@@ -1,4 +1,4 @@
-"""Builds the data of the ``panic`` trace event, which says why a node stopped by itself (docs/formats.md).
+"""Builds the data of the ``panic`` trace event, which says why a node stopped by itself (nodes/README.md).
 
 A traceback lists only the protocol's frames and names each file after its module, so that a simulated run writes the
 same trace on every machine and Python version.

@@ -1,4 +1,4 @@
-"""Measures a node's memory, log and network use for the ``usage`` trace event (docs/formats.md).
+"""Measures a node's memory, log and network use for the ``usage`` trace event (nodes/README.md).
 
 The event is emitted about once a second, and less often as the node's state and uptime grow.
 """

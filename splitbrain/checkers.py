@@ -3,7 +3,7 @@
 from splitbrain_loader.names import own_packages
 
 with own_packages():
-    from checkers import Anomaly, Checker, Model, Op, Record, Result, TraceEvent, check
+    from checkers import Anomaly, Checker, MalformedHistoryError, Model, Op, Record, Result, TraceEvent, check
     from checkers.declarations import (
         AMOUNT,
         ANYTHING,
@@ -40,6 +40,7 @@ __all__ = [
     "Anomaly",
     "AnomalyType",
     "Checker",
+    "MalformedHistoryError",
     "Model",
     "Op",
     "Option",

@@ -320,7 +320,9 @@ def test_versions_agree() -> None:
 
 def test_the_documents_name_what_exists() -> None:
     """Paths in backquotes with a slash and an ending, in the pages that must be true to the code."""
-    for page in (*ROOT.glob("*.md"), ROOT / "docs" / "ARCHITECTURE.md", ROOT / "docs" / "stability.md"):
+    beside_code = (page for name in PACKAGES for page in (ROOT / name).rglob("README.md"))
+    described = (ROOT / "docs" / "ARCHITECTURE.md", ROOT / "docs" / "stability.md")
+    for page in (*ROOT.glob("*.md"), *described, *beside_code):
         text = page.read_text()
         for path in re.findall(r"`((?:\.ci|[a-z]+)/[A-Za-z0-9_./-]+\.(?:py|yaml|md|lock|toml|json))`", text):
             if path.startswith(("store/", "pairs/")):

@@ -10,5 +10,5 @@
 | rounds | a bound on the rounds that a decision takes while nothing disturbs the network |
 | evidence | a self-contained file that proves misbehaviour |
 
-Formats: docs/formats.md, "Signed statements".
+Formats: nodes/bft/README.md.
 """

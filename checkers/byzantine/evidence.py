@@ -9,7 +9,7 @@ For each guilty member, the file holds its public key and two conflicting statem
       "sha256": HEX
     }
 
-The two texts and their signatures alone prove the guilt (docs/formats.md, "Signed statements"). ``sha256`` is the
+The two texts and their signatures alone prove the guilt (nodes/bft/README.md). ``sha256`` is the
 hash of ``guilty`` as JSON without spaces. It proves nothing; it reveals damage to fields that no signature covers,
 such as names.
 """

@@ -1,6 +1,6 @@
 """Is every service healthy again after the last fault? ("health")
 
-The harness waits for each service of a Compose file, and then writes one ``health`` event for it (docs/formats.md).
+The harness waits for each service of a Compose file, and then writes one ``health`` event for it (nodes/README.md).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Each node's progress over time, according to the positions that it reports in the trace (docs/formats.md)."""
+"""Each node's progress over time, according to the positions that it reports in the trace (nodes/README.md)."""
 
 from __future__ import annotations
 

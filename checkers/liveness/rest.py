@@ -1,6 +1,6 @@
 """Do network traffic and memory use level off when the cluster is idle? ("rest")
 
-This project's own nodes write to the trace how many bytes they hold and have sent (``usage``, docs/formats.md). Once
+This project's own nodes write to the trace how many bytes they hold and have sent (``usage``, nodes/README.md). Once
 no request or fault is active, nodes get ``settle_s`` / 2 to finish their work, or longer if replication is still
 progressing. They must then be idle until the next request:
 

@@ -3,7 +3,7 @@
 The log of a replicated system is a sequence of decided values. It must have these properties (Hadzilacos and Toueg
 1994; Cachin, Guerraoui and Rodrigues, chapters 3, 5 and 6), as far as correct nodes are concerned:
 
-Nodes can report their log in three ways (docs/formats.md):
+Nodes can report their log in three ways (nodes/README.md):
 
 - ``decide`` events, with an index and a value;
 - ``deliver`` events, with only a value, in log order;

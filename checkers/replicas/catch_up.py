@@ -1,6 +1,6 @@
 """Does every healthy node catch up with the others? ("catch-up")
 
-Nodes report their progress in the trace (docs/formats.md) as a commit index, applied index, decided height or update
+Nodes report their progress in the trace (nodes/README.md) as a commit index, applied index, decided height or update
 count. A node that lags behind another must advance within ``settle_s``, or it is reported as ``left-behind``. This
 holds at any time of a run in which no fault is active, or in which both nodes belong to a healthy quorum
 (checkers/liveness/quorums.py). Catching up fully may take longer, as long as the node keeps advancing or keeps

@@ -1,6 +1,6 @@
 """Do a node's log and memory stay bounded under load? ("growth")
 
-The checker reads the ``usage`` and ``apply`` trace events (docs/formats.md). A state may grow as it likes: both rules
+The checker reads the ``usage`` and ``apply`` trace events (nodes/README.md). A state may grow as it likes: both rules
 compare a node with its own snapshots.
 
 | anomaly | what was seen |

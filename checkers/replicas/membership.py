@@ -1,6 +1,6 @@
 """Do nodes know which of their peers are alive? ("membership")
 
-The checker compares the members' views of one another (``member`` events, docs/formats.md) with the actual process
+The checker compares the members' views of one another (``member`` events, nodes/README.md) with the actual process
 starts and stops. The first three anomalies apply at the end of the run, after ``settle_s`` without faults.
 
 | anomaly | what was seen |

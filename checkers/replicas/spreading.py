@@ -1,7 +1,7 @@
 """How quickly does an update reach every node? ("spreading")
 
 A member logs an ``update`` event when it accepts a client's update, and each other member logs ``learned`` on
-receiving it (docs/formats.md). The time between the two events is the *lag*. Since faults can delay an update
+receiving it (nodes/README.md). The time between the two events is the *lag*. Since faults can delay an update
 arbitrarily, only the longest fault-free part of the lag is checked. If that exceeds ``max_convergence_s``, the
 checker reports ``too-late``.
 

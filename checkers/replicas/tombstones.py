@@ -1,7 +1,7 @@
 """Do nodes eventually garbage-collect their tombstones? ("tombstones")
 
 A member keeps a tombstone for each remove until no peer can bring the element back. It then drops the tombstone and
-logs a ``forgot`` event (docs/formats.md). All tombstones must be gone once the cluster has spent ``settle_s`` with
+logs a ``forgot`` event (nodes/README.md). All tombstones must be gone once the cluster has spent ``settle_s`` with
 all members up, no updates and no faults. Any that remains is a memory leak, reported as ``kept-tombstone``.
 
 There are two exceptions. A tombstone may stay if the remove is its writer's latest update (update ids are

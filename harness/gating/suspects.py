@@ -1,4 +1,4 @@
-"""Finds the hunks that cause a failure, by running it with some of them reverted (docs/gate.md).
+"""Finds the hunks that cause a failure, by running it with some of them reverted (harness/gating/README.md).
 
 A pass does not prove a cause: any change of timing leads a run elsewhere, and so past a rare failure.
 """

@@ -1,4 +1,4 @@
-"""Records which groups each operation needed, for the liveness rule (docs/formats.md, ``needs.json``)."""
+"""Records which groups each operation needed, for the liveness rule (harness/storage/README.md)."""
 
 from __future__ import annotations
 

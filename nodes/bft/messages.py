@@ -3,7 +3,7 @@
 The state machine emits unsigned votes and proposals, which ``Member`` (member.py) signs. Received messages keep their
 signatures, so they can serve as evidence or be relayed to lagging peers.
 
-docs/formats.md, "Signed statements", specifies the encoding for external verifiers.
+nodes/bft/README.md specifies the encoding for external verifiers.
 """
 
 from __future__ import annotations

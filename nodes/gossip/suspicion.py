@@ -52,7 +52,7 @@ def accusers_wanted(size: int, config: GossipConfig) -> int:
 
 
 def trace_data(claim: Claim) -> dict[str, Any]:
-    """Return the data of a claim's trace event (docs/formats.md)."""
+    """Return the data of a claim's trace event (nodes/README.md)."""
     return {
         "member": claim.member,
         "state": claim.state,

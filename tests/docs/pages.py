@@ -1,7 +1,9 @@
 """Follows a page of the manual, as its reader would.
 
-A block of code whose first line is a comment with a path is that file. In blocks of ``sh`` each line is a command
-that must return 0, or N if ``# exit N`` follows it.
+- A block of code whose first line is a comment with a path is that file.
+- A link with the name of a file in a directory of ``examples/`` tells the reader to copy that file.
+- In blocks of ``sh``, each line is a command that must return 0, or N if ``# exit N`` follows it.
+- The commands must print each line in a block of ``output``, apart from its numbers and what ``...`` stands for.
 """
 
 from __future__ import annotations
@@ -16,6 +18,8 @@ DOCS = Path(__file__).parents[2] / "docs"
 
 FILE = re.compile(r"^```(?:python|yaml|toml|dockerfile)\n# (\S+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COMMANDS = re.compile(r"^```sh\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+EXAMPLE = re.compile(r"\[((?:\w+/)*([\w.]+))\]\((\.\./examples/\w+/\2)\)")
+OUTPUT = re.compile(r"^```output\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 def text(page: str) -> str:
@@ -27,8 +31,24 @@ def files(page: str) -> dict[str, str]:
     return dict(FILE.findall(text(page)))
 
 
+def commands(page: str) -> list[str]:
+    return "".join(COMMANDS.findall(text(page))).splitlines()
+
+
+def is_printed(shown: str, output: str) -> bool:
+    """Return whether a line of ``output`` contains the line that a page shows."""
+
+    def plain(line: str) -> str:
+        return re.sub(r"\d+([,.]\d+)*", "0", " ".join(line.split()))
+
+    pattern = ".*".join(re.escape(plain(part)) for part in shown.split("..."))
+    return any(re.search(pattern, plain(line)) for line in output.splitlines())
+
+
 def write(page: str, folder: Path) -> None:
-    for path, content in files(page).items():
+    """Write the files that a page shows, and the examples that it tells the reader to copy."""
+    examples = {path: text(source) for path, _, source in EXAMPLE.findall(text(page))}
+    for path, content in (examples | files(page)).items():
         (folder / path).parent.mkdir(parents=True, exist_ok=True)
         (folder / path).write_text(content, encoding="utf-8")
 
@@ -36,11 +56,14 @@ def write(page: str, folder: Path) -> None:
 def follow(page: str, folder: Path) -> int:
     """Run the page's commands in a folder, in order. Returns how many there are."""
     environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
-    commands = "".join(COMMANDS.findall(text(page))).splitlines()
-    for command in commands:
+    output = ""
+    for command in commands(page):
         line, _, code = command.partition("  # exit ")
         done = subprocess.run(
             ["sh", "-c", line], cwd=folder, env=environment, capture_output=True, text=True, check=False
         )
         assert done.returncode == int(code or 0), f"{command}\n{done.stdout}{done.stderr}"
-    return len(commands)
+        output += done.stdout
+    for shown in "".join(OUTPUT.findall(text(page))).splitlines():
+        assert is_printed(shown, output), f"not printed: {shown}\n{output}"
+    return len(commands(page))

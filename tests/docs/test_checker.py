@@ -1,11 +1,10 @@
-"""docs/checkers.md: a checker of one's own, with its pairs of histories, in a package."""
+"""examples/rate_limit: a checker of one's own, with its pairs of histories, in a package."""
 
 from __future__ import annotations
 
 import sys
 import tomllib
 from importlib.metadata import EntryPoint
-from pathlib import Path
 
 import pytest
 
@@ -17,14 +16,14 @@ from tests.text import mentions
 
 
 @pytest.fixture
-def example(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Install the example of the page as a package."""
-    pages.write("checkers.md", tmp_path)
-    project = tomllib.loads((tmp_path / "pyproject.toml").read_text())
+def example(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Install the example as a package."""
+    directory = pages.DOCS.parent / "examples" / "rate_limit"
+    project = tomllib.loads((directory / "pyproject.toml").read_text())
     points = project["project"]["entry-points"][registry.GROUP]
     entries = [EntryPoint(name, place, registry.GROUP) for name, place in points.items()]
     monkeypatch.setattr(registry, "entry_points", lambda *, group: entries if group == registry.GROUP else [])
-    monkeypatch.syspath_prepend(str(tmp_path))
+    monkeypatch.syspath_prepend(str(directory))
     monkeypatch.delitem(sys.modules, "rate_limit", raising=False)
 
 

@@ -4,12 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from harness.cli.init_templates import WORKLOAD
 from tests.docs import pages
-
-
-def test_the_page_shows_the_workload_as_it_is_written() -> None:
-    assert f"```python\n{WORKLOAD}```" in pages.text("extending.md")
 
 
 def test_the_page_word_for_word(tmp_path: Path) -> None:

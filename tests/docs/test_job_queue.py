@@ -1,23 +1,29 @@
-"""docs/workloads.md: the client file for a job queue with leases."""
+"""examples/job_queue: the client file for a job queue with leases."""
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
 
 from tests.docs import pages
 
+PAGE = "../examples/job_queue/README.md"
 
-def test_the_page_word_for_word(tmp_path: Path) -> None:
-    pages.write("workloads.md", tmp_path)
-    assert pages.follow("workloads.md", tmp_path) == 1
+
+@pytest.fixture
+def example(tmp_path: Path) -> Path:
+    return shutil.copytree((pages.DOCS / PAGE).parent, tmp_path / "example")
+
+
+def test_the_page_word_for_word(example: Path) -> None:
+    assert pages.follow(PAGE, example) == 1
 
 
 @pytest.mark.nightly
-def test_leases_that_end_early_are_found(tmp_path: Path) -> None:
-    pages.write("workloads.md", tmp_path)
-    service = tmp_path / "jobs.py"
+def test_leases_that_end_early_are_found(example: Path) -> None:
+    service = example / "jobs.py"
     service.write_text(service.read_text().replace("until <= :now", "until <= :now + 400"))
     with pytest.raises(AssertionError, match="two-holders"):
-        pages.follow("workloads.md", tmp_path)
+        pages.follow(PAGE, example)

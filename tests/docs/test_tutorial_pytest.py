@@ -1,4 +1,4 @@
-"""README.md: its client file and its pytest gate, against the service of ``splitbrain init``."""
+"""docs/tutorial.md: its client file and its pytest gate, against the service of ``splitbrain init``."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from harness.cli.init_templates import SERVICE
 from tests.api.projects import pytest_in
 from tests.docs import pages
 
-README = "../README.md"
+PAGE = "tutorial.md"
 
 
 @pytest.mark.parametrize(
@@ -18,8 +18,8 @@ README = "../README.md"
     [(True, "= 1 failed"), pytest.param(False, "= 5 passed in ", marks=pytest.mark.nightly)],
 )
 def test_the_gate_fails_until_the_service_is_fixed(tmp_path: Path, backup_reads: bool, summary: str) -> None:
-    assert len(pages.files(README)) == pages.text(README).count("```python")
-    pages.write(README, tmp_path)
+    assert len(pages.files(PAGE)) == pages.text(PAGE).count("```python")
+    pages.write(PAGE, tmp_path)
     (tmp_path / "splitbrain").mkdir()
     service = SERVICE.replace("BACKUP_READS = True", f"BACKUP_READS = {backup_reads}")
     (tmp_path / "splitbrain" / "service.py").write_text(service)

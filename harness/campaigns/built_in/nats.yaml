@@ -1,6 +1,6 @@
 # A three-node NATS JetStream stream under power loss. By default it syncs acknowledged messages every two minutes, so
 # when all nodes lose power, messages are lost and replicas may diverge permanently. With `sync_interval: always` it is
-# valid under the same faults. Needs nats-server and FUSE (docs/systems.md, "NATS JetStream").
+# valid under the same faults. Needs nats-server and FUSE (harness/systems/README.md).
 name: nats
 defaults:
   system: nats

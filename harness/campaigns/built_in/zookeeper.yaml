@@ -1,4 +1,4 @@
-# ZooKeeper under partitions, kills and pauses. Expected: valid if each read follows a quorum write (docs/systems.md
+# ZooKeeper under partitions, kills and pauses. Expected: valid if each read follows a quorum write (harness/systems/README.md
 # describes the exception), and invalid with local reads, which may be stale. Needs root (each node gets its own network
 # namespace), Java and Debian's zookeeper package.
 name: zookeeper

@@ -18,7 +18,7 @@ from tests.harness.live.third_party.test_systems import bit, result
 @pytest.mark.nightly
 @pytest.mark.needs("zookeeper", "namespaces")
 def test_zookeeper_is_sound_where_reads_are_ordered(tmp_path: Path) -> None:
-    """Faults hit one follower after the other. If they hit leaders, ZooKeeper 3.8 is not sound: docs/systems.md."""
+    """Faults hit one follower after the other. If they hit leaders, ZooKeeper 3.8 can diverge."""
     outcome = played(
         "process",
         tmp_path,

@@ -1,0 +1,56 @@
+"""The first commands of the main guides work, and print what the pages show."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from pytest_splitbrain import PACKAGES
+from tests.docs import pages
+
+
+def test_concepts(tmp_path):
+    assert pages.follow("concepts.md", tmp_path) == 1
+
+
+@pytest.mark.nightly
+def test_campaigns(tmp_path):
+    assert pages.follow("campaigns.md", tmp_path) == 1
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("git")
+def test_the_gate(tmp_path, monkeypatch):
+    for name in PACKAGES:
+        shutil.copytree(
+            pages.DOCS.parent / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__")
+        )
+    (tmp_path / ".gitignore").write_text("__pycache__\n")
+    for words in ("init -q", "add .", "-c user.name=a -c user.email=a@example.org commit -qm base"):
+        subprocess.run(["git", *words.split()], cwd=tmp_path, check=True)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / ".git" / "cache"))
+    where = subprocess.check_output(
+        [sys.executable, "-c", "import nodes; print(nodes.__file__)"], text=True, cwd="/"
+    )
+    assert where.startswith(str(tmp_path)), "the gate must test the copy"
+    assert pages.follow("gate.md", tmp_path) == 3
+
+
+def test_the_line_that_the_guide_of_the_gate_edits_exists():
+    edit = next(line for line in pages.commands("gate.md") if line.startswith("sed "))
+    edited = subprocess.check_output(
+        ["sh", "-c", edit.replace(" -i ", " ")], cwd=pages.DOCS.parent, text=True
+    )
+    assert edited != (pages.DOCS.parent / edit.split()[-1]).read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(
+    ("shown", "is_found"),
+    [("7 runs:  5 valid ...; report: ...", True), ("7 runs: 5 unknown", False), ("valid ... runs", False)],
+)
+def test_output_is_compared_apart_from_numbers_and_omissions(shown, is_found):
+    assert pages.is_printed(shown, "first\n1,200 runs: 9 valid, 0 invalid; report: store/x\n") == is_found
