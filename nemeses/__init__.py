@@ -7,6 +7,8 @@
 | ``schedule`` | generates, loads and saves fault schedules |
 | ``aiming`` | faults that name groups or nodes, such as ``kill:worker`` |
 | ``turns`` | the schedule of an application, whose faults take turns |
+| ``durations`` | faults whose name says how long they last, such as ``kill:db:30s`` |
+| ``services`` | how nodes depend on each other, for ``start-order`` and ``second-failure`` |
 | ``targets`` | the nodes that a fault hits, chosen when it acts |
 | ``family`` | ``Family``: a fault type, such as partition; ``Shape``: a variant, such as one-way |
 | ``partition``, ``link``, ``kill``, ``power_loss``, ``pause``, ``clock`` | one family of faults in each |

@@ -1,7 +1,8 @@
 """Aims faults at named groups or nodes: ``kill:worker``, ``kill:all:worker`` and ``partition:worker/db``.
 
 An aimed fault is an ordinary variant whose targets the seed chooses among the named nodes, so a schedule holds only
-variants and node names. The name of a variant always means that variant, even if a group has the same name.
+variants and node names. The name of a variant always means that variant, even if a group has the same name. Likewise,
+a name ends in a duration, as ``kill:worker:30s`` does, only if no variant, group or node is called that.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from nemeses import lose_reply
+from nemeses import durations, lose_reply
 from nemeses.family import MESSAGES, PAIR, Family, Series, Shape, Slot
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
@@ -34,6 +35,8 @@ class Aim(NamedTuple):
     shape: Shape | None
     nodes: tuple[str, ...] = ()
     others: tuple[str, ...] = ()
+    length_ms: int = 0
+    """the duration in the name; 0 if it has none"""
 
     def covers(self, fault: Fault) -> bool:
         """Return whether ``fault`` is of this family, and on these nodes."""
@@ -52,9 +55,24 @@ def kind_of(name: str) -> tuple[Family, Shape | None]:
 
 
 def aim(name: str, places: Places) -> Aim:
-    """Resolve ``FAMILY[:VARIANT][:NAME[/NAME]]``. Raises UnknownNameError."""
+    """Resolve ``FAMILY[:VARIANT][:NAME[/NAME]][:DURATION]``. Raises UnknownNameError."""
     family, shape = kind_of(name)
-    parts = name.split(":", 2 if shape else 1)
+    rest, length_ms = durations.split(name)
+    last = name.split(":", 2 if shape else 1)[-1]
+    is_variant = shape is not None and name.count(":") == 1
+    if length_ms is None or is_variant or last in places:
+        return _without_duration(name, name, places)
+    if not family.is_timed:
+        raise UnknownNameError(f"nemesis {name!r}: {family.name} faults have no duration; use {rest!r}")
+    if not 0 < length_ms <= durations.LONGEST_MS:
+        raise UnknownNameError(f"nemesis {name!r}: expected a duration from 1ms to 12h")
+    return _without_duration(name, rest, places)._replace(length_ms=length_ms)
+
+
+def _without_duration(name: str, rest: str, places: Places) -> Aim:
+    """Resolve ``rest``, which is what ``name`` has before its duration."""
+    family, shape = kind_of(rest)
+    parts = rest.split(":", 2 if shape else 1)
     if len(parts) == (2 if shape else 1):
         return Aim(family, shape)
     ends = parts[-1].split("/", 1)
@@ -62,13 +80,22 @@ def aim(name: str, places: Places) -> Aim:
         places = {lose_reply.CLIENTS: (lose_reply.CLIENTS,), **places}
     for end in ends:
         if end not in places:
+            if any(map(_is_numeric, end.split(":"))) and not any(map(_is_numeric, places)):
+                raise UnknownNameError(
+                    f"nemesis {name!r}: expected one duration at the end of the name, such as 500ms, 30s, 1.5m or 1h"
+                )
             if shape is None and len(ends) == 1 and not get_close_matches(end, places, 1, 0.75):
-                parse(name)  # it is more likely a misspelt variant
+                parse(rest)  # it is more likely a misspelt variant
             known = ", ".join(list(places)[:20])
             raise UnknownNameError(
                 f"nemesis {name!r}: unknown group or node {end!r}; expected one of {known}"
             )
-    return Aim(family, shape, *(tuple(places[end]) for end in ends))
+    others = tuple(places[ends[1]]) if len(ends) > 1 else ()
+    return Aim(family, shape, tuple(places[ends[0]]), others)
+
+
+def _is_numeric(word: str) -> bool:
+    return word.lstrip("-.")[:1].isdigit()
 
 
 def aimed_shapes(name: str, aimed: Aim, usual: Sequence[Shape]) -> list[Shape]:

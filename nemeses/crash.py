@@ -6,7 +6,7 @@ Nodes that were already down are skipped and recorded as such.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import Any
@@ -54,9 +54,17 @@ def crashing(strike: Strike) -> Applied:
             kept_down = fault.permanent and not any(after[n].up for n in chosen.nodes)
             effect.evidence = {"nodes": nodes, "bit": kept_down or any(map(died, nodes.values()))}
         finally:
-            await each(port, chosen.nodes, port.start)
+            await each(port, restarted(fault, chosen.nodes, before), port.start)
 
     return applied
+
+
+def restarted(fault: Fault, nodes: Sequence[str], before: Mapping[str, NodeState]) -> list[str]:
+    """Return the nodes to start when a crash ends.
+
+    A node that was down although the fault waited for all restarts has ended for good. To start it would hide that.
+    """
+    return [node for node in nodes if before[node].up or not fault.when_ready]
 
 
 def evidence(before: NodeState, after: NodeState) -> dict[str, Any]:

@@ -229,6 +229,8 @@ class Family(msgspec.Struct, frozen=True):
     """for the reference: how its faults work"""
     uses: tuple[Interface, ...] = ()
     """the interfaces (nemeses/port.py) through which its faults act. If it names none, no environment rejects it"""
+    is_timed: bool = True
+    """whether its faults last for a time that a name can state, as in ``kill:30s``"""
 
     def interfaces(self, shape: Shape | None) -> tuple[Interface, ...]:
         """Return the interfaces that one of its variants uses."""

@@ -39,6 +39,9 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     "unfired" if no event occurs. It is healed at ``stop_ms`` or ``hold_ms`` after injection, whichever is later.
 
     A ``permanent`` fault is never healed. Its effect is verified at the time at which it would have been.
+
+    A ``when_ready`` fault waits until the faults before it have healed and no node is still starting. The rest of the
+    schedule moves with it.
     """
 
     start_ms: Milliseconds
@@ -49,6 +52,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     parameters: dict[str, int | str] = {}
     trigger: Trigger | None = None
     permanent: bool = False
+    when_ready: bool = False
 
     @property
     def end_ms(self) -> int:

@@ -12,7 +12,11 @@ from nemeses.family import EXECUTION, REACHABLE, Effect, Family, Words, each, li
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, count, listing, of_nodes, unasked, were
 from nemeses.port import ProcessPort
+from nemeses.services import services_of
 from nemeses.targets import resolve
+
+CATCH_UP_NS = 300_000_000
+"""packets that a service sends this soon after a pause count as held up by it"""
 
 
 @asynccontextmanager
@@ -49,6 +53,15 @@ async def applied(fault: Fault, port: ProcessPort, stream: Draws) -> AsyncIterat
         # Do not resume nodes that restarted after being paused: the new process may be paused by another fault.
         # ``during`` identifies the process that was paused; ``before`` may describe an earlier one.
         held = [n for n in held if after[n].incarnation == during[n].incarnation]
+        if "idle" in effect.evidence and (services := services_of(port)) is not None:
+            sent = {node: await services.packets_sent(node) for node in held}
+            held = []
+            await each(port, sent, port.resume)
+            await port.sleep_until(port.now() + CATCH_UP_NS)
+            for node, packets in sent.items():
+                nodes[node]["overdue"] = await services.packets_sent(node) - packets
+            if any(nodes[node]["overdue"] for node in sent):  # as with a worker that polls
+                effect.evidence = {"nodes": nodes, "bit": True}
     finally:
         await each(port, held, port.resume)
 
@@ -57,6 +70,7 @@ def _observed(evidence: dict[str, Any]) -> str:
     seen = [
         f"{name} {'paused' if state.get('paused') else 'not paused'},"
         f" {count(state.get('stalled', 0), 'message')} stalled"
+        + (f", {count(state['overdue'], 'packet')} sent on resuming" if state.get("overdue") else "")
         for name, state in of_nodes(evidence)
     ]
     successor = evidence.get("successor")
@@ -79,5 +93,5 @@ FAMILY = Family(
         lambda targets, _: Phrase(listing(targets) or "a node", were(targets), "paused"), _observed, rank=60
     ),
     details="Nodes get SIGSTOP, and are resumed when the fault ends. A pause takes effect if it delays "
-    "messages to the node, or if another node becomes leader.",
+    "messages to the node, if another node becomes leader, or if a Compose service sends packets on resuming.",
 )

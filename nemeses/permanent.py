@@ -105,7 +105,7 @@ def successive_deaths(
 
 SETTINGS = frozenset({"pause", "set_clock", "set_disk", "limit_cpu", "limit_memory", "lie"})
 """primitives of ``FaultPort`` that set the state of one node, which a later call could undo"""
-HEALING = SETTINGS | {"release", "start", "resume", "mend", "regroup", "deliver_replies"}
+HEALING = SETTINGS | {"release", "start", "resume", "mend", "regroup", "deliver_replies", "plug", "recreate"}
 
 
 class GuardedPort:

@@ -123,6 +123,8 @@ class NodeState(msgspec.Struct):
     """whether the node is a spare, which belongs to no cluster and stays down until it is added"""
     version: str = ""
     """``old`` or ``new``: the version of its latest start, in a run with upgrades (nemeses/upgrade.py)"""
+    starting: bool = False
+    """whether a real node has started but is not ready yet, or has crashed and is about to be restarted"""
 
 
 class BasePort(Protocol):

@@ -59,6 +59,7 @@ FAMILY = Family(
     trapped,
     needs=REACHABLE,
     uses=(StepPort,),
+    is_timed=False,
     words=Words(_phrase, observed, rank=95),
     shrinking=Shrinking(pinned=lambda fault, _: [] if fault.shape in FOLLOW_UPS else [fault]),
     details="The fault disturbs no node. It sends requests of the workload, which become part of the "

@@ -12,17 +12,18 @@ delayed until enough nodes are back to serve requests. A cluster that tolerates 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, TypeAlias
 
 import msgspec
 import yaml
 
-from nemeses import upgrade
-from nemeses.aiming import Places, aim, aimed_shapes, without_leader
+from nemeses import durations, upgrade
+from nemeses.aiming import Aim, Places, aim, aimed_shapes, without_leader
 from nemeses.crash_points import CRASH_AT, POINT_TARGETS, is_at_points
 from nemeses.draws import Draws, weighted
-from nemeses.family import EXECUTION, LENGTH_MS_MIN, LIFE, MESSAGES, Family, Shape, Slot
+from nemeses.family import EXECUTION, LENGTH_MS_MIN, LIFE, MESSAGES, Family, Shape, Slot, single
 from nemeses.fault import Fault
 from nemeses.kill import NEVER_STARTS
 from nemeses.registry import parse
@@ -55,6 +56,8 @@ NO_SUCCESSOR = NO_QUORUM | {"follower"}
 """targets that spare the leader, or leave no quorum to replace it"""
 SUCCESSION = 5
 """recovery times that a fault on a new leader needs: for the election, for the fault, and before both"""
+
+Variants: TypeAlias = tuple[Family, list[Shape]]
 
 
 class MalformedScheduleError(ValueError):
@@ -119,29 +122,105 @@ def plan(
     | ``aim_at_leader`` | whether the harness learns who leads; if not, only variants that are named aim at a leader |
     | ``take_turns`` | whether the names take turns, as suits an application (nemeses/turns.py) |
 
-    If a name has no variant, variants are chosen at random. Raises ValueError if a name is unknown, or if a variant
-    needs more nodes or a leader.
+    If a name has no variant, variants are chosen at random. Names with a duration get the end of the run
+    (nemeses/durations.py), and are never cut short, even by the time limit. Raises ValueError
+    if a name is unknown, or if a variant needs more nodes or a leader.
     """
     hold_ms = outlasting_ms(scale_ms) if outlast and led and scale_ms else 0
     succession = led and not (hold_ms and SUCCESSION * (scale_ms or 0) > time_limit_ms)
-    wanted: dict[str, tuple[Family, list[Shape]]] = {}
-    named, turns = set(), []
-    for name in nemesis:
-        family, shape, *ends = found_aim = aim(name, places or {})
-        if shape is not None:
-            named.add((family.name, shape.name))
-            shapes = [shape if ends[0] and not shape.weight else _plannable(name, shape, len(nodes), led=led)]
-        elif ends[1]:
-            shapes = []
-        else:
-            shapes = _drawable(family, len(nodes), led=succession, tolerates=tolerates or bears)
-        shapes = aimed_shapes(name, found_aim, shapes) if ends[0] else shapes
-        wanted.setdefault(family.name, (family, []))[1].extend(shapes)
-        turns.append((family, shapes))
+    aims = [(name, aim(name, places or {})) for name in nemesis]
+    variants = partial(
+        _variants, nodes=len(nodes), led=led, succession=succession, tolerates=tolerates or bears
+    )
+    turns = [variants(name, one) for name, one in aims if not one.length_ms]
+    timed = [(*variants(name, one), one.length_ms) for name, one in aims if one.length_ms]
+    pace_ms = scale_ms or interval_ms
+    lengths_ms = [length_ms for *_, length_ms in timed]
+    rounds = 0
+    if timed:
+        rounds = durations.rounds(lengths_ms, time_limit_ms, pace_ms, has_others=bool(turns))
+        time_limit_ms -= rounds * durations.round_ms(lengths_ms, pace_ms) + pace_ms
+        time_limit_ms = max(0, time_limit_ms) if turns else 0
     if take_turns:
-        return Schedule(
-            faults=[*in_turns(turns, tuple(nodes), time_limit_ms, scale_ms or interval_ms, stream)]
-        )
+        faults = [*in_turns(turns, tuple(nodes), time_limit_ms, pace_ms, stream)]
+    else:
+        pace = _Pace(time_limit_ms, interval_ms, scale_ms, hold_ms)
+        faults = _side_by_side(turns, nodes, pace, stream, liars, may_fail)
+    if timed:
+        lying = _liars(faults, stream.shuffle(nodes), liars)
+        stated = [
+            durations.Stated(
+                family, shapes, tuple(n for n in nodes if n in lying or not family.liars), length
+            )
+            for family, shapes, length in timed
+        ]
+        later = durations.in_rounds(stated, rounds, time_limit_ms, pace_ms, stream)
+        faults += [msgspec.structs.replace(fault, when_ready=take_turns) for fault in later]
+    if aim_at_leader and led:
+        return Schedule(faults=faults)
+    return Schedule(faults=[*_leaderless(faults, [one for _, one in aims], len(nodes))])
+
+
+def _variants(
+    name: str, aimed: Aim, *, nodes: int, led: bool, succession: bool, tolerates: Collection[str]
+) -> Variants:
+    """Return the family and the variants that a name stands for. Raises ValueError if there are none."""
+    family, shape = aimed.family, aimed.shape
+    if shape is not None:
+        shapes = [shape if aimed.nodes and not shape.weight else _plannable(name, shape, nodes, led=led)]
+    elif aimed.others:
+        shapes = []
+    else:
+        shapes = _drawable(family, nodes, led=succession, tolerates=tolerates)
+    if aimed.length_ms and shapes:
+        shapes = [one for one in shapes if one.series is single or family.liars]
+        if not shapes:
+            raise ValueError(f"nemesis {name!r}: this is a series of faults, so it takes no duration")
+    return family, aimed_shapes(name, aimed, shapes) if aimed.nodes else shapes
+
+
+def _liars(faults: Sequence[Fault], order: Sequence[str], count: int) -> Collection[str]:
+    """Return the nodes that are Byzantine in ``faults``, or else the first ``count`` of ``order``."""
+    return {node for fault in faults if parse(fault.family)[0].liars for node in fault.target} or order[
+        :count
+    ]
+
+
+def _leaderless(faults: Sequence[Fault], aims: Sequence[Aim], nodes: int) -> Iterator[Fault]:
+    """Yield the faults for a system whose leader is unknown. Only a variant that was named still aims at it."""
+    named = {(one.family.name, one.shape.name) for one in aims if one.shape is not None}
+    families = {one.family.name: one.family for one in aims}
+    for fault in faults:
+        if fault.when_ready:  # an application has no leader to name
+            yield without_leader(families.get(fault.family) or parse(fault.family)[0], fault, nodes)
+        elif (fault.family, fault.shape) in named:
+            yield fault
+        elif fault.trigger is None or fault.trigger.kind != "role":  # an election would never be seen
+            yield without_leader(families.get(fault.family) or parse(fault.family)[0], fault, nodes)
+
+
+class _Pace(NamedTuple):
+    """The times from which a schedule follows. ``plan`` and ``_plan_track`` describe them."""
+
+    time_limit_ms: int
+    interval_ms: int
+    scale_ms: int | None
+    hold_ms: int
+
+
+def _side_by_side(
+    turns: Sequence[Variants],
+    nodes: Sequence[str],
+    pace: _Pace,
+    stream: Draws,
+    liars: int,
+    may_fail: int | None,
+) -> list[Fault]:
+    """Plan the faults of each family throughout the run, so that those of different families may overlap."""
+    time_limit_ms, interval_ms, scale_ms, hold_ms = pace
+    wanted: dict[str, Variants] = {}
+    for family, shapes in turns:
+        wanted.setdefault(family.name, (family, []))[1].extend(shapes)
     families = list(wanted.values())
     tracks = [[rank] for rank in range(len(families))]
     if scale_ms is not None and len(families) > 1 and stream.chance(JOINT_PPM):
@@ -166,13 +245,7 @@ def plan(
         placed = ((rank, together.place(families[rank][0], fault)) for rank, fault in found)
         found = [(rank, fault) for rank, fault in placed if fault is not None]
         found.sort(key=lambda item: (item[1].start_ms, item[0]))
-    faults = []
-    for rank, fault in found:
-        if (aim_at_leader and led) or (fault.family, fault.shape) in named:
-            faults.append(fault)
-        elif fault.trigger is None or fault.trigger.kind != "role":  # an election would never be seen
-            faults.append(without_leader(families[rank][0], fault, len(nodes)))
-    return Schedule(faults=faults)
+    return [fault for _, fault in found]
 
 
 def _plannable(name: str, shape: Shape, nodes: int, *, led: bool) -> Shape:

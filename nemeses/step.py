@@ -277,6 +277,7 @@ FAMILY = Family(
     takes=(STABILITY, TIMELY_MESSAGES),
     needs=REACHABLE,
     uses=(StepPort,),
+    is_timed=False,
     words=Words(_phrase, observed, rank=65),
     details="The fault fires when a target takes its `nth` matching step between `start_ms` and "
     "`stop_ms`. By `stop_ms`, whatever it holds back is released, and a node that it crashed is restarted. "

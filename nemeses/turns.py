@@ -1,12 +1,14 @@
 """Plans the faults of an application: one at a time, with each requested fault taking its turn.
 
 Its services have no spare capacity, and take seconds to start. A fault during or soon after another would mostly hit
-a service that does nothing.
+a service that does nothing, so each waits until the services are ready. Within a series, only ``rolling`` does.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
 
 from nemeses.aiming import without_leader
 from nemeses.draws import Draws, weighted
@@ -42,7 +44,8 @@ def in_turns(
             series = shape.series(family.name, shape, Slot(start, length, nodes, stream, max(1, interval_ms)))
             if start + length > time_limit_ms:
                 return
-            yield from (
-                without_leader(family, fault, len(nodes)) for fault in series if fault.end_ms <= time_limit_ms
-            )
+            for number, fault in enumerate(series):
+                if fault.end_ms <= time_limit_ms:
+                    when_ready = number == 0 or shape.name == "rolling"
+                    yield replace(without_leader(family, fault, len(nodes)), when_ready=when_ready)
             start = series[-1].end_ms + span_ms(AFTER_CRASH_PERCENT if is_crash else AFTER_OTHER_PERCENT)

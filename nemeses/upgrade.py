@@ -155,6 +155,7 @@ FAMILY = Family(
     needs=crash.NEEDS,
     in_turn=True,
     uses=(UpgradePort,),
+    is_timed=False,
     words=Words(_phrase, _observed, rank=52),
     details="Needs `upgrade_from` (`--upgrade-from REF`), the version on which the nodes start. A node is killed "
     "(a third-party one is stopped gracefully), "

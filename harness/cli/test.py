@@ -67,7 +67,7 @@ def one_run(
     nemesis: Annotated[
         list[str] | None,
         typer.Option(
-            help="Faults to inject, such as `partition,kill:leader`; repeatable. See: splitbrain list nemeses.",
+            help="Faults to inject, such as `partition,kill:leader:30s`; repeatable. See: splitbrain list nemeses.",
             metavar="NAMES",
         ),
     ] = None,
@@ -245,6 +245,11 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     planned = plan_of(spec)
     warn_of_unused([spec])
+    if planned.spec.time_limit > spec.time_limit:
+        spec = planned.spec
+        say(
+            f"the time limit is {spec.time_limit:g} s, so that the faults can last as long as their names say"
+        )
     where = open_store(store)
     folder = where.new(spec.name, spec.seed)
     say(f"seed {spec.seed}; again: splitbrain replay {folder}")

@@ -20,6 +20,7 @@ from harness.hunting.retries import GROUP
 from harness.hunting.scheduler import Bounds, Scheduler
 from harness.hunting.space import SearchSpace, tried
 from harness.planning.spec import RunSpec
+from nemeses.aiming import aim
 
 BATCH = 50
 """short runs in one job for a worker"""
@@ -65,7 +66,9 @@ class SimulatedScheduler(Scheduler):
         self._long_s = 0.0
         self._short_s = 0.0
         self._short_max = bounds.short_runs
-        if self._short_max is None and bounds.runs:
+        if space.nemesis and all(aim(name, space.places).length_ms for name in space.nemesis):
+            self._short_max = 0  # a short run chooses the lengths of its faults itself
+        elif self._short_max is None and bounds.runs:
             self._short_max = SHORT_PER_LONG * bounds.runs
         self._short_begun = 0
         """how many short runs belong to the series that have begun"""

@@ -7,13 +7,14 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, ExitStack, suppress
 from functools import partial
-from typing import Any
+from typing import Any, Protocol
 
 import msgspec
 
 from harness.errors import UsageError
 from harness.live import settings
 from harness.live.errors import OutOfReachError, StartError
+from harness.live.faults.cables import Cables
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem
 from harness.live.links.linkfaults import LinkFaults, Replies
@@ -51,6 +52,7 @@ from nemeses.crash_points import FOLLOWER, LEADER, RECOVERY, SERVICE, Answer, Ar
 from nemeses.disk import LOST
 from nemeses.lose_reply import CLIENTS, ReplyLoss
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
+from nemeses.services import Services
 from nemeses.types.maintenance import Outcomes, Work
 from nodes.description import minority
 from nodes.panics import EXCEPTION
@@ -66,6 +68,14 @@ Hear = Callable[[str, Line], None]
 POLL_S = 0.005
 
 
+class Containers(Protocol):
+    """Replaces the containers of nodes that are down, as ``ContainerPort`` describes."""
+
+    async def remove(self, node: str, *, keeps_files: bool) -> None: ...
+    async def recreate(self, node: str) -> None: ...
+    def identity(self, node: str) -> tuple[str, str]: ...
+
+
 class LiveCluster(LiveRuntime):
     """The real nodes of a run, on a network that the harness controls.
 
@@ -76,6 +86,11 @@ class LiveCluster(LiveRuntime):
     ``firewall`` creates partitions, ``netem`` delays and drops packets, ``replies`` drops TCP replies, and ``points``
     holds threads at crash points. ``rules`` and ``operators`` say how the system is started and kept running.
     """
+
+    cables: Cables | None = None
+    containers: Containers | None = None
+    services: Services | None = None
+    """all three are set by the environments that have them"""
 
     def __init__(
         self,
@@ -140,6 +155,8 @@ class LiveCluster(LiveRuntime):
         self._power = {name: streams.stream("power", name) for name in self.nodes}
         self._follower = Follower(hear, subject.roles)
         self._control_id = 0
+        self._restarting: set[str] = set()
+        """the nodes that have crashed, and that an operator will restart"""
         self._own_clients = {CONTROL}
         """the clients that are the harness itself"""
         listener = Listener(self._router.on_line, self._on_exit, self.note, self.fail)
@@ -347,6 +364,7 @@ class LiveCluster(LiveRuntime):
     def _ended_by_itself(self, member: Member) -> None:
         for operator in self._operators:
             if (delay_s := operator.restart_delay_s(member)) is not None:
+                self._restarting.add(member.name)
                 self.spawn(self._restart(member.name, delay_s))
                 return
         # If the node crashed on a disk fault that has already been healed, nothing else will restart it.
@@ -522,6 +540,37 @@ class LiveCluster(LiveRuntime):
             member.killing = True
             await member.runner.stop()
 
+    async def remove(self, node: str, *, keeps_files: bool = False) -> None:
+        assert self.containers is not None  # the fault is offered only for a Compose file
+        await self.stop(node)
+        member = self._members[node]
+        async with member.changing:
+            await member.kill()  # another fault or a restart policy may have started it again
+            await self.containers.remove(node, keeps_files=keeps_files)
+
+    async def recreate(self, node: str) -> None:
+        assert self.containers is not None
+        await self.containers.recreate(node)
+
+    def identity(self, node: str) -> tuple[str, str]:
+        assert self.containers is not None
+        return self.containers.identity(node)
+
+    def has_cable(self, node: str) -> bool:
+        return self.cables is not None and self.cables.has(node)
+
+    async def unplug(self, node: str) -> None:
+        assert self.cables is not None
+        await self.cables.unplug(node)
+
+    async def plug(self, node: str) -> None:
+        assert self.cables is not None
+        await self.cables.plug(node)
+
+    async def connections_to(self, node: str) -> dict[str, int]:
+        assert self.cables is not None
+        return await self.cables.connections_to(node)
+
     async def keep_down(self, node: str) -> None:
         self._roster.kept_down.add(node)
         if self._members[node].incarnation:
@@ -555,6 +604,7 @@ class LiveCluster(LiveRuntime):
         member = self._members[node]
         wait_s = self.startup.rules.restart_wait_s
         async with member.changing:
+            self._restarting.discard(node)
             if member.up or not self._roster.may_start(node):
                 return
             try:
@@ -691,10 +741,14 @@ class LiveCluster(LiveRuntime):
             lying=member.byzantine.way,
             lies=member.byzantine.lies,
             asleep=runner.name in self._roster.asleep,
+            starting=not member.initialised if runner.up else self._is_about_to_start(member),
         )
         member.machine.fill(observed)
         await runner.observe_disk(observed)
         return observed
+
+    def _is_about_to_start(self, member: Member) -> bool:
+        return member.name in self._restarting or member.changing.locked()
 
     async def refresh(self) -> None:
         await self._link_faults.refresh()

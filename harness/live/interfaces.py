@@ -26,6 +26,8 @@ from nemeses.port import (
 )
 from nemeses.step import StepPort
 from nemeses.types.maintenance import MaintenancePort
+from nemeses.types.recreate import ContainerPort
+from nemeses.types.vanish import CablePort
 from nemeses.upgrade import UpgradePort
 
 
@@ -86,6 +88,8 @@ _REASONS: dict[Interface, str] = {
     CorePort: "this fault needs the state machine of a protocol written in Python",
     MaintenancePort: "this fault needs a client file",
     ClientPort: "this fault needs a client file",
+    CablePort: "this fault needs a client file or a Compose file",
+    ContainerPort: "this fault needs a Compose file",
 }
 
 PROTOCOL_REMOTE = Support(
@@ -125,6 +129,7 @@ THIRD_PARTY_PROCESSES = Support(
     {
         **_EVERYWHERE,
         NetworkPort: ROOT,
+        CablePort: ROOT,
         TrafficPort: ROOT_AND_TUN,
         ReplyPort: ROOT_AND_TUN,
         ClockPort: LIBFAKETIME,
@@ -146,6 +151,7 @@ THIRD_PARTY_CONTAINERS = Support(
         **_EVERYWHERE,
         TrafficPort: TUN,
         ReplyPort: TUN,
+        CablePort: ALWAYS,
         UpgradePort: IF_UPGRADED,
         MaintenancePort: IF_MAINTAINED,
         ClockPort: Condition("libfaketime, `clock`", _no_clock_in_container, on_demand=True),
@@ -156,4 +162,13 @@ THIRD_PARTY_CONTAINERS = Support(
     _REASONS,
 )
 
-COMPOSE = Support({**_EVERYWHERE, ClientPort: ALWAYS, MaintenancePort: IF_MAINTAINED}, _REASONS)
+COMPOSE = Support(
+    {
+        **_EVERYWHERE,
+        CablePort: ALWAYS,
+        ContainerPort: ALWAYS,
+        ClientPort: ALWAYS,
+        MaintenancePort: IF_MAINTAINED,
+    },
+    _REASONS,
+)

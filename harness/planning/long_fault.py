@@ -47,7 +47,7 @@ def long_fault(subject: Subject, aims: Sequence[Aim], stream: Stream) -> Fault |
         for node in nodes
         if node in (aim.nodes or nodes)
     ]
-    if not choices or spec.interval is not None or spec.heal != "all":
+    if not choices or spec.interval is not None or spec.heal != "all" or any(aim.length_ms for aim in aims):
         return None
     length_s = allowance_s(subject) + TIMEOUTS * spec.op_timeout
     if length_s > 0.9 * spec.time_limit or (2 * length_s > spec.time_limit and stream.below(2)):

@@ -37,6 +37,8 @@ def named_fault(planned: Plan, name: str, parameters: Mapping[str, int | str], s
 def _drawn(planned: Plan, name: str, stream: Draws) -> Fault:
     """Plan the fault. A variant may choose among the named nodes; a bare fault type hits them all."""
     aimed = aim(name, planned.places)
+    if aimed.length_ms:
+        raise ValueError(f"{name}: a fault lasts until you heal it; leave out the duration")
     shape = aimed.shape or _plainest(aimed)
     if shape.series is not single or shape.name == NEVER_STARTS:
         raise ValueError(f"{name} needs a schedule; use it with `splitbrain test`")

@@ -19,6 +19,7 @@ from harness.planning.options import check_options
 from harness.planning.promises import check_workload
 from harness.planning.random_streams import Streams
 from harness.planning.spec import INTERVAL_S, VERSION_FIELDS, VERSIONED_ENVIRONMENTS, RunSpec
+from harness.planning.stated_durations import FAULTY_PERCENT, with_room
 from harness.planning.subject import MEMBERSHIP, Subject
 from harness.planning.system_registry import under_test, upgraded_from, with_groups
 from harness.planning.system_under_test import SystemUnderTest
@@ -54,8 +55,6 @@ class Plan(Subject, kw_only=True):
     """The file through which the run's sweeps share the crash points that they have tried with other runs."""
 
 
-FAULTY_PERCENT = 60
-"""With ``heal: quorum``, the share of the main phase in which faults start and heal; the rest is calm."""
 REDRAWS = 20
 """How often a schedule is drawn again if it lacks a fault family of the run, or a fault on named nodes."""
 SPARES = (1, 3)
@@ -137,6 +136,7 @@ def looked_up(spec: RunSpec) -> Plan:
         sut = without_requests(sut)
     if sut.membership is not None and not sut.groups:
         spec = _with_spares(spec)
+    spec = with_room(spec, sut)
     subject = Subject(
         spec=spec,
         streams=Streams(spec.seed, spec.overrides),

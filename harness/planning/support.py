@@ -14,7 +14,10 @@ from nemeses.family import Family, Shape
 from nemeses.port import Interface
 
 EXCLUDED_WITH = {
-    "kill": ("restart", crash_points.CAPABILITY, *crash_points.SWEEPS),
+    "kill": (
+        *("restart", "recreate", "second-failure", "start-order", "vanish"),
+        *(crash_points.CAPABILITY, *crash_points.SWEEPS),
+    ),
     "link": (lose_reply.NAME,),
     "power-loss": (f"step:{crash_points.SWEEP_POWER}",),
 }

@@ -12,6 +12,7 @@ from harness.planning.spec import SECOND
 from harness.planning.timeouts import allowance_s, quiet_s, settle_s
 from harness.running.client_threads import Interpreter
 from harness.running.early_end import EarlyEnd, Simulated, UntilWell, await_backlog
+from harness.running.online_checking import Until
 from harness.running.recovery_wait import await_allowance
 from harness.running.self_checks.ledger import Ledger
 from nemeses.membership import UNFINISHED
@@ -47,6 +48,21 @@ class Ending:
 
     async def _rest_for(self, seconds: float) -> None:
         await self._cluster.rest_until(self._cluster.now() + int(seconds * SECOND))
+
+
+class ApplicationEnding(Ending):
+    """The ending of a run whose faults wait for its services. Drivers go on until the last fault has healed."""
+
+    def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger) -> None:
+        super().__init__(planned, cluster, ledger)
+        self._end_ns: int | None = None
+
+    def limited(self, main: Gen) -> Gen:
+        return Until(lambda: self._end_ns is not None and self._cluster.now() >= self._end_ns, main)
+
+    async def after_faults(self, interpreter: Interpreter, limit_ns: int) -> None:
+        self._end_ns = limit_ns
+        interpreter.wake()
 
 
 class ShortEnding(Ending):
@@ -87,6 +103,8 @@ def ending_of(planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[
     """Return the ending that the run asks for. ``reads`` names the workload's read-only operations."""
     if planned.spec.short_ns:
         return ShortEnding(planned, cluster, ledger, reads)
+    if planned.sut.is_application:
+        return ApplicationEnding(planned, cluster, ledger)
     return Ending(planned, cluster, ledger)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
 from typing import Any, cast
 
@@ -30,6 +30,11 @@ from nemeses.schedule import Schedule
 from nodes.description import LED, Roles
 
 MS = 1_000_000
+POLL_NS = 100 * MS
+READY_NS = 60_000 * MS
+"""how long a ``when_ready`` fault waits for nodes to start. After one such wait in vain, no later fault waits"""
+CALM_NS_MAX = 2_000 * MS
+"""Nodes that were ready late then get half of the planned time between the faults, up to this."""
 
 
 class Waiting(msgspec.Struct):
@@ -105,6 +110,9 @@ class NemesisDriver:
         self._origin_ns = 0
         self._guarded = any(fault.permanent for fault in schedule.faults)
         self._fixed: set[tuple[str, str]] = set()
+        self._ended: set[int] = set()
+        """the numbers of the faults that are over"""
+        self._awaits_nodes = True
 
     async def prepare(self) -> frozenset[str]:
         """Keep down the nodes that never start, and return them. Call this before the cluster starts."""
@@ -124,12 +132,32 @@ class NemesisDriver:
         last: dict[str, Mailbox] = {}
         planned = self.schedule.faults
         for number, fault in enumerate(planned):
+            if fault.when_ready:
+                await self._await_turn(planned, number)
             before, healed = last.get(fault.family), self._runtime.mailbox()
             if self._families[fault.family].in_turn:
                 last[fault.family] = healed
             self._runtime.spawn(self._play(number, fault, before, healed, done))
         for _ in planned:
             await self._runtime.receive(done, None)
+
+    async def _await_turn(self, planned: Sequence[Fault], number: int) -> None:
+        """Wait for the faults that end before this one, and for the nodes. Delay the schedule to fit."""
+        fault, runtime = planned[number], self._runtime
+        earlier = {n: one.end_ms for n, one in enumerate(planned[:number]) if one.end_ms <= fault.start_ms}
+        if not earlier:
+            return
+        while not self._ended.issuperset(earlier):
+            await runtime.sleep_until(runtime.now() + POLL_NS)
+        deadline_ns = runtime.now() + READY_NS
+        while self._awaits_nodes and not self._watch.over() and await self._is_any_starting():
+            self._awaits_nodes = runtime.now() < deadline_ns
+            await runtime.sleep_until(runtime.now() + POLL_NS)
+        calm_ns = min(CALM_NS_MAX, (fault.start_ms - max(earlier.values())) * MS // 2)
+        self._origin_ns = max(self._origin_ns, runtime.now() + calm_ns - fault.start_ms * MS)
+
+    async def _is_any_starting(self) -> bool:
+        return any(state.starting for state in (await self._port.observe()).values())
 
     async def _play(
         self, number: int, fault: Fault, before: Mailbox | None, healed: Mailbox, done: Mailbox
@@ -163,6 +191,7 @@ class NemesisDriver:
                 number, fault, lambda port: applied(fault, port, stream), since, partial(self._stop_ns, fault)
             )
         finally:
+            self._ended.add(number)
             healed.put(number)
             done.put(number)
 

@@ -175,6 +175,7 @@ FAMILY = Family(
     takes=(TIMELY_MESSAGES,),
     needs=REACHABLE,
     uses=(MaintenancePort,),
+    is_timed=False,
     words=Words(_phrase, _observed, rank=92),
     shrinking=Shrinking(pinned=_pinned),
     details="The [client file](your-system.md#maintenance) names the operations. They run throughout the run, also "

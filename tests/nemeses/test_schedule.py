@@ -205,7 +205,11 @@ def test_registry() -> None:
         "step",
         "request",
         "maintenance",
+        "recreate",
         "restart",
+        "second-failure",
+        "start-order",
+        "vanish",
         "lose-reply",
         "upgrade",
     ]

@@ -12,6 +12,8 @@ from typing import Any
 from harness.live.containers.engine import Engine, remove
 
 PROJECT = "com.docker.compose.project"
+ANONYMOUS = "splitbrain.anonymous-volume"
+"""A volume cannot get a label later, so an empty one with this label names a volume that belongs to the project."""
 THREADS = 8
 LATE_S = 2.0
 """the engine may take this long to finish a request of a Compose that was killed"""
@@ -27,7 +29,10 @@ def remove_project(client: Any, project: str) -> None:
                 remove, [partial(client.api.remove_container, c, force=True, v=True) for c in containers]
             )
         )
-        rest = [*client.networks.list(filters=own), *client.volumes.list(filters=own)]
+        volumes = client.volumes.list(filters=own)
+        for anonymous in filter(None, (volume.attrs["Labels"].get(ANONYMOUS) for volume in volumes)):
+            remove(partial(client.api.remove_volume, anonymous))
+        rest = [*client.networks.list(filters=own), *volumes]
         list(pool.map(remove, [thing.remove for thing in rest]))
 
 

@@ -15,6 +15,8 @@ from typing import Any
 from harness.errors import UsageError, one_line
 from harness.live import settings
 from harness.live.cluster import Hear, LiveCluster
+from harness.live.compose.observations import Observations
+from harness.live.compose.replacement import Replacements
 from harness.live.compose.service import Service
 from harness.live.compose.stack import LOG, Stack
 from harness.live.containers.container import ContainerRunner, Watch
@@ -90,9 +92,14 @@ def compose_cluster(
     services = _services(subject, stack)
     operator = StackOperator(subject, folder, stack, services, stated_s or START_S)
     backend = _backend(subject, stack, services, watch)._replace(dial=operator.dial)
-    return adapter_cluster(
+    cluster = adapter_cluster(
         subject, folder, able, backend, hear, supervisor=operator, timeout_s=stated_s or RECOVER_S
     )
+    assert backend.firewall is not None
+    assert isinstance(backend.packets, PodPackets)
+    cluster.containers = Replacements(stack, backend.firewall, backend.packets)
+    cluster.services = Observations(stack)
+    return cluster
 
 
 class StackOperator(Operator):

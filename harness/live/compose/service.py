@@ -8,9 +8,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
+import docker.errors
+
 from harness.live.compose.stack import Stack
 from harness.live.containers.container import Slot
 from harness.live.containers.engine import TROUBLE, one_line
+from harness.live.third_party.sockets import sockets_at
 from harness.systems.compose.inputs import variables
 
 BACK_OFF_S = 0.1
@@ -19,6 +22,10 @@ STABLE_S = 10.0
 """As with the engine, the wait before a restart doubles until a container has run for ``STABLE_S``."""
 DIAL_S = 2.0
 """A service that has stopped accepting would otherwise hold a connection attempt for minutes."""
+CONNECT_S = 10.0
+"""how long a restarted service without ports or a health check may take to call the others again"""
+UPDATE_ATTEMPTS = 20
+UPDATE_AGAIN_S = 0.1
 
 
 class Service(Slot):
@@ -31,7 +38,8 @@ class Service(Slot):
     is_borrowed = True
 
     def __init__(self, stack: Stack, node: str, ports: Sequence[int]) -> None:
-        self.container = stack.containers[node]
+        self._stack = stack
+        self._node = node
         self.policy: dict[str, Any] = self.container.attrs["HostConfig"]["RestartPolicy"]
         """the restart policy that Compose gave the container"""
         self.variables = variables(stack.project.files, stack.project.settings)
@@ -41,14 +49,58 @@ class Service(Slot):
         """how many TCP segments the pod had received when the present pause was last observed"""
         self._stalled = 0
         self._crashes: list[float] = []
+        self._provided: Any = self.container
+        """the container of which ``policy`` was read"""
+        self._started_at: float | None = None
+        self._connections = 0
+        """how many connections it had opened before its latest restart, if only they show that it is ready"""
+
+    @property
+    def container(self) -> Any:
+        return self._stack.containers[self._node]
+
+    def is_current(self, container: Any) -> bool:
+        return container is self.container
 
     def provide(self, incarnation: int) -> Any:
         del incarnation
-        self.container.update(restart_policy={"Name": "no"})  # restarts by the engine would race with faults
+        if self._provided is not self.container:
+            self._provided = self.container
+            self.policy = self.container.attrs["HostConfig"]["RestartPolicy"]
+        if self.policy["Name"] not in ("", "no"):
+            self._disable_restarts()
         return self.container
 
+    def _disable_restarts(self) -> None:
+        """Restarts by the engine would race with faults. It rejects the change while the container is exiting."""
+        for _ in range(UPDATE_ATTEMPTS):
+            with suppress(docker.errors.APIError):
+                self.container.update(restart_policy={"Name": "no"})
+                return
+            time.sleep(UPDATE_AGAIN_S)
+        self.container.update(restart_policy={"Name": "no"})
+
+    async def starting(self) -> None:
+        check = (self.container.attrs["Config"].get("Healthcheck") or {}).get("Test") or ["NONE"]
+        if self._started_at is not None and not self._ports and check[0] == "NONE":
+            self._connections = await self._count_connections()
+        self._started_at = time.monotonic()
+
+    async def _count_connections(self) -> int:
+        opened = {} if self._pod is None else await asyncio.to_thread(self._pod.connections)
+        return sum(count for address, count in opened.items() if address)
+
+    async def _is_yet_to_connect(self) -> bool:
+        """A worker shows no other sign of having started than to connect to the services that it used before."""
+        if not self._connections or time.monotonic() > (self._started_at or 0.0) + CONNECT_S:
+            return False
+        return await self._count_connections() == self._connections
+
     async def stalled_traffic(self, *, is_paused: bool) -> int:
-        """Count the segments that have reached the pod between two observations of the same pause."""
+        """Count the segments that have reached the pod between two observations of the same pause.
+
+        What arrived before the first observation is still unread, and counts once for each connection.
+        """
         before = self._segments
         self._segments = None
         if is_paused and self._pod is not None:
@@ -56,6 +108,9 @@ class Service(Slot):
             self._segments = received
             if before is not None:
                 self._stalled += max(0, received - before)
+            else:
+                sockets = await asyncio.to_thread(sockets_at, self._pod.remote)
+                self._stalled += sum(one.is_external and one.unread > 0 for one in sockets)
         return self._stalled
 
     def note_crash(self, status: int | None) -> float | None:
@@ -108,6 +163,6 @@ class Service(Slot):
 
     async def is_ready(self) -> bool:
         try:
-            return not await self.trouble()
+            return not await self.trouble() and not await self._is_yet_to_connect()
         except TROUBLE:
             return False

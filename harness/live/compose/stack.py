@@ -112,6 +112,32 @@ class Stack:
         """Start the services in the order of their dependencies. Raises StartError."""
         await self._compose(self._model, "up", "--detach", "--no-recreate", "--no-build")
 
+    async def replace(self, node: str) -> None:
+        """Give a node that is down a new container, with the same volumes. It does not start. Raises StartError."""
+        old, name = self.containers[node], self.replicas[node].name
+        await asyncio.to_thread(self._mark_anonymous_volumes, old)
+        await self._compose(
+            self._model, "up", "--no-start", "--no-deps", "--no-build", "--force-recreate", name
+        )
+        own = {"label": [f"{cleanup.PROJECT}={self._run.name}", f"{SERVICE}={name}"]}
+        [self.containers[node]] = await asyncio.to_thread(self._client.containers.list, all=True, filters=own)
+
+    def _mark_anonymous_volumes(self, container: Any) -> None:
+        """Have them removed with the stack. The next container mounts them by name, so they would outlive it."""
+        config = container.attrs["HostConfig"]
+        foreign = {mount.get("Source") for mount in config.get("Mounts") or ()}
+        foreign |= {bind.partition(":")[0] for bind in config.get("Binds") or ()}
+        for lender in config.get("VolumesFrom") or ():
+            lent = self._client.api.inspect_container(lender.partition(":")[0])["Mounts"]
+            foreign |= {mount.get("Name") for mount in lent}
+        for mount in container.attrs["Mounts"]:
+            if mount["Type"] == "volume" and mount["Name"] not in foreign:
+                self._client.volumes.create(labels=self.labels() | {cleanup.ANONYMOUS: mount["Name"]})
+
+    def labels(self) -> dict[str, str]:
+        """Return the labels of something that Compose does not know, but that is removed with the stack."""
+        return engine.labels() | {cleanup.PROJECT: self._run.name}
+
     def pod_for(self, node: str) -> Pod | None:
         """Return the pod whose network a node uses: its own, or another service's. None if it has none."""
         mode = self.project.services[self.replicas[node].service].get("network_mode", "")
@@ -120,9 +146,7 @@ class Stack:
 
     def traffic(self) -> dict[str, Any]:
         """Return the (client, server) pairs of services that connected, and each service's blocked connections."""
-        services = {
-            at: self.replicas[n].service for n, pod in self.pods.items() for at in pod.addresses.values()
-        }
+        services = {at: self.replicas[n].service for n, pod in self.pods.items() for at in pod.all_addresses}
         lasting = self.project.services.keys() - self.project.one_shot
         pairs, blocked = set(), dict[str, int]()
         for node, pod in self.pods.items():

@@ -74,6 +74,14 @@ class Slot(ABC):
     def provide(self, incarnation: int) -> Any:
         """Return a container for a runner that has none, without starting it. This call blocks."""
 
+    def is_current(self, container: Any) -> bool:
+        """Return whether a reused container is still the node's, and has not been replaced by its owner."""
+        del container
+        return True
+
+    async def starting(self) -> None:  # noqa: B027  optional
+        """Act just before a container starts. Raises a Docker error, OSError or RemoteError."""
+
     def command(self, container: Any) -> list[str]:
         """Return what the container runs, for the record."""
         config = container.attrs["Config"]
@@ -124,6 +132,9 @@ class ContainerRunner(LocalRunner):
         await self._vacate()
         if not self._slot.is_reused:
             await self._remove()
+        elif not self._slot.is_current(self.container):
+            self.container = None
+            self._limited = False
         self._ended = asyncio.Event()
         self._ending = None
         self._was_paused = False
@@ -131,6 +142,7 @@ class ContainerRunner(LocalRunner):
             if self.container is None:
                 self.container = await asyncio.to_thread(self._slot.provide, incarnation)
                 self._own_limit = MemoryLimit.of(self.container)
+            await self._slot.starting()
             self._attend()
             await asyncio.to_thread(self._start_container)
             await self._slot.started(self.container, incarnation)

@@ -42,7 +42,7 @@ class Firewall:
     def __init__(
         self, remotes: Mapping[str, Remote], addresses: Mapping[str, str], port: int | None = None
     ) -> None:
-        self._remotes = remotes
+        self.remotes = remotes
         self._addresses = addresses
         self._names = {at: name for name, several in addresses.items() for at in several.split(",")}
         self._cuts: dict[int, list[Link]] = {}
@@ -60,11 +60,11 @@ class Firewall:
 
     async def open(self) -> None:
         """Create the iptables chain on every machine. Raises RemoteError."""
-        await self._everywhere(dict.fromkeys(self._remotes, f"{self._chain([])} && {JUMP}"))
+        await self._everywhere(dict.fromkeys(self.remotes, f"{self._chain([])} && {JUMP}"))
 
     async def close(self) -> None:
         """Remove all rules and chains. Raises RemoteError."""
-        await self._everywhere(dict.fromkeys(self._remotes, CLEAR))
+        await self._everywhere(dict.fromkeys(self.remotes, CLEAR))
 
     async def cut(self, links: Iterable[Link]) -> int:
         """Drop the packets of these links. Returns once all rules are in force, with a handle to undo the cut."""
@@ -85,8 +85,18 @@ class Firewall:
             self._gone.discard(node)
             self._in_force[node] = []
             script = f"{self._chain(self._wanted()[node])} && {JUMP}"
-            await asyncio.to_thread(checked, self._remotes[node], script, repeatable=True)
+            await asyncio.to_thread(checked, self.remotes[node], script, repeatable=True)
             self._in_force[node] = self._wanted()[node]
+
+    def addresses_of(self, node: str) -> list[str]:
+        return self._addresses[node].split(",")
+
+    async def moved(self, node: str, addresses: str) -> None:
+        """Note a node's new addresses, and make the partitions that are in force follow it."""
+        async with self._lock:
+            self._addresses = {**self._addresses, node: addresses}
+            self._names |= dict.fromkeys(addresses.split(","), node)
+            await self._settle(stale=[other for other, sources in self._in_force.items() if node in sources])
 
     def gone(self, node: str) -> None:
         """Mark the node's network, including its rules, as gone until ``rebuilt`` is called."""
@@ -111,10 +121,10 @@ class Firewall:
         rules = "".join(f"-A {CHAIN} -s {self._addresses[node]}{self._match} -j DROP\\n" for node in sources)
         return f"printf '*filter\\n:{CHAIN} - [0:0]\\n{rules}COMMIT\\n' | {RESTORE}"
 
-    async def _settle(self) -> None:
+    async def _settle(self, stale: Container[str] = ()) -> None:
         """Update each machine's chain to match the active partitions, saving its drop counters first."""
         wanted = self._wanted()
-        changed = [node for node, sources in wanted.items() if sources != self._in_force[node]]
+        changed = [n for n, sources in wanted.items() if sources != self._in_force[n] or n in stale]
         await self._count(n for n in changed if self._in_force[n])
         for node in changed:
             self._refused.update(self._seen.pop(node, ()))
@@ -135,7 +145,7 @@ class Firewall:
     async def _everywhere(self, scripts: Mapping[str, str]) -> dict[str, str]:
         nodes = [node for node in scripts if node not in self._gone]
         done = await asyncio.gather(
-            *(run_on(self._remotes, self._gone, node, scripts[node]) for node in nodes)
+            *(run_on(self.remotes, self._gone, node, scripts[node]) for node in nodes)
         )
         return dict(zip(nodes, done, strict=True))
 

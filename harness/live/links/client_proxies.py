@@ -9,6 +9,7 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
+from typing import Any, NamedTuple
 
 from nemeses.lose_reply import CLIENTS, Exchange, ReplyLoss
 
@@ -37,6 +38,13 @@ class _AnyPort(Mapping[int, tuple[str, int]]):
         return len(self._known)
 
 
+class _Silence(NamedTuple):
+    """The time for which a node has vanished, and the number of connections that it left behind."""
+
+    ended: asyncio.Event
+    connections: int
+
+
 class ClientProxies:
     """One listener for each port of a node that clients ask for. It stays the same while the node restarts."""
 
@@ -48,6 +56,9 @@ class ClientProxies:
         self._listeners: dict[tuple[str, int], socket.socket] = {}
         self._servers: list[asyncio.Server] = []
         self._writers: set[asyncio.StreamWriter] = set()
+        self._relays: dict[asyncio.Future[Any], str] = {}
+        """the copying of each open connection -> its node"""
+        self._silences: dict[str, _Silence] = {}
 
     def endpoint(self, node: str, port: int) -> tuple[str, int]:
         """Return where to connect in order to reach ``port`` of ``node``. Any thread may call this."""
@@ -60,6 +71,21 @@ class ClientProxies:
     def endpoints(self, node: str) -> Mapping[int, tuple[str, int]]:
         """Return a mapping that has an ``endpoint`` for any port of ``node``."""
         return _AnyPort(partial(self.endpoint, node))
+
+    def silence(self, node: str) -> None:
+        """Leave the connections to a node half open, and hold new ones until ``end_silence``."""
+        relays = [relay for relay, server in self._relays.items() if server == node]
+        self._silences[node] = _Silence(asyncio.Event(), len(relays))
+        for relay in relays:
+            del self._relays[relay]
+            relay.cancel()
+
+    def silenced(self, node: str) -> int:
+        """Return how many connections the present silence of a node has left half open."""
+        return self._silences[node].connections if node in self._silences else 0
+
+    def end_silence(self, node: str) -> None:
+        self._silences.pop(node).ended.set()
 
     def close(self) -> None:
         for server in self._servers:
@@ -84,9 +110,16 @@ class ClientProxies:
 
         self._writers.add(client)
         try:
+            await self._outlast_silence(node)
             replies, server = await self._dial(node, port)
             writers.append(server)
-            await asyncio.gather(_copy(requests, server, exchange.asked), _copy(replies, client, check_reply))
+            relay = asyncio.gather(
+                _copy(requests, server, exchange.asked), _copy(replies, client, check_reply)
+            )
+            if await self._is_silenced(node, relay):
+                await requests.read(CHUNK)  # only a client that sends something learns of the loss
+                await self._outlast_silence(node)
+                raise ConnectionResetError
         except (OSError, EOFError, asyncio.CancelledError):  # asyncio would log a cancelled handler
             for writer in writers:
                 _reset(writer)
@@ -94,6 +127,23 @@ class ClientProxies:
             self._writers.discard(client)
             for writer in writers:
                 writer.close()
+
+    async def _is_silenced(self, node: str, relay: asyncio.Future[Any]) -> bool:
+        """Wait for the end of a connection's copying, and return whether ``silence`` ended it."""
+        self._relays[relay] = node
+        try:
+            await relay
+        except asyncio.CancelledError:
+            if relay in self._relays:
+                raise
+            return True
+        finally:
+            self._relays.pop(relay, None)
+        return False
+
+    async def _outlast_silence(self, node: str) -> None:
+        if (silence := self._silences.get(node)) is not None:
+            await silence.ended.wait()
 
 
 async def _copy(

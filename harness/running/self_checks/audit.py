@@ -195,7 +195,7 @@ def _crashed(applied: Sequence[Fault], node: str) -> int:
         state.get("incarnation_after", 0)
         for fault in applied
         for name, state in fault.evidence.get("nodes", {}).items()
-        if name == node and isinstance(state, dict)
+        if name == node and isinstance(state, dict) and state.get("was_up", True)
     ]
     return max(seen, default=0)
 
