@@ -44,6 +44,10 @@ class Cluster:
         self.is_observer = identity is not None and identity.name == ANONYMOUS
         self.session_prefix = f"key:{identity.fingerprint}:" if identity else "f-"
         """how the names of this client's sessions must begin"""
+        self.agent = identity.name if identity and identity.name != keyfile.OPERATOR else ""
+        """the name of the identity, if that may change only its own tasks"""
+        self.fallback = ""
+        """the path of the operator's key file, if the client uses that although nobody named it"""
 
 
 def locate(address: str | None = None, key_file: str | None = None, identity: str | None = None) -> Cluster:
@@ -53,7 +57,10 @@ def locate(address: str | None = None, key_file: str | None = None, identity: st
     identity is in the file ``identity`` or, unless the caller names a shared ``key_file``, in
     ``$SPLITBRAIN_IDENTITY`` or this user's file for the fleet's operator.
     """
-    path = identity or (None if key_file else os.environ.get(IDENTITY_VARIABLE))
+    path = os.environ.get(IDENTITY_VARIABLE) if identity is None and not key_file else identity
+    if path == "":
+        source = f"${IDENTITY_VARIABLE}" if identity is None else "the identity"
+        raise Refused(MALFORMED, f"{source} is empty; expected the path of a key file")
     own = read_identity(path) if path else None
     location = address or os.environ.get(FLEET_VARIABLE) or (",".join(own.addresses) if own else "")
     location = location or find_project_dir()
@@ -61,7 +68,10 @@ def locate(address: str | None = None, key_file: str | None = None, identity: st
     for kept in (keyfile.operator_path(cluster.secret), f"{_data_dir(location)}/{OBSERVER}"):
         if not (own or key_file) and os.path.exists(kept):  # noqa: PTH110
             own = read_identity(kept)
-    return Cluster(cluster.addresses, cluster.secret, own)
+    found = Cluster(cluster.addresses, cluster.secret, own)
+    if own and not path and not found.is_observer:
+        found.fallback = keyfile.operator_path(cluster.secret)
+    return found
 
 
 def read_identity(path: str) -> keyfile.Identity:

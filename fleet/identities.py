@@ -114,7 +114,10 @@ class Identities(Records[Key]):
     def listing(self, _: requests.Agents) -> Body:
         rejected, valid = self.rejected, {key.name for key in self.values() if not key.revoked}
         names = sorted({key.name for key_id, key in self.of_clients.items() if key_id not in STRANGERS})
-        return {"agents": [{"name": n, "revoked": n not in valid, "rejected": rejected[n]} for n in names]}
+        return {
+            "agents": [{"name": n, "revoked": n not in valid, "rejected": rejected[n]} for n in names],
+            "revoked_keys": sorted(key_id for key_id, key in self.of_clients.items() if key.revoked),
+        }
 
     def _check_enabled(self) -> None:
         if not self:

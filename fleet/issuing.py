@@ -20,14 +20,20 @@ from splitbrain_io.errors import UsageError
 
 def key_id(identity: Identity) -> str:
     """Return the id by which the board knows a key."""
+    return key_ids(identity)[bool(identity.chain)]
+
+
+def key_ids(identity: Identity) -> tuple[str, str]:
+    """Return the ids of a key on Raft and under ``bft``. An imported board may know it by either."""
     from nodes.bft.ed25519 import public_key  # noqa: PLC0415  slow to import
 
-    return public_key(identity.seed.hex()) if identity.chain else identity.fingerprint
+    return identity.fingerprint, public_key(identity.seed.hex())
 
 
 def new_operator(fleet_key: bytes, addresses: Iterable[str]) -> Identity:
     """Create the operator's key file where this user's commands find it."""
-    identity = Identity(OPERATOR, secrets.token_bytes(SEED_BYTES), addresses=tuple(addresses))
+    seed = secrets.token_bytes(SEED_BYTES)
+    identity = Identity(OPERATOR, seed, addresses=tuple(addresses), named_only=True)
     save(identity, fleet_key, Path(operator_path(fleet_key)))
     return identity
 

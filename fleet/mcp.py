@@ -19,6 +19,7 @@ import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import pairwise
 from typing import Any, BinaryIO
 
 from fleet import tools
@@ -230,9 +231,11 @@ def _response(request_id: Any, outcome: Json | RpcError) -> Json:
 
 def main() -> None:
     """Handle messages from standard input until EOF, SIGINT or SIGTERM. The only option is ``--identity FILE``."""
-    option, _, path = "=".join(sys.argv[1:]).partition("=")
-    if option == "--identity":
-        os.environ[IDENTITY_VARIABLE] = path or sys.exit("splitbrain-mcp: --identity needs a key file")
+    for word, following in pairwise([*sys.argv[1:], ""]):
+        option, equals, value = word.partition("=")
+        if option == "--identity":
+            path = value if equals else following
+            os.environ[IDENTITY_VARIABLE] = path or sys.exit("splitbrain-mcp: --identity needs a key file")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     server = Server(sys.stdout.buffer)
     try:

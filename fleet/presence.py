@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from fleet.client import LEASE_S, Fleet
 from fleet.errors import Refused, Unknown
+from fleet.unattended import connect
 
 PATIENCE_S = 0.5
 
@@ -37,14 +38,14 @@ class Presence:
 
     def _run(self) -> None:
         while not self._closed.is_set():
-            with suppress(Refused, Unknown, OSError), Fleet(patience_s=PATIENCE_S) as fleet:
+            with suppress(Refused, Unknown, OSError), connect(PATIENCE_S) as fleet:
                 self._is_listed = True  # others may see the entry before the response arrives here
                 self._is_listed = fleet.present(self.name, ttl_s=self._ttl_s)
                 if not self._is_listed:
                     return
                 self._check_contact(fleet)
             self._closed.wait(self._ttl_s / 3)
-        with suppress(Refused, Unknown, OSError), Fleet(patience_s=0) as fleet:
+        with suppress(Refused, Unknown, OSError), connect(0) as fleet:
             fleet.present(self.name, ttl_s=0)
 
     def _check_contact(self, fleet: Fleet) -> None:

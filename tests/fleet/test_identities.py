@@ -314,11 +314,11 @@ def test_an_export_beyond_its_end_is_empty(ask):
 def fleet(request, call, tmp_path, monkeypatch):
     """Run a fleet with the agents alice and bob. Yields a function that calls its commands."""
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
-    monkeypatch.setenv(IDENTITY_VARIABLE, "")
+    monkeypatch.delenv(IDENTITY_VARIABLE, raising=False)
 
     def run(*words, fails=""):
         called = call("fleet", *words)
-        os.environ[IDENTITY_VARIABLE] = ""
+        os.environ.pop(IDENTITY_VARIABLE, None)
         assert refused(called, fails) is None if fails else called.code == 0, called
         return called.out
 
