@@ -16,6 +16,7 @@ from fleet.keyfile import holder_name
 from fleet.lease_renewal import LeaseRenewer
 from fleet.presence import Presence
 from fleet.settings import SETTINGS, STATES, TRIES, may_try_again
+from fleet.unattended import connect
 
 PATIENCE_S = 5.0
 WAIT_S = 20
@@ -53,6 +54,8 @@ class Agent:
         self._renewer: LeaseRenewer
         self._waiting: dict[threading.Thread, Fleet] = {}
         """thread of a call that waits -> the client that it has to itself"""
+        self._confirms = True
+        """whether the next claim counts as a try only once it is confirmed: see ``Worker``"""
 
     def set_name(self, client: str) -> None:
         """Name the agent after its MCP client, and announce it to the fleet."""
@@ -84,7 +87,7 @@ class Agent:
         if wait_s <= 0:
             yield shared
             return
-        with Fleet(patience_s=PATIENCE_S) as self._waiting[thread]:
+        with connect(PATIENCE_S) as self._waiting[thread]:
             try:
                 yield self._waiting[thread]
             finally:
@@ -95,7 +98,7 @@ class Agent:
         """The client, created on first use so that the fleet may start later. Raises Refused without a fleet."""
         with self._lock:
             if self._fleet is None:
-                self._fleet = Fleet(patience_s=PATIENCE_S)
+                self._fleet = connect(PATIENCE_S)
                 self._renewer = LeaseRenewer(self._fleet)
             return self._fleet
 
@@ -189,14 +192,20 @@ class Agent:
 
     def claim(self, wait_s: float = WAIT_S) -> Json:
         with self._own_client(wait_s) as fleet:
-            task = fleet.claim(holder=self.name, wait_s=min(max(wait_s, 0), WAIT_MAX_S), confirm=True)
+            wait_s = min(max(wait_s, 0), WAIT_MAX_S)
+            task = fleet.claim(holder=self.name, wait_s=wait_s, confirm=self._confirms)
         if task is None:
-            counts = self.fleet.tasks("claimed").counts
+            counts = self.fleet.brief_tasks(limit=1)["counts"]
             return {"success": False, "error": "no task is ready", "tasks": counts}
-        # Fetch the dependencies' results before starting lease renewal. If the fetch raises, the lease then expires
-        # and another agent can claim the task.
-        results = self.fleet.dependency_results(task.name)
-        self._renewer.keep(self.fleet.renew(task))
+        self._confirms = True
+        self._renewer.keep(task)
+        try:
+            results = self.fleet.dependency_results(task.name)
+            self.fleet.renew(task)
+        except BaseException as e:
+            self._renewer.drop(task)  # the lease then expires, and another agent can claim the task
+            self._confirms = not (isinstance(e, Refused) and e.code == PRECONDITION_FAILED)
+            raise
         return {
             "success": True,
             "name": task.name,

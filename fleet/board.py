@@ -7,6 +7,9 @@ A board has format 1 until it applies one of the requests in ``requests.SECOND_V
 once every node knows them. Until then its replies to writes, and its snapshots, are those of the first release.
 Format 2 adds a table of locks, the state ``cancelled``, and fields at the end of tasks and claims. Format 3
 follows the first request of the third version. It adds the table of keys, and the subclasses in fleet/records.py.
+
+What a logged request does must never change: nodes of two releases apply the same log, and restarts replay it. So a
+request that these rules would apply wrongly is kept out (``Board.objection``). Replies to reads may change.
 """
 
 from __future__ import annotations
@@ -27,10 +30,10 @@ from fleet.graph import Graph, rank
 from fleet.identities import Identities
 from fleet.index import Index, with_prefix
 from fleet.keyfile import OPERATOR
-from fleet.pages import Pages, Row
+from fleet.pages import Pages, Row, first_page
 from fleet.records import AgentNote, Key, Note, Records
 from fleet.requests import BY, READS, STATES, TYPES, RejectedError, parse, version_of, without
-from fleet.stuck import STOPPED, reason
+from fleet.stuck import STOPPED, downstream, reason
 from nodes import kernel
 from nodes.kv import unwritable
 from nodes.machine import Body, Machine
@@ -40,7 +43,7 @@ __all__ = ["CHANGES_MAX", "FORMAT", "Board"]
 FORMAT = 3
 """the latest format of the board's snapshots"""
 SUMMARY_MAX = 200
-"""how many characters of a description ``find`` returns"""
+"""how many characters of a description ``find`` and a brief ``tasks`` return"""
 BLOCKERS_MAX = 10
 """how many unfinished dependencies of a task ``find`` names"""
 DEPENDENTS_MAX = 100
@@ -179,6 +182,25 @@ class Board(Machine):
             return kernel.error(kernel.MALFORMED_REQUEST, f"{kind}: {e}")
         return None
 
+    def objection(self, body: Body) -> Body | None:
+        """Return an error reply for a valid request that must stay out of the log, else None.
+
+        The ``import`` of 0.5.0 accepted a done task that depends on an unfinished one. ``cancel`` with ``dependents``
+        would cancel it too, and the claimed tasks behind it without ending their leases. The reply's ``one_by_one``
+        tells a client to cancel the unfinished dependents singly.
+        """
+        if body["type"] != "cancel" or not body.get("dependents"):
+            return None
+        name, tasks = body["name"], self.graph.tasks
+        reached = downstream(self.graph.needed_by, [name])
+        started = [
+            other for other in reached if tasks[other].state == "done" or other in self.claims.on_tasks
+        ]
+        if not started or tasks[name].state == "done":
+            return None
+        text = f"{min(started)!r} has run although it depends on {name!r}; cancel the dependents one by one"
+        return RejectedError(kernel.PRECONDITION_FAILED, text, one_by_one=True).reply
+
     def is_read(self, body: Body) -> bool:
         return body["type"] in READS
 
@@ -281,11 +303,19 @@ class Board(Machine):
         return planning.add(self.graph, request)
 
     def _get_task(self, request: requests.Task) -> Body:
+        if request.results_after is not None:
+            return self._results(request.name, request.results_after)
         task, graph = self._whole(request.name), self.graph
         task["waits_for"] = list(graph.unfinished(graph.tasks[request.name]))
         dependents = graph.needed_by.get(request.name, {})
         task["needed_by"] = graph.by_age(islice(dependents, DEPENDENTS_MAX))
         return {"task": task | {"dependents": len(dependents)}, "now": self.now}
+
+    def _results(self, name: str, after: str) -> Body:
+        """Return a page of a task's dependencies, each as its name, its place among them and its result."""
+        places = {other: place for place, other in enumerate(self.graph.get(name).after) if other > after}
+        page = first_page([other, places[other], self.graph.tasks[other].result] for other in sorted(places))
+        return {"results": page, "more": len(page) < len(places)}
 
     def _list_tasks(self, request: requests.Tasks) -> Body:
         graph = self.graph
@@ -295,8 +325,12 @@ class Board(Machine):
         elif after in graph.tasks:
             last = rank(after, graph.tasks[after])
         names = graph.by_rank(STATES if request.state is None else [request.state], last, request.limit)
+        tasks = map(self._brief if request.brief else self._whole, names)
+        page = first_page(tasks) if request.paged else list(tasks)
+        more = len(page) < len(names) or len(names) == request.limit
         return {
-            "tasks": [self._whole(name) for name in names],
+            "tasks": page,
+            **({"more": more} if request.paged else {}),
             # Clients of the first release do not expect the state "cancelled".
             "counts": {s: graph.count(s) for s in STATES if s != "cancelled" or graph.count(s)},
             "delayed": len(graph.delayed),
@@ -315,6 +349,22 @@ class Board(Machine):
         task, claim = self.graph.get(name), self.claims.on_tasks.get(name)
         held = {field: claim and getattr(claim, field) for field in HELD}
         return {"name": name, **asdict(task), **held}
+
+    def _brief(self, name: str) -> Body:
+        """Return those fields of ``_whole`` that a status needs, with short values."""
+        task, claim = self.graph.tasks[name], self.claims.on_tasks.get(name)
+        return {
+            "name": name,
+            "state": task.state,
+            "priority": task.priority,
+            "added": task.added,
+            "tries": task.tries,
+            "holder": claim and claim.holder,
+            "since": claim and claim.since,
+            "after": list(self.graph.unfinished(task)),
+            "what": task.what[:SUMMARY_MAX],
+            "result": reason(task.result) if task.state in STOPPED else None,
+        }
 
     def _summary(self, name: str) -> Body:
         task, claim = self.graph.tasks[name], self.claims.on_tasks.get(name)

@@ -17,7 +17,7 @@ from __future__ import annotations
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from functools import wraps
-from math import ceil
+from math import ceil, inf
 from typing import Any, Concatenate, NamedTuple, ParamSpec, Self, TypeVar, Unpack
 
 from fleet.errors import (
@@ -44,7 +44,7 @@ from fleet.settings import (
     with_seconds,
     without_purged,
 )
-from fleet.stuck import STOPPED, Blocker, blockers, cancelled_with, downstream, needed_by
+from fleet.stuck import STOPPED, Blocker, blockers, cancelled_together, cancelled_with, downstream, needed_by
 from fleet.wire import Blocking, NonBlocking, Transport
 
 __all__ = ["AsyncFleet", "Changes", "Claim", "Fleet", "Note", "Page", "Refused", "Tasks", "Unknown"]
@@ -314,14 +314,16 @@ class AsyncFleet:
 
         ``changes`` are as in ``edit``, and apply to this task alone. Return the new state of each, by name.
         """
-        together = {cancelled_with(name)}
-        if dependents and str(own := (await self.task(name))["result"]).startswith(cancelled_with("")):
-            together.add(own)
-        others = await self.dependents(name) if dependents else []
+        together = cancelled_together(await self.task(name)) if dependents else set()
+        others = [
+            task
+            for task in (await self.dependents(name) if dependents else [])
+            if task["state"] == "cancelled" and str(task["result"]) in together
+        ]
+        await self.check_owner(others)
         states = {name: await self.edit(name, what, retry=True, **changes)}
         for task in others:
-            if task["state"] == "cancelled" and str(task["result"]) in together:
-                states[task["name"]] = await self.edit(task["name"], retry=True)
+            states[task["name"]] = await self.edit(task["name"], retry=True)
         return states
 
     async def cancel(
@@ -339,17 +341,43 @@ class AsyncFleet:
             cancelled = [each["name"] for each in chosen if each["state"] != "cancelled"]
             may_block = not dependents
         else:
-            cancelled = []
-            while True:
+            cancelled, may_block = await self._cancel(name, reason, dependents=dependents)
+        waiting = (await self.brief_tasks("waiting"))["tasks"] if may_block else []
+        return {"cancelled": cancelled, "blocked": downstream(needed_by(waiting), [name])}
+
+    async def _cancel(self, name: str, reason: str, *, dependents: bool) -> tuple[list[str], bool]:
+        """Cancel a task. Return all that this cancelled, and whether others still wait for it."""
+        cancelled: list[str] = []
+        while True:
+            try:
                 reply = await self._send_new(
                     "cancel", name=name, reason=reason, dependents=dependents, limit=PAGE_SIZE
                 )
-                cancelled += reply["cancelled"]
-                if not reply.get("left"):
-                    break
-            may_block = bool(reply["blocked"])
-        waiting = (await self.tasks("waiting")).tasks if may_block else []
-        return {"cancelled": cancelled, "blocked": downstream(needed_by(waiting), [name])}
+            except Refused as e:
+                if not e.body.get("one_by_one"):
+                    raise
+                return cancelled + await self._cancel_singly(name, reason), False
+            cancelled += reply["cancelled"]
+            if not reply.get("left"):
+                return cancelled, bool(reply["blocked"])
+
+    async def _cancel_singly(self, name: str, reason: str) -> list[str]:
+        """Cancel a task and its dependents, but none that is done or behind a done one (``Board.objection``)."""
+        others = [task for task in await self.dependents(name) if task["state"] != "cancelled"]
+        await self.check_owner(others)
+        cancelled = []
+        for each, why in ((name, reason), *((task["name"], cancelled_with(name)) for task in others)):
+            cancelled += (await self._send_new("cancel", name=each, reason=why))["cancelled"]
+        return cancelled
+
+    async def check_owner(self, tasks: Iterable[Mapping[str, Any]]) -> None:
+        """Raise Refused unless this client may change all of these tasks, which are as ``task`` returns them.
+
+        Call it before a series of changes, so that a denial does not leave the series half done.
+        """
+        for task in tasks if self.cluster.agent else ():
+            if task.get("added_by") != self.cluster.agent:
+                await self._send_new("edit", name=task["name"])  # the board denies and counts it
 
     async def postpone(
         self, claim: Claim, *, after: str | Iterable[str] = (), tasks: Iterable[Mapping[str, Any]] = ()
@@ -409,10 +437,11 @@ class AsyncFleet:
 
     async def stuck(self) -> list[Blocker]:
         """Return the failed and cancelled tasks that keep others waiting, the worst first."""
-        counts = (await self._send("tasks", limit=1))["counts"]
+        counts = (await self.brief_tasks(limit=1))["counts"]
         if not counts["waiting"] or not any(counts.get(state) for state in STOPPED):
             return []
-        return blockers(await self._in_states(state for state in ("waiting", *STOPPED) if counts.get(state)))
+        states = [state for state in ("waiting", *STOPPED) if counts.get(state)]
+        return blockers([task for state in states for task in (await self.brief_tasks(state))["tasks"]])
 
     async def dependents(self, *names: str) -> list[dict[str, Any]]:
         """Return the waiting, failed and cancelled tasks that depend on these, directly or through one another."""
@@ -442,11 +471,11 @@ class AsyncFleet:
             if topology["cut_off"]:
                 empty = {"tasks": {}, "agents": agents, "locks": {}, "stuck": []}
                 return {**empty, "members": await self.members(), **hybrid}
-        claimed = await self.tasks("claimed")
-        for task in claimed.tasks:
+        claimed = await self.brief_tasks("claimed")
+        for task in claimed["tasks"]:
             agents.setdefault(task["holder"], []).append(task["name"])
         return {
-            "tasks": claimed.counts,
+            "tasks": claimed["counts"],
             "agents": agents,
             "locks": {lock["name"]: lock["holder"] for lock in await self.locks()},
             "stuck": [{**each._asdict(), "blocks": len(each.blocks)} for each in await self.stuck()],
@@ -481,14 +510,29 @@ class AsyncFleet:
 
     async def tasks(self, state: str | None = None) -> Tasks:
         """List the tasks, or those in one state: waiting, ready, claimed, done, failed or cancelled."""
+        reply = await self._read_tasks(state, inf, brief=False)
+        return Tasks([with_seconds(task) for task in reply["tasks"]], reply["counts"])
+
+    async def brief_tasks(self, state: str | None = None, *, limit: int | None = None) -> dict[str, Any]:
+        """Return the first ``tasks`` in the order of claiming, with the board's ``counts``, ``revision`` and ``now``.
+
+        Descriptions and results may be shortened, and settings and finished dependencies left out.
+        """
+        return await self._read_tasks(state, limit or inf, brief=True)
+
+    async def _read_tasks(self, state: str | None, limit: float, *, brief: bool) -> Body:
+        """Read pages up to ``limit`` tasks. Return the last reply, with the tasks of all."""
         found: dict[str, dict[str, Any]] = {}
         after = place = None
         as_states(state)
         while True:
-            reply = await self._send("tasks", state=state, after=after, place=place, limit=PAGE_SIZE)
-            found.update((task["name"], with_seconds(task)) for task in reply["tasks"])
-            if len(reply["tasks"]) < PAGE_SIZE:
-                return Tasks(list(found.values()), reply["counts"])
+            size = min(PAGE_SIZE, limit - len(found))
+            fields = {"state": state, "after": after, "place": place, "limit": size}
+            reply = await self._read_if_known("tasks", paged=True, brief=brief, **fields)
+            reply = reply or await self._send("tasks", **fields)
+            found.update((task["name"], task) for task in reply["tasks"])
+            if len(found) >= limit or not reply.get("more", len(reply["tasks"]) == size):
+                return reply | {"tasks": list(found.values())}
             last = reply["tasks"][-1]
             after = last["name"]
             place = None if await self._outdated() else [last.get("priority", 0), last["added"]]
@@ -502,10 +546,20 @@ class AsyncFleet:
 
     async def dependency_results(self, name: str) -> dict[str, Any]:
         """Return the result of each task that the task ``name`` directly depends on, by name."""
+        rows: list[list[Any]] = []
+        while page := await self._read_if_known("task", name=name, results_after=rows[-1][0] if rows else ""):
+            rows += page["results"]
+            if not page.get("more"):
+                return {other: result for other, _, result in sorted(rows, key=lambda row: row[1])}
         return {other: (await self.task(other))["result"] for other in (await self.task(name))["after"]}
 
     async def locks(self) -> list[dict[str, Any]]:
         """List the held locks, oldest first, each with ``name``, ``holder``, ``token`` and its age in ``seconds``."""
+        found: list[dict[str, Any]] = []
+        while page := await self._read_if_known("locks", after_token=found[-1]["token"] if found else 0):
+            found += page["locks"]
+            if not page.get("more"):
+                return found
         return list((await self._send("locks"))["locks"])
 
     async def since(self, revision: int, *, wait_s: float = 0.0, limit: int | None = None) -> Changes:
@@ -570,6 +624,18 @@ class AsyncFleet:
             return await self._send(kind, wait_s, **fields)
         except Refused as e:
             if e.code != NOT_SUPPORTED:
+                raise
+            return None
+
+    async def _read_if_known(self, kind: str, /, **fields: Any) -> Body | None:
+        """Send a read with fields that 0.5.0 does not know. Return None if the fleet does not."""
+        if self.cluster.validators:  # see ``BoardLedger._enclosed_read``
+            reply = await self._send("outdated", read={"type": kind, **fields})
+            return None if reply["type"] == "outdated_ok" else reply
+        try:
+            return await self._send(kind, **fields)
+        except Refused as e:
+            if e.code != MALFORMED or "unknown field" not in e.text:
                 raise
             return None
 
@@ -642,6 +708,7 @@ class Fleet:
     edit = _blocking_method(AsyncFleet.edit)
     retry = _blocking_method(AsyncFleet.retry)
     cancel = _blocking_method(AsyncFleet.cancel)
+    check_owner = _blocking_method(AsyncFleet.check_owner)
     postpone = _blocking_method(AsyncFleet.postpone)
     purge = _blocking_method(AsyncFleet.purge)
     find = _blocking_method(AsyncFleet.find)
@@ -653,6 +720,7 @@ class Fleet:
     done = _blocking_method(AsyncFleet.done)
     fail = _blocking_method(AsyncFleet.fail)
     tasks = _blocking_method(AsyncFleet.tasks)
+    brief_tasks = _blocking_method(AsyncFleet.brief_tasks)
     task = _blocking_method(AsyncFleet.task)
     dependency_results = _blocking_method(AsyncFleet.dependency_results)
     locks = _blocking_method(AsyncFleet.locks)

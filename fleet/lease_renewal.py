@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 
 from fleet.client import LEASE_S, Claim, Fleet
 from fleet.errors import PRECONDITION_FAILED, UNREACHABLE, Refused, Unknown
@@ -71,10 +71,23 @@ class LeaseRenewer:
                     else:
                         self._fleet.renew(claim, lease_s=self._lease_s)
                 except Refused as e:
-                    if e.code == PRECONDITION_FAILED or (send and e.code != UNREACHABLE):
+                    is_over = e.code == PRECONDITION_FAILED or "denied" in e.body  # as after a revocation
+                    if is_over or (send and e.code != UNREACHABLE):
                         self._lost.add(claim.token)
                 except Unknown:
                     pass  # retried in the next iteration
+
+
+@contextmanager
+def renewing(fleet: Fleet, claim: Claim, lease_s: float) -> Iterator[None]:
+    """Renew a claim for the duration of the block. It is still held afterwards."""
+    renewer = LeaseRenewer(fleet, lease_s)
+    renewer.keep(claim)
+    try:
+        yield
+    finally:
+        renewer.drop(claim)
+        renewer.close()
 
 
 def _key(claim: Claim) -> tuple[str, bool]:

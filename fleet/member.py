@@ -11,7 +11,8 @@ only once every node has reported that it knows them. A node that turns out late
 entries that it cannot apply. One of the first release also holds up version 2 until it is upgraded or removed.
 
 The name of a client begins with the key that its port has verified (nodes/tcp/guarded.py), so no identity can use
-another's session. The leader copies that key into the request.
+another's session. The leader copies that key into the request. Of a forbidden request it logs only the type, and of a
+revoked key's only the first ``COUNTED_MAX``.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ import msgspec
 
 from fleet.board import Board
 from fleet.identities import denial
-from fleet.requests import BY, OUTDATED, SECOND_VERSION, TYPES, as_consistent, version_of, without
+from fleet.requests import BY, NAME_MAX, OUTDATED, SECOND_VERSION, TYPES, as_consistent, version_of, without
 from nodes import kernel
 from nodes.kernel import Effect, Now
 from nodes.raft.changes import REPLACE
@@ -35,6 +36,10 @@ from nodes.sessions import identity_of
 ACQUIRING = ("claim", "lock")
 STALL_TIMEOUTS = 10
 """a leader that has committed none of its pending entries for this many election timeouts counts as unavailable"""
+COUNTED_MAX = 1000
+"""how many requests of a revoked key are counted. Each of those costs a log entry and a session"""
+UNCHECKED_BYTES = 2048
+"""the largest request that a new leader logs before it can check the sender's key"""
 
 
 class Waiting(msgspec.Struct):
@@ -67,7 +72,8 @@ class Member(Raft):
 
     @property
     def counts(self) -> dict[str, int]:
-        return {**super().counts, "log_term": self.log.last_term, "log_index": self.log.last_index}
+        damaged = {"damaged": 1} if self.lacks_state else {}
+        return {**super().counts, "log_term": self.log.last_term, "log_index": self.log.last_index, **damaged}
 
     def series(self) -> kernel.Series:
         return self.machine.series()
@@ -179,7 +185,11 @@ class Member(Raft):
         return super()._refuse(body)
 
     def _on_request(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
-        super()._on_request(client, msg_id, as_consistent(body) or body, origin)
+        if len(client) > NAME_MAX:
+            why = f"the client's name has {len(client)} characters; expected at most {NAME_MAX}"
+            self._answer(client, msg_id, kernel.error(kernel.MALFORMED_REQUEST, why), origin)
+        else:
+            super()._on_request(client, msg_id, as_consistent(body) or body, origin)
 
     # --- requests that wait -----------------------------------------------------------------------------------
 
@@ -208,6 +218,18 @@ class Member(Raft):
             body = without(body, "confirm")  # workers must keep going during an upgrade
         return {**body, BY: key_id} if key_id and body["type"] in TYPES else body
 
+    def _objection(self, client: str, msg_id: int, body: dict[str, Any]) -> dict[str, Any] | None:
+        """Return the response to a request that is rejected without a log entry; None for any other.
+
+        A revocation is final, so a copy of the request was either applied before it or will be denied too.
+        """
+        if body["type"] not in ("deny", "cancel") or self._knows(client, msg_id):
+            return None
+        key = self.machine.identities.get(identity_of(client))
+        if body["type"] == "deny" and key is not None and key.revoked and key.rejected >= COUNTED_MAX:
+            return self.machine.read(body)
+        return self.machine.objection(body)
+
     def _serve(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
         body = self._for_the_board(identity_of(client), body)
         wait_ms, request = self._held_ms(body), (client, msg_id)
@@ -220,8 +242,13 @@ class Member(Raft):
             # An earlier leader may have accepted a copy, so the outcome is open.
             why = f"{body['type']}: {', '.join(outdated)} may run an earlier release"
             self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, why), origin)
-        elif body["type"] == TRANSFER and identity_of(client) and not self._may_read():
+        elif not self._may_read() and identity_of(client) and _needs_checked_key(body):
             self._decline(client, msg_id, f"{self.id} is a new leader and cannot check keys yet", origin)
+        elif objection := self._objection(client, msg_id, body):
+            if self._may_read():
+                self._answer(client, msg_id, objection, origin)
+            else:
+                self._decline(client, msg_id, f"{self.id} is a new leader and may lack changes", origin)
         elif not wait_ms or super()._knows(client, msg_id):
             super()._serve(client, msg_id, body, origin)
         elif request not in self.waiting:
@@ -286,3 +313,8 @@ class Member(Raft):
         for (client, msg_id), request in waiting.items():
             for origin in request.origins:
                 self._decline(client, msg_id, f"{self.id} is no longer the leader", origin)
+
+
+def _needs_checked_key(body: dict[str, Any]) -> bool:
+    """Return whether a request must wait until the leader can check its key: the board would deny it too late."""
+    return body["type"] == TRANSFER or len(msgspec.msgpack.encode(body)) > UNCHECKED_BYTES

@@ -243,7 +243,7 @@ def _query_hybrid(fleet: Fleet, topology: Topology) -> Overview:
 
 
 def _query_board(fleet: Fleet, nodes: list[MemberStatus]) -> Overview:
-    claimed = fleet.request("tasks", state="claimed", limit=LISTED_MAX)
+    claimed = fleet.brief_tasks("claimed", limit=LISTED_MAX)
     revision = claimed["revision"]
     changes = fleet.since(max(0, revision - RECENT_CHANGES), limit=RECENT_CHANGES).changes
     counts, failed = claimed["counts"], _tasks(fleet, "failed")
@@ -273,7 +273,7 @@ def _query_board(fleet: Fleet, nodes: list[MemberStatus]) -> Overview:
 
 
 def _tasks(fleet: Fleet, state: str) -> list[dict[str, Any]]:
-    return list(fleet.request("tasks", state=state, limit=LISTED_MAX)["tasks"])
+    return list(fleet.brief_tasks(state, limit=LISTED_MAX)["tasks"])
 
 
 def fetch_health(peers: Mapping[str, str]) -> dict[str, dict[str, Any] | None]:

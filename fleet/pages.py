@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from typing import TypeVar
 
 import msgspec
 from msgspec.structs import asdict
@@ -17,6 +18,19 @@ COPIES_MAX = 4
 
 Row = tuple[str, str, msgspec.Struct]
 """the name of a table, a key in it, and the key's immutable record"""
+T = TypeVar("T")
+
+
+def first_page(items: Iterable[T]) -> list[T]:
+    """Return the first items, as many as fit into ``PAGE_BYTES`` of JSON, but at least one."""
+    page: list[T] = []
+    size = 0
+    for item in items:
+        size += len(msgspec.json.encode(item))
+        if page and size > PAGE_BYTES:
+            break
+        page.append(item)
+    return page
 
 
 class Pages:

@@ -129,16 +129,25 @@ class Tasks(Request, frozen=True):
     limit: Limit = 100
     place: tuple[Priority, Number] | None = None
     """``priority`` and ``added`` of that task, in case it was edited or purged since. Not in the first release."""
+    paged: bool = False
+    """whether the page is also limited in bytes. The reply then says whether there may be ``more``. Since 0.6.0."""
+    brief: bool = False
+    """whether to shorten descriptions and results, and omit settings and finished dependencies. Since 0.6.0."""
 
 
 class Task(Request, frozen=True):
     """A request for one task, including its result."""
 
     name: Name
+    results_after: str | None = None
+    """asks instead for a page of its dependencies' results, by name, that follows this name. Since 0.6.0."""
 
 
 class Locks(Request, frozen=True):
     """A request for the locks that are currently held, oldest first."""
+
+    after_token: Number | None = None
+    """asks for only one page of them, which follows this token. Since 0.6.0."""
 
 
 class Since(Request, frozen=True):

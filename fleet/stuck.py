@@ -28,7 +28,7 @@ def needed_by(tasks: Iterable[Mapping[str, Any]]) -> dict[str, list[str]]:
     return found
 
 
-def downstream(edges: Mapping[str, list[str]], names: Iterable[str]) -> list[str]:
+def downstream(edges: Mapping[str, Iterable[str]], names: Iterable[str]) -> list[str]:
     """Return all that ``edges`` lead to from ``names``, the nearest first, without these themselves."""
     queue = list(dict.fromkeys(names))
     seen, start = set(queue), len(queue)
@@ -62,3 +62,9 @@ def reason(result: object) -> str:
 def cancelled_with(name: str) -> str:
     """Return the reason of the dependents that are cancelled together with a task."""
     return f"cancelled with {name}"
+
+
+def cancelled_together(task: Mapping[str, Any]) -> set[str]:
+    """Return the reasons that those dependents of a task have which were cancelled together with it."""
+    own = str(task["result"])
+    return {cancelled_with(task["name"]), *([own] if own.startswith(cancelled_with("")) else [])}

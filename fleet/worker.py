@@ -26,6 +26,7 @@ from typing import IO, Any
 
 from fleet.client import LEASE_S, Claim, Fleet
 from fleet.errors import NO_SUCH_TASK, PRECONDITION_FAILED, Refused, Unknown
+from fleet.lease_renewal import renewing
 from fleet.leased import EXPIRED, LeasedCommand, LostError
 from fleet.settings import TRIES, may_try_again, with_seconds
 from fleet.watchdog import now
@@ -47,6 +48,9 @@ class Worker:
     """A loop that claims tasks and runs a command for each. A task is abandoned after ``tries`` failures.
 
     ``connect(seconds)`` must return a client that retries each request for that long.
+
+    A claim counts as a try only once the worker has confirmed it. A task whose timeout is too short for that would
+    neither start nor fail. So after such a loss, the next claim counts at once.
     """
 
     def __init__(
@@ -68,6 +72,7 @@ class Worker:
         self._log = log
         self._lease_s = lease_s
         self._tries = tries
+        self._confirms = True
 
     def run(self, *, until_done: bool) -> dict[str, int]:
         """Claim and execute tasks until interrupted.
@@ -77,7 +82,11 @@ class Worker:
         """
         wait = 1.0 if until_done else WAIT_S
         while True:
-            if task := self._fleet.claim(holder=self.name, wait_s=wait, lease_s=self._lease_s, confirm=True):
+            task = self._fleet.claim(
+                holder=self.name, wait_s=wait, lease_s=self._lease_s, confirm=self._confirms
+            )
+            self._confirms = True
+            if task:
                 try:
                     self.work(task)
                 except BaseException as e:
@@ -86,7 +95,7 @@ class Worker:
                         raise
                     self._log(f"{task.name}: stopped, because the task was cancelled and purged")
                 continue
-            board = self._fleet.request("tasks", limit=1)
+            board = self._fleet.brief_tasks(limit=1)
             counts: dict[str, int] = board["counts"]
             if until_done and not counts["ready"] + counts["claimed"] + board.get("delayed", 0):
                 return counts
@@ -98,7 +107,7 @@ class Worker:
         deadline = now() + (details["deadline"] - reply["now"]) / 1000 if details.get("deadline") else inf
         with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as errors:
             try:
-                status = self._run_command(task, deadline, output, errors)
+                status = self._run_command(task, details, deadline, output, errors)
             except LostError as e:
                 if not self._was_given_up(task, details, stopped=True):
                     self._log(f"{task.name}: stopped, {e}")
@@ -110,14 +119,16 @@ class Worker:
                 if status is not None and not self._was_given_up(task, details, stopped=False):
                     self._report(task, details, status, tail(output), tail(errors))
 
-    def _run_command(self, task: Claim, deadline: float, output: IO[bytes], errors: IO[bytes]) -> int | None:
+    def _run_command(
+        self, task: Claim, details: dict[str, Any], deadline: float, output: IO[bytes], errors: IO[bytes]
+    ) -> int | None:
         """Run the command, pass on ``errors``, and return the exit status. Raises LostError.
 
         If the task cannot be passed to the command, fail it and return None.
         """
         given = {"TASK": task.name, "WHAT": task.what or "", "TOKEN": task.token, "TRY": task.tries}
         with (
-            self._results_file(task) as given["RESULTS"],
+            self._results_file(task, details["after"]) as given["RESULTS"],
             LeasedCommand(self._fleet, task, self._lease_s, deadline) as command,
         ):
             environment = {
@@ -127,6 +138,9 @@ class Worker:
             streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": errors}
             try:
                 command.start(self._command, environment, start_new_session=True, **streams)
+            except LostError:
+                self._confirms = not details.get("timeout_ms")
+                raise
             except (OSError, ValueError) as e:
                 if isinstance(e, OSError) and e.errno != errno.E2BIG:
                     raise
@@ -145,12 +159,13 @@ class Worker:
             return status
 
     @contextmanager
-    def _results_file(self, task: Claim) -> Iterator[str]:
+    def _results_file(self, task: Claim, dependencies: Sequence[str]) -> Iterator[str]:
         """Yield the path of a temporary JSON file with the results of the task's dependencies."""
         with tempfile.TemporaryDirectory(prefix="fleet-") as folder:
             path = Path(folder, "results.json")
-            results = self._fleet.dependency_results(task.name)
-            path.write_text(json.dumps(results, ensure_ascii=False) + "\n", encoding="utf-8")
+            with renewing(self._fleet, task, self._lease_s):
+                results = self._fleet.dependency_results(task.name) if dependencies else {}
+                path.write_text(json.dumps(results, ensure_ascii=False) + "\n", encoding="utf-8")
             yield str(path)
 
     def _give_back(self, task: Claim) -> None:

@@ -33,6 +33,9 @@ EXPIRED = kernel.error(
     "the request has expired, or the clocks of the client and the validators differ by minutes",
 )
 """Not definite: a copy may have been executed in time."""
+ENCLOSED_READS = ("task", "tasks", "locks")
+ENCLOSED_ONLY = frozenset({"paged", "brief", "results_after", "after_token"})
+"""the fields of reads that 0.5.0 rejects in a block: see ``BoardLedger._enclosed_read``"""
 
 
 class BoardLedger(Ledger):
@@ -60,6 +63,8 @@ class BoardLedger(Ledger):
         if kind == IMPORTED:
             return importing.refuse(for_board(body))
         is_constant = isinstance(kind, str) and kind in self._constant
+        if not is_constant and (fields := ENCLOSED_ONLY.intersection(body)):
+            return kernel.error(kernel.MALFORMED_REQUEST, f"unknown field `{min(fields)}`")
         return None if is_constant else self.machine.refuse(for_board(body))
 
     def is_valid(self, batch: Batch, state: str, size_max: int, time: Stamp = None) -> bool:
@@ -107,7 +112,8 @@ class BoardLedger(Ledger):
         if expires is not None and not wall <= expires <= wall + LIFETIME_MS:
             reply = stored = EXPIRED
         elif kind in self._constant:
-            reply, stored = {"type": f"{kind}_ok", "members": self._constant[kind]}, FORGOTTEN
+            reply = self._enclosed_read(body) or {"type": f"{kind}_ok", "members": self._constant[kind]}
+            stored = FORGOTTEN
         elif kind == IMPORTED:
             reply = stored = importing.apply(self.machine, body)
         elif self.machine.is_read(body) and "denied" not in (reply := self.machine.read(body)):
@@ -119,6 +125,20 @@ class BoardLedger(Ledger):
             self.sessions.remember(client, command.msg_id, reply)
         self._add_to_digest(command, stored)
         return reply
+
+    def _enclosed_read(self, body: Body) -> Body | None:
+        """Return the reply to the ``read`` in a request of type ``outdated``; None if it is unknown or forbidden.
+
+        Clients send reads with new fields this way. A validator of an earlier release would reject a block with such
+        a read, but ignores this field and reaches the same state. Its reply makes the client send an older request.
+        """
+        read = body.get("read")
+        if body["type"] != OUTDATED or not isinstance(read, dict) or read.get("type") not in ENCLOSED_READS:
+            return None
+        read = {**read, "by": body["by"]}
+        if not self.agent(read) or self.machine.refuse(read):
+            return None
+        return self.machine.read(read)
 
     def _dump(self) -> Any:
         board = self.machine

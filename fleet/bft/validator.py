@@ -118,11 +118,20 @@ class Validator(Tendermint):
             proofs = [conflict.proof for conflict in self.proofs_of_lies.values()]
             reply = {"height": self.ledger.height, "time": self.ledger.clock.wall, EVIDENCE: proofs}
             self._out.append(Reply(*identity, {"type": f"{EVIDENCE}_ok", **reply}))
+        elif objection := self._objection_of_board(event):
+            self._out.append(Reply(*identity, objection))
         elif body.get("wait_ms") and self._may_wait(body):
             self._waiting.setdefault(identity, Waiting(event, self._now.monotonic_ns + body["wait_ms"] * MS))
             self._wake()
         else:
             super()._on_request(event)
+
+    def _objection_of_board(self, event: Request) -> dict[str, Any] | None:
+        """Return the board's objection to an agent's new request, if it has one. That needs no consensus."""
+        ledger, body = self.ledger, event.body
+        if body.get("type") != "cancel" or ledger.sessions.has_seen(event.client, event.msg_id):
+            return None
+        return ledger.machine.objection(body) if ledger.agent(body) and not ledger.refuse(body) else None
 
     def _may_wait(self, body: dict[str, Any]) -> bool:
         others = [waiting.request.body for waiting in self._waiting.values()]

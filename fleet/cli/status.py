@@ -84,7 +84,7 @@ def status(
             overview = fetch_overview(fleet, known)
             say(msgspec.json.encode(overview).decode()) if json else show(overview)
         elif json:
-            revision = fleet.request("tasks", limit=1)["revision"]
+            revision = fleet.brief_tasks(limit=1)["revision"]
             # Use a client that retries long enough to survive a leader failover.
             with Fleet(patience_s=min(PATIENCE_S, seconds + TIMEOUT_S)) as retrying:
                 for change in follow(retrying, revision, seconds):
@@ -211,7 +211,8 @@ def usage_errors(command: str) -> Iterator[None]:
     except BrokenPipeError:
         raise  # the reader of our output has exited, which is not an error of the fleet
     except OSError as e:
-        raise UsageError(one_line(f"fleet {command}: {e.filename}: {e.strerror or e}")) from e
+        where = f"{e.filename}: " if e.filename else ""
+        raise UsageError(one_line(f"fleet {command}: {where}{e.strerror or e}")) from e
 
 
 def _watch(fleet: Fleet, known: dict[str, str], seconds: float) -> Overview | None:
