@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 from collections import Counter
 from collections.abc import Iterable
+from contextlib import suppress
 from datetime import UTC, datetime
 from graphlib import CycleError, TopologicalSorter
 from typing import Annotated, Any, Literal, TypeAlias
@@ -15,9 +16,12 @@ from msgspec.structs import asdict, replace
 from fleet.board import Board
 from fleet.client import Fleet
 from fleet.errors import MALFORMED, NOT_SUPPORTED, PRECONDITION_FAILED, Refused
+from fleet.identities import STRANGERS
+from fleet.keyfile import OPERATOR
 from fleet.records import AgentNote, AgentTask, Note, Task
-from fleet.requests import EXPORT_NOTES, FINISHED, Name, NewTask, State, without
+from fleet.requests import EXPORT_NOTES, FINISHED, NAME_MAX, Issue, Name, NewTask, State, without
 from nodes.gossip.validation import PEER_NESTED_MAX, unstorable
+from nodes.request_limits import BYTES_MAX
 from nodes.tcp import tls
 
 FORMAT = 2
@@ -64,6 +68,10 @@ class SavedLease(msgspec.Struct, frozen=True):
     token: int
 
 
+class _Header(msgspec.Struct):
+    format: Any = None
+
+
 class Backup(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     format: int
     strategy: Strategy
@@ -108,12 +116,23 @@ def assemble(strategy: str, revision: int, board: Rows, gossiped: Rows, settings
         revision,
         {name: settings[name] for name in ("voters", "replace_after_ms") if name in settings},
         "required" if settings.get("requires_tls") else "optional",
-        [task for _, task in sorted(tasks, key=lambda pair: pair[0])],
+        _repaired([task for _, task in sorted(tasks, key=lambda pair: pair[0])]),
         notes if strategy in WITHOUT_GOSSIP else [SavedNote(key, **record) for _, key, record in gossiped],
         [] if strategy in WITHOUT_GOSSIP else notes,
         leases,
         keys,
     )
+
+
+def _repaired(tasks: list[SavedTask]) -> list[SavedTask]:
+    """Return tasks that ``decode`` accepts, even those of a board that 0.5.0 imported from a file that it rejects."""
+    done = {task.name for task in tasks if task.state == "done"}
+
+    def repair(task: SavedTask) -> SavedTask:
+        after = tuple(other for other in task.after if other in done) if task.name in done else task.after
+        return replace(task, after=after, tries=max(task.tries, 0))
+
+    return [repair(task) for task in tasks]
 
 
 def fetch(fleet: Fleet) -> Backup:
@@ -168,15 +187,70 @@ def encode(backup: Backup) -> bytes:
 def decode(data: bytes, source: str) -> Backup:
     """Parse and check a file. Raises Refused."""
     try:
-        number = msgspec.json.decode(data, type=dict[str, Any]).get("format")
+        number = msgspec.json.decode(data, type=_Header).format
         if type(number) is int and number not in (1, FORMAT):
             raise Refused(MALFORMED, f"{source} is in format {number}; this version reads up to {FORMAT}")
         backup = msgspec.json.decode(data, type=Backup)
     except (msgspec.MsgspecError, UnicodeError, RecursionError) as e:
         raise Refused(MALFORMED, f"{source}: expected a complete file from `fleet export`: {e}") from e
-    if why := _inconsistency(backup):
+    if why := _oversized(backup) or _inconsistency(backup) or _wrong_state(backup) or _wrong_key(backup):
         raise Refused(MALFORMED, f"{source}: {why}")
     return backup
+
+
+def _oversized(backup: Backup) -> str:
+    """Return which field is larger than any request could have made it. Nodes could not send it to one another."""
+    for task in backup.tasks:
+        authors = task.added_by, task.claimed_by, task.finished_by
+        if why := _too_large(authors, what=task.what, result=task.result, after=task.after):
+            return f"the task {task.name!r}: {why}"
+    for note in (*backup.notes, *backup.consistent_notes):
+        if why := _too_large([note.by or ""], value=note.value):
+            return f"the note {note.key!r}: {why}"
+    return ""
+
+
+def _too_large(authors: Iterable[str], **fields: object) -> str:
+    if any(len(author) > NAME_MAX for author in authors):
+        return f"an agent's name has more than {NAME_MAX} characters"
+    for name, value in fields.items():
+        size = 0
+        with suppress(OverflowError, RecursionError):  # ``_inconsistency`` names these
+            size = len(msgspec.json.encode(value))
+            size = max(size, len(msgspec.msgpack.encode(value)))
+        if size > BYTES_MAX:
+            return f"`{name}` has {size:,} bytes; the limit is {BYTES_MAX:,}"
+    return ""
+
+
+def _wrong_state(backup: Backup) -> str:
+    """Return which task is done before its dependency. ``restore`` works out the states of unfinished tasks."""
+    states = {task.name: task.state for task in backup.tasks}
+    for task in backup.tasks:
+        for other in task.after:
+            if task.state == "done" and states[other] != "done":
+                return (
+                    f"the task {task.name!r} is done, but depends on {other!r}, which is {states[other]}; "
+                    "set its state to waiting, or remove that dependency"
+                )
+    return ""
+
+
+def _wrong_key(backup: Backup) -> str:
+    """Return which key no board could have, such as a second valid one that a revocation would miss."""
+    ids = Counter(key.id for key in backup.keys)
+    valid = Counter(key.name for key in backup.keys if not key.revoked)
+    for key in backup.keys:
+        if ids[key.id] > 1:
+            return f"the key {key.id!r:.80} appears twice"
+        if valid[key.name] > 1:
+            return f"{key.name!r} has two keys that are not revoked"
+        try:
+            if not (key.revoked and key.id in STRANGERS):
+                msgspec.convert({"name": key.name, "key": key.id}, Issue)
+        except msgspec.ValidationError as e:
+            return f"the key of {key.name!r}: {e}"
+    return ""
 
 
 def _inconsistency(backup: Backup) -> str:
@@ -214,12 +288,15 @@ def converted(backup: Backup, strategy: Strategy) -> Backup:
                 raise Refused(NOT_SUPPORTED, f"{why}; remove one from the file")
     # On Raft, a note is read both with and without the option ``consistent``.
     consistent = backup.notes if backup.strategy in WITHOUT_GOSSIP else backup.consistent_notes
+    keys = backup.keys
+    if backup.strategy == "bft":  # its valid keys must be issued again
+        keys = [replace(key, revoked=True) for key in keys if key.revoked or key.name == OPERATOR]
     return replace(
         backup,
         strategy=strategy,
         notes=list(notes.values()),
         consistent_notes=consistent if strategy == "hybrid" else [],
-        keys=[replace(key, revoked=key.revoked or backup.strategy == "bft") for key in backup.keys],
+        keys=keys,
     )
 
 

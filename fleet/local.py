@@ -7,7 +7,7 @@
 | `stamp` | an empty file whose change time tells a backup that was restored in place |
 | `key` | the shared secret with which members and clients authenticate |
 | `n1/` | one local member's write-ahead log, console output, `process.json`, `roster.json` and `encryption.json` |
-| `observer.json`, `genesis.json`, `validator.json` | the setup of a `bft` fleet (fleet/cli/bft.py) |
+| `observer.json`, `genesis.json`, `validator.json`, `cards` | the setup of a `bft` fleet (fleet/cli/bft.py) |
 | `earlier/` | the files of boards that a new one has replaced |
 | `workers/` | one file for each running `fleet work`, so that `fleet down --all` can stop it |
 """
@@ -31,7 +31,7 @@ from msgspec.structs import replace
 
 from fleet import home
 from fleet.client import Fleet
-from fleet.errors import MALFORMED, NOT_SUPPORTED, UNREACHABLE, Refused, Unknown
+from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown
 from fleet.folder import FOLDER, FORMAT, OBSERVER
 from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free, listens
 from fleet.process import BFT, HYBRID, STRATEGIES, SYSTEMS, Process
@@ -270,7 +270,14 @@ class Local:
         """Replace a stopped copy by a new board with the same content, whose nodes have these addresses."""
         from fleet import offline  # noqa: PLC0415  most commands do not need the protocols
 
-        backup = self.latest().backup
+        stored = self.latest()
+        intact = [name for name in stored.voters if name not in stored.damaged]
+        if stored.damaged and 2 * len(intact) <= len(stored.voters):
+            why = (
+                f"`fleet recover --force` continues without {', '.join(stored.damaged)}, but may lose changes"
+            )
+            raise Refused(MALFORMED, f"{why}: {stored.damage}")
+        backup = stored.backup
         config = next(iter(self.processes.values())).config
         revision = offline.first_revision(backup, None)
         with self.replacement() as new:
@@ -279,17 +286,24 @@ class Local:
             new.create_board(backup, revision, nodes, config)
 
     def latest(self) -> Stored:
-        """Read the most up-to-date node of this machine."""
+        """Read the most up-to-date node of this machine that can be read. Raises Refused if there is none."""
         from fleet import offline  # noqa: PLC0415
 
-        if self.strategy == "bft":
-            raise Refused(
-                NOT_SUPPORTED, "a bft fleet trusts no single validator's files; use `fleet export` instead"
-            )
-        found = [offline.read(self.root / name, process) for name, process in self.processes.items()]
+        found: list[Stored] = []
+        damaged: dict[str, str] = {}
+        for name, process in self.processes.items():
+            try:
+                found.append(offline.read(self.root / name, process))
+            except Refused as e:
+                damaged[name] = e.text
+            else:
+                damaged |= found[-1].damaged
+        if damaged and not found:
+            raise Refused(MALFORMED, "; ".join(damaged.values()))
         if not found:
-            raise Refused(UNREACHABLE, f"{self.root} has no node")
-        return max(found, key=lambda stored: stored.position)
+            kind = "bft validator" if self.strategy == "bft" else "node"
+            raise Refused(UNREACHABLE, f"{self.root} has no {kind}")
+        return max(found, key=lambda stored: stored.position)._replace(damaged=damaged)
 
     def create_board(
         self,

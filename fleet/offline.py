@@ -23,7 +23,7 @@ from fleet.hybrid.parts import split
 from fleet.member import Member
 from fleet.notes import NotesReplica
 from fleet.pages import Row
-from fleet.process import STRATEGIES, Process
+from fleet.process import BFT, STRATEGIES, Process
 from fleet.records import Key
 from nodes.files import RealFiles, write_atomically
 from nodes.gossip.config import ADDRESS, GossipConfig
@@ -47,10 +47,17 @@ class Stored(NamedTuple):
 
     backup: Backup
     position: tuple[int, int]
-    """the term and index of its last Raft entry; (0, 0) if it has no usable copy of the tasks"""
+    """the term and index of its last Raft entry, or (1, its height); (0, 0) if it has no usable copy of the tasks"""
     voters: list[str]
     peers: dict[str, str]
     """the peer address of each node that it counts as part of the fleet"""
+    damaged: dict[str, str] = {}  # noqa: RUF012  never changed
+    """node -> why its tasks cannot be read. ``Local.latest`` includes the other nodes of the machine"""
+
+    @property
+    def damage(self) -> str:
+        """All that is damaged, in one line."""
+        return "; ".join(self.damaged.values())
 
 
 class _Replay(Member):
@@ -60,16 +67,40 @@ class _Replay(Member):
         self._commit_to(self.log.last_index)
 
 
-def read(directory: Path, process: Process) -> Stored:
-    """Read a node's data directory without changing it. Raises Refused or OSError."""
+def _records(directory: Path, kind: Any) -> list[Any]:
     with TemporaryDirectory() as scratch:
         for path in (*directory.glob("wal*"), *directory.glob("summary.*")):
             shutil.copy(path, scratch)
         with closing(RealFiles(scratch)) as files:
             try:
-                raft, gossip = split(Wal(files, HybridRecord).recover())
+                return Wal(files, kind).recover()
             except WalCorruptError as e:
                 raise Refused(MALFORMED, f"{directory}/{e}") from e
+
+
+def read(directory: Path, process: Process) -> Stored:
+    """Read a node's data directory without changing it. Raises Refused or OSError."""
+    stored = _read_validator(directory, process) if process.system == BFT else _read_node(directory, process)
+    if not any(directory.glob("wal*")):
+        return stored._replace(position=(0, 0), damaged={directory.name: f"{directory} has no log"})
+    return stored
+
+
+def _read_validator(directory: Path, process: Process) -> Stored:
+    from fleet.bft.stored import verified_ledger  # noqa: PLC0415  needs the cryptography package
+    from fleet.bft.system import SYSTEM  # noqa: PLC0415
+
+    try:
+        ledger = verified_ledger(directory, _records(directory, SYSTEM.records), process.config)
+    except ValueError as e:
+        raise Refused(MALFORMED, str(e)) from e
+    board = ledger.machine
+    backup = assemble("bft", board.changes.revision, _plain(board.rows()), [], {"requires_tls": True})
+    return Stored(backup, (1, ledger.height), list(process.first), process.first)
+
+
+def _read_node(directory: Path, process: Process) -> Stored:
+    raft, gossip = split(_records(directory, HybridRecord))
     name, strategy = directory.name, STRATEGIES[process.system]
     member = _Replay(name, tuple(process.first) if strategy == "raft" else (), RaftConfig())
     member.apply_all(raft)
@@ -87,8 +118,10 @@ def read(directory: Path, process: Process) -> Stored:
     backup = assemble(
         strategy, board.changes.revision, _plain(board.rows()), _plain(replica.rows()), settings
     )
-    position = (0, 0) if member.lacks_state else (member.log.last_term, member.log.last_index)
-    return Stored(backup, position, list(members.voters), peers)
+    voters = list(members.voters)
+    if member.lacks_state:
+        return Stored(backup, (0, 0), voters, peers, {name: f"the snapshots in {directory} are damaged"})
+    return Stored(backup, (member.log.last_term, member.log.last_index), voters, peers)
 
 
 def _plain(rows: Iterable[Row]) -> Rows:

@@ -157,10 +157,14 @@ def write_atomically(path: Path, data: bytes, mode: int = 0o666, temporary: Path
     temporary = temporary or path.with_suffix(".tmp")
     temporary.unlink(missing_ok=True)
     temporary.touch(mode, exist_ok=False)
-    with temporary.open("wb") as file:
-        file.write(data)
-        file.flush()
-        os.fdatasync(file.fileno())
+    try:
+        with temporary.open("wb") as file:
+            file.write(data)
+            file.flush()
+            os.fdatasync(file.fileno())
+    except OSError as e:
+        e.filename = e.filename or str(path)  # a full disk's error names no file
+        raise
     temporary.replace(path)
     _sync_directory(path.parent)
 

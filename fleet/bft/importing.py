@@ -30,12 +30,18 @@ class Import(msgspec.Struct, tag=IMPORTED, forbid_unknown_fields=True):
     notes: list[SavedNote]
 
 
+def empty_part(backup: Backup, revision: int) -> Body:
+    """Return the fields of a request that imports nothing yet, but fails wherever the ``parts`` would."""
+    export = sha256(msgspec.json.encode(backup)).hexdigest()
+    return {"export": export, "revision": revision, "tasks": [], "notes": []}
+
+
 def parts(backup: Backup, revision: int) -> Iterator[Body]:
     """Yield the fields of the requests that import a backup."""
     tasks = {task.name: (place, task) for place, task in enumerate(backup.tasks, 1)}
     order = TopologicalSorter({task.name: task.after for task in backup.tasks}).static_order()
     rows = [*(("tasks", tasks[name]) for name in order), *(("notes", note) for note in backup.notes)]
-    head = {"export": sha256(msgspec.json.encode(backup)).hexdigest(), "revision": revision}
+    head = empty_part(backup, revision)
     part: dict[str, list[object]] = {"tasks": [], "notes": []}
     size = 0
     for table, row in rows:

@@ -5,10 +5,12 @@
 from __future__ import annotations
 
 import codecs
+import os
 import sys
+from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, BinaryIO
 
 import msgspec
 import typer
@@ -16,13 +18,15 @@ from msgspec.structs import replace
 
 from fleet import backup as backups
 from fleet import peers
-from fleet.backup import REVISION_MAX, Backup, Strategy
+from fleet.backup import REVISION_MAX, WITHOUT_GOSSIP, Backup, SavedKey, Strategy
 from fleet.cli import copies, hybrid, up
 from fleet.cli.status import join_names, usage_errors
 from fleet.cli.tasks import names
 from fleet.client import Fleet
-from fleet.errors import UNREACHABLE, Refused
+from fleet.errors import MALFORMED, TASK_EXISTS, UNREACHABLE, Refused
 from fleet.folder import find_project_dir
+from fleet.identities import STRANGERS
+from fleet.keyfile import OPERATOR
 from fleet.local import EARLIER, Local, node_name
 from fleet.overview import fetch_health
 from fleet.ports import LOOPBACK, PORT, Addresses
@@ -37,6 +41,9 @@ if TYPE_CHECKING:
 
 ENVELOPE_BYTES = 1000
 """room for a request's session name, key and signature"""
+MEMORY_PER_BYTE = 4
+"""the least memory that an import needs for each byte of its file"""
+READ_BYTES = 1 << 20
 
 TokensAbove = Annotated[
     int | None,
@@ -59,13 +66,7 @@ def export(
 ) -> int:
     with usage_errors("export"):
         if local:
-            here = Local(Path(find_project_dir()))
-            stored = here.latest()
-            backup = stored.backup
-            if backup.strategy != "gossip" and not _has_tasks(here, stored):
-                say_error(
-                    "warning: this machine is not a working voter, so its tasks are missing or outdated"
-                )
+            backup = _read_here(Local(Path(find_project_dir())))
         else:
             try:
                 with Fleet() as fleet:
@@ -79,6 +80,18 @@ def export(
         _save(Path(file), backups.encode(backup))
     say(f"exported {backup.summary()} to {file}")
     return OK
+
+
+def _read_here(local: Local) -> Backup:
+    """Return the board in this machine's files, and warn of what it may lack."""
+    stored = local.latest()
+    if stored.damaged and stored.position == (0, 0) and stored.backup.strategy in WITHOUT_GOSSIP:
+        raise Refused(MALFORMED, stored.damage)
+    if stored.damaged:
+        say_error(f"warning: {stored.damage}; changes that were stored only there are missing")
+    if stored.backup.strategy != "gossip" and not _has_tasks(local, stored):
+        say_error("warning: this machine is not a working voter, so its tasks are missing or outdated")
+    return stored.backup
 
 
 def _save(path: Path, data: bytes) -> None:
@@ -148,19 +161,40 @@ def import_(
 
 def _import_through_consensus(local: Local, backup: Backup, tokens_above: int | None) -> None:
     from fleet import offline
-    from fleet.bft.importing import parts
+    from fleet.bft.importing import empty_part, parts
 
     rows: list[tuple[str, object]] = [(f"task {task.name!r}", (0, task)) for task in backup.tasks]
     rows += [(f"note {note.key!r}", note) for note in backup.notes]
     for name, row in rows:  # an agent may have filled a request to its limits, and a part adds to that
         if error := rejection(" " * ENVELOPE_BYTES, {"rows": [msgspec.to_builtins(row)]}):
             raise Refused(error["code"], f"{name}: {error['text']}; shorten it in the file")
+    first = offline.first_revision(backup, tokens_above)
     with local.client() as fleet:
-        for part in parts(backup, offline.first_revision(backup, tokens_above)):
+        fleet.request("import", **empty_part(backup, first))
+        for key in backup.keys:
+            if key.revoked and key.name != OPERATOR and key.id not in STRANGERS:
+                _revoke_again(fleet, key)
+        for part in parts(backup, first):
             revision = fleet.request("import", **part)["revision"]
     say(f"imported {backup.summary()}; changes after {backup.exported_at:%Y-%m-%d %H:%M:%S %Z} are missing")
     say(f"all leases have ended, and fencing tokens are above {revision}")
     say("next, for each agent: splitbrain fleet agents issue NAME FILE")
+
+
+def _revoke_again(fleet: Fleet, key: SavedKey) -> None:
+    """Make a board remember a revoked key, by issuing and revoking it. Change nothing if it already does.
+
+    If the agent has a new key, the old one gets another name, because a revocation goes by name.
+    """
+    for name in (key.name, f"{key.name[:56]}.revoked"):
+        try:
+            fleet.request("issue", name=name, key=key.id)
+        except Refused as e:
+            if e.code != TASK_EXISTS:
+                raise
+        else:
+            fleet.request("revoke", name=name)
+            return
 
 
 def recover(
@@ -186,12 +220,18 @@ def recover(
     with usage_errors("recover"), (local := Local(Path(find_project_dir()))).locked():
         if local.strategy == "gossip":
             raise UsageError("fleet recover: a gossip fleet needs no majority; run `splitbrain fleet up`")
+        if local.strategy == "bft":
+            raise UsageError(
+                "fleet recover: a bft fleet's validators are fixed; start them with `fleet up`, or use "
+                "`fleet export --local` and import the file into a new fleet"
+            )
         stored, process = local.latest(), next(iter(local.processes.values()))
-        lost = _lost_voters(local, stored, names(compare), force=force)
+        lost, stored = _lost_voters(local, stored, names(compare), force=force)
         saved = backups.converted(_load(file), stored.backup.strategy) if file else None
         if saved is None and stored.position == (0, 0):
+            why = f" ({stored.damage})" if stored.damaged else ""
             raise UsageError(
-                "fleet recover: this machine has no copy of the tasks. Run this on a surviving voter, or pass "
+                f"fleet recover: this machine has no copy of the tasks{why}. Run this on a surviving voter, or pass "
                 "--backup FILE. To continue with only the notes, use `fleet export --local` and `fleet import`."
             )
         backup = _newer(stored.backup, saved)
@@ -217,11 +257,28 @@ def recover(
 
 
 def _load(file: str) -> Backup:
+    source = "standard input" if file == "-" else file
     try:
-        data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
+        with nullcontext(sys.stdin.buffer) if file == "-" else Path(file).open("rb") as stream:
+            data = _read_export(stream, source)
     except OSError as e:
         raise refused_file(file, e, "a file from `fleet export`") from e
-    return backups.decode(data.removeprefix(codecs.BOM_UTF8), "standard input" if file == "-" else file)
+    return backups.decode(data, source)
+
+
+def _read_export(stream: BinaryIO, source: str) -> bytes:
+    """Read a file, but stop as soon as it cannot be an export, or cannot be imported in this machine's memory."""
+    limit = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // MEMORY_PER_BYTE
+    pieces = [stream.read(READ_BYTES).removeprefix(codecs.BOM_UTF8)]
+    if not pieces[0].lstrip().startswith(b"{"):
+        return pieces[0]
+    size = os.fstat(stream.fileno()).st_size if source != "standard input" else 0
+    while pieces[-1] and max(size, len(pieces) * READ_BYTES) <= limit:
+        pieces.append(stream.read(READ_BYTES))
+    if pieces[-1]:
+        why = f"has more than {limit:,} bytes, which is too much for this machine's memory"
+        raise Refused(MALFORMED, f"{source} {why}")
+    return b"".join(pieces)
 
 
 def _first_name(local: Local, strategy: str) -> str:
@@ -232,11 +289,12 @@ def _has_tasks(local: Local, stored: Stored) -> bool:
     return stored.position > (0, 0) and not local.processes.keys().isdisjoint(stored.voters)
 
 
-def _lost_voters(local: Local, stored: Stored, moved: list[str], *, force: bool) -> list[str]:
-    """Return the voters that do not respond. Raises UsageError if this is not the time or place to recover.
+def _lost_voters(local: Local, stored: Stored, moved: list[str], *, force: bool) -> tuple[list[str], Stored]:
+    """Return the voters that are silent or damaged, and ``stored`` with the damage that other machines report.
 
-    The old board must be unable to continue, and no log that responds may be later than this machine's. A copy must
-    also compare the complete logs of a majority of the voters, because one of those has every acknowledged change.
+    Raises UsageError if this is not the time or place to recover. The old board must be unable to continue, and no
+    log that responds may be later than this machine's. A copy, or a machine with a damaged node, must also compare
+    the complete logs of a majority of the voters, because one of those has every acknowledged change.
     """
     processes, rosters = local.processes, {name: local.roster(name) for name in local.processes}
     known = stored.peers | {n: e.address for roster in rosters.values() for n, e in roster.nodes.items()}
@@ -251,9 +309,13 @@ def _lost_voters(local: Local, stored: Stored, moved: list[str], *, force: bool)
     own = {each.address for each in processes.values() if not is_copy}  # a copy's original may respond there
     elsewhere = fetch_health({name: where for name, where in known.items() if where not in own})
     pages = {name: page for name, page in elsewhere.items() if page and page.get("node") == name}
+    broken = {name: f"the snapshots of {name} are damaged" for name in pages if pages[name].get("damaged")}
+    stored = stored._replace(damaged=broken | stored.damaged)
+    pages = {name: page for name, page in pages.items() if name not in broken}
     others = {name: peers.roster_at(local, name, known[name]) for name in pages}
     peers.find_outdated([*rosters.items(), *others.items()])
     survivors = {name for name, each in rosters.items() if not (is_copy or each.outdated or each.unconfirmed)}
+    survivors -= stored.damaged.keys()
     usable = survivors | {name for name, page in pages.items() if not page.get("unconfirmed")}
     lost = [name for name in stored.voters if name not in usable]
     if _has_tasks(local, stored) and 2 * len(lost) < len(stored.voters):
@@ -262,7 +324,7 @@ def _lost_voters(local: Local, stored: Stored, moved: list[str], *, force: bool)
         )
     # A log is complete unless its node ran on after it was copied. Only a stopped node's copy can be started.
     whole = survivors | {name for name, each in rosters.items() if each.stopped or each.unconfirmed}
-    complete = {name for name in whole if not rosters[name].outdated}
+    complete = {name for name in whole if not (rosters[name].outdated or name in stored.damaged)}
     complete |= {name for name, page in pages.items() if "log_index" in page and not others[name].outdated}
     for name, page in sorted(pages.items()):
         if "log_index" in page and (page["log_term"], page["log_index"]) > stored.position:
@@ -270,11 +332,15 @@ def _lost_voters(local: Local, stored: Stored, moved: list[str], *, force: bool)
             raise UsageError(f"fleet recover: {why}; run this there")
     has_majority = 2 * len(complete & {*stored.voters}) > len(stored.voters)
     if survivors != processes.keys() and not (has_majority or force):
+        if stored.damaged:
+            raise UsageError(
+                f"fleet recover: {stored.damage}, so acknowledged changes may be lost; to accept that, add --force"
+            )
         raise UsageError(
             "fleet recover: this is a copy, and too few voters respond to tell whether it lags. If they were moved "
             "too, start them and pass their new addresses as --compare HOST:PORT,...; if they are lost, add --force"
         )
-    return lost
+    return lost, stored
 
 
 def _newer(own: Backup, saved: Backup | None) -> Backup:
@@ -287,6 +353,8 @@ def _newer(own: Backup, saved: Backup | None) -> Backup:
 def _tell_losses(local: Local, stored: Stored, backup: Backup, lost: list[str]) -> None:
     logs = (path for name in local.processes for path in (local.root / name).glob("wal*"))
     written = datetime.fromtimestamp(max((path.stat().st_mtime for path in logs), default=0), UTC)
+    for damage in stored.damaged.values():
+        say(damage)
     say(f"the new board starts with {backup.summary()}, as of revision {backup.revision}")
     say("what may be lost:")
     if backup.revision != stored.backup.revision:

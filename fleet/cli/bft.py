@@ -31,6 +31,9 @@ from splitbrain_io.console import say
 from splitbrain_io.errors import UsageError
 
 SIZE = 4
+GENESIS, CARDS = "genesis.json", "cards"
+"""files in ``.fleet``: only the operator's machine has the first, and only a validator's machine the second"""
+REPLACE = "to replace a validator, export the board and import it into a new fleet"
 CARD = re.compile(r"[0-9a-f]{64}@[\w.:\[\]-]+:\d{1,5}", re.ASCII)
 Hex = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{64}\Z")]
 T = TypeVar("T")
@@ -66,7 +69,7 @@ class Genesis(msgspec.Struct, forbid_unknown_fields=True):
         clients = {n: Addresses.of(peer).client for n, peer in self.listed(1).items()}
         validators = {n: {"key": key, "client": clients[n]} for n, key in self.listed(0).items()}
         identity = Identity(name, bytes.fromhex(private), b"", (*clients.values(),), self.chain, validators)
-        issuing.save(identity, self.secret.encode(), path)
+        issuing.save(identity._replace(named_only=name == OPERATOR), self.secret.encode(), path)
 
 
 def set_up(local: Local, size: int, host: str, port: int, cards: list[str], file: Path | None) -> bool:
@@ -93,9 +96,24 @@ def set_up(local: Local, size: int, host: str, port: int, cards: list[str], file
     genesis = genesis or _become_operator(cards or [*own])
     _adopt(local, genesis, own)
     if cards:
-        write_atomically(path := local.root / "genesis.json", msgspec.json.encode(genesis) + b"\n", 0o600)
+        write_atomically(path := local.root / GENESIS, msgspec.json.encode(genesis) + b"\n", 0o600)
         say(f"copy {path} to each validator's machine, and run there: splitbrain fleet up --genesis FILE")
     return bool(local.processes)
+
+
+def missing_validators(local: Local) -> str:
+    """Return a message about the validators of this machine whose directories are gone, or "" if there are none.
+
+    Raises UsageError if none is left. A machine has one validator or all, unless it is only the operator's.
+    """
+    here = local.processes
+    is_only_operator = (local.root / GENESIS).exists() and not (local.root / CARDS).exists()
+    if not (here or is_only_operator):
+        raise UsageError(f"fleet up: {local.root} has lost the directory of its validator; {REPLACE}")
+    missing = [name for name in local.saved_members if name not in here]
+    if len(here) < 2 or not missing:
+        return ""
+    return f"{local.root} has lost the directory of {', '.join(missing)}; {REPLACE}"
 
 
 def _new_keys(addresses: list[str]) -> dict[str, str]:
@@ -133,6 +151,8 @@ def _adopt(local: Local, genesis: Genesis, own: dict[str, str]) -> None:
     peers, public = genesis.listed(1), keys.Public(genesis.chain, genesis.listed(0), genesis.operator)
     local.create(genesis.secret)
     genesis.save_identity(ANONYMOUS, new_key(), local.root / OBSERVER)
+    if own.keys() & genesis.cards:
+        write_atomically(local.root / CARDS, "".join(f"{card}\n" for card in own).encode())
     for name, card in zip(peers, genesis.cards, strict=True):
         if card in own:
             with suppress(FileExistsError):  # from an attempt that was interrupted

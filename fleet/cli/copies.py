@@ -20,8 +20,11 @@ LISTEN_S = 1.5
 """how long to listen for nodes that a copy does not know. They dial a missing peer twice a second"""
 
 
-def take_possession(local: Local, *, moved: bool) -> None:
-    """Tie an existing fleet to this directory. A copy is rejected, awaits confirmation, or becomes a new board."""
+def take_possession(local: Local, *, moved: bool, force: bool = False) -> None:
+    """Tie an existing fleet to this directory. A copy is rejected, awaits confirmation, or becomes a new board.
+
+    With ``force``, moved validators may have crashed.
+    """
     original, processes = local.original or local.restored, local.processes
     is_running = any(process.up for process in processes.values())
     if not original and not (local.root / HOME).exists() and not is_running:
@@ -31,8 +34,11 @@ def take_possession(local: Local, *, moved: bool) -> None:
     if original and moved and is_running:
         raise UsageError(f"fleet up: --moved: the nodes of {original} are still running")
     if original and local.strategy == "bft":  # a liar could deny that the copy is current, so nobody is asked
-        if not (moved and all(local.roster(name).stopped for name in processes)):
-            why = "it needs --moved, and must be from after the original's last `fleet down`"
+        if not (moved and (force or all(local.roster(name).stopped for name in processes))):
+            why = (
+                "it needs --moved, and must be from after the original's last `fleet down`. If the validators "
+                "crashed instead and have not run since, use --moved --force. `fleet export --local` reads any copy"
+            )
             raise UsageError(f"fleet up: {local.root} is a copy of {original}; {why}")
     elif original and moved:
         _move(local)

@@ -29,7 +29,7 @@ from nodes.daemon import end
 from nodes.files import in_memory
 from nodes.tcp.settings import address
 from splitbrain_io.console import say, say_error
-from splitbrain_io.errors import OK, UsageError, one_line, refused_file
+from splitbrain_io.errors import INVALID, OK, UsageError, one_line, refused_file
 
 STDIN = Path("-")
 KEY_MAX = 1 << 16
@@ -112,12 +112,18 @@ def up(
         bool,
         typer.Option("--foreground", help="Keep running, print the logs, and stop the nodes on SIGTERM."),
     ] = False,
+    force: Annotated[
+        bool,
+        typer.Option("--force", help="Bft, with --moved: the validators crashed, and have not run since."),
+    ] = False,
 ) -> int:
     """Create a fleet in the current directory, or restart its stopped members, and wait until it is available."""
     machines = ",".join(names(hosts))
     local, cards = Local(Path.cwd()), names(validators)
     with usage_errors("up"):
         strategy = strategy or ("bft" if cards or genesis or local.strategy == "bft" else "")
+    if force and not (moved and strategy == "bft"):
+        raise UsageError("fleet up: --force needs --moved and a bft fleet; for others, see `fleet recover`")
     if (cards or genesis) and (strategy != "bft" or size or host or port or (cards and genesis)):
         raise UsageError("fleet up: --validators and --genesis each exclude the other options of a setup")
     _check_options(strategy, size, join, machines, host)
@@ -136,12 +142,10 @@ def up(
             with local.locked(), service.starting() if service else nullcontext():
                 with nullcontext() if local.exists else creating(local):
                     is_set_up = bft.set_up(local, size or 0, host, port, cards, genesis)
-                if is_set_up:
-                    take_possession(local, moved=moved)
-                    start(local, restart=restart, needs_quorum=False)
-                    is_whole = local.saved_members.keys() <= local.processes.keys()
-                    show_state(local, READY_TIMEOUT_S if is_whole else ELECTION_S)
-            return service.run() if service and local.processes else OK
+                code = (
+                    _start_validators(local, restart=restart, moved=moved, force=force) if is_set_up else OK
+                )
+            return service.run() if service and local.processes else code
         # Check what can be checked before locking, which creates the directory.
         seed = _ask_seed(join, secret) if join and not local.processes else None
         if seed is not None:
@@ -183,6 +187,20 @@ def up(
     return OK
 
 
+def _start_validators(local: Local, *, restart: bool, moved: bool, force: bool) -> int:
+    """Start this machine's validators. Return the exit code, which is 1 if some of them are gone."""
+    from fleet.cli import bft  # noqa: PLC0415  needs the cryptography package
+
+    missing = bft.missing_validators(local)
+    take_possession(local, moved=moved, force=force)
+    start(local, restart=restart, needs_quorum=False)
+    is_whole = local.saved_members.keys() <= local.processes.keys()
+    show_state(local, READY_TIMEOUT_S if is_whole else ELECTION_S)
+    if missing:
+        say_error(f"warning: {missing}")
+    return INVALID if missing else OK
+
+
 def start(
     local: Local, seeds: Sequence[str] = (), *, restart: bool = False, needs_quorum: bool = True
 ) -> None:
@@ -210,12 +228,19 @@ def _check_logs(local: Local) -> None:
         log, output = local.root / name / "wal", local.root / name / "stderr.log"
         never_ran = output.exists() and not output.stat().st_size and not local.roster(name).starts
         if not (process.up or never_ran or log.exists()):
-            how = (
-                f"Move {log.parent} away, then run `splitbrain fleet up` and `splitbrain fleet replace {name}`."
-                if len(processes) > 1
-                else f"Move {local.root} away, then add this machine again with --join."
-            )
-            raise UsageError(f"fleet up: {name} has lost its log ({log}). {how}")
+            raise UsageError(f"fleet up: {name} has lost its log ({log}). {_without_log(local, name)}")
+
+
+def _without_log(local: Local, name: str) -> str:
+    """Return what to do about a node that has lost its log."""
+    has_others = len(local.processes) > 1
+    move = f"Move {local.root / name} away, then run `splitbrain fleet up`"
+    if local.strategy == "bft":
+        others = f"{move} for the others." if has_others else "The other validators continue without it."
+        return f"{others} To replace it, export the board and import it into a new fleet."
+    if has_others:
+        return f"{move} and `splitbrain fleet replace {name}`."
+    return f"Move {local.root} away, then add this machine again with --join."
 
 
 def show_state(local: Local, patience_s: float = READY_TIMEOUT_S) -> bool:

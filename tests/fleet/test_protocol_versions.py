@@ -10,7 +10,9 @@ from random import Random  # noqa: TID251 - seeded, and it decides only which re
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
+from fleet import offline
 from fleet.board import Board
 from fleet.member import Member
 from nodes.description import builder
@@ -19,6 +21,7 @@ from nodes.raft.config import RaftConfig
 from nodes.tables import Image, read
 from tests.fleet.release import unpack
 from tests.fleet.test_board import copied
+from tests.fleet.test_edited_exports import UNCHECKED
 from tests.fleet.test_planning import random_request
 from tests.nodes.raft.paper.members import Timed
 
@@ -79,6 +82,33 @@ def test_both_releases_apply_a_log_alike_and_read_each_others_snapshots(tmp_path
         assert all(
             migrated.read({"type": kind}).items() >= board.read({"type": kind}).items() for kind in READS
         )
+
+
+@pytest.mark.external  # a shallow clone lacks the history
+@pytest.mark.needs("git")
+def test_the_last_release_applies_a_log_alike_even_after_the_import_of_an_edited_export(tmp_path):
+    short = {task.name: letter for task, letter in zip(UNCHECKED.tasks, "abcd", strict=True)}
+    tasks = [replace(t, name=short[t.name], after=tuple(map(short.get, t.after))) for t in UNCHECKED.tasks]
+    expected, given = [], []
+    for seed in range(40):
+        draws, tokens, board = Random(seed), {}, copied(offline._board(replace(UNCHECKED, tasks=tasks), 1000))
+        given.append([board.figures, snapshot(board).hex(), log := []])
+        for step in range(150):
+            if any(
+                task.tries < 1 and name in board.claims.on_tasks for name, task in board.graph.tasks.items()
+            ):
+                break  # the next request may crash that release
+            log.append([5 * step, body := random_request(draws, tokens)])
+            board.pass_time(5 * step)
+            if "token" in (reply := board.apply(body)) and "name" in reply:
+                tokens[reply["name"]] = reply["token"]
+        expected.append([list(board.figures), snapshot(board).hex()])
+    assert any(body.get("dependents") and body["name"] == "a" for _, _, log in given for _, body in log)
+    environment = {**os.environ, **unpack(tmp_path, "4181557")}
+    output = subprocess.check_output(
+        [sys.executable, "-c", APPLY], input=json.dumps(given).encode(), env=environment
+    )
+    assert json.loads(output) == expected
 
 
 class FirstRelease(Member):
