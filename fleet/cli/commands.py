@@ -28,6 +28,7 @@ from fleet.folder import FLEET_VARIABLE, FOLDER, IDENTITY_VARIABLE, KEY_VARIABLE
 from fleet.local import LOOPBACK, Local, free_name
 from fleet.overview import fetch_overview
 from fleet.presence import Presence
+from fleet.unattended import connect
 from fleet.worker import Worker
 from nodes.tcp.settings import address
 from splitbrain_io.console import say
@@ -70,13 +71,17 @@ def _with_identity(command: Any) -> Any:
     """Add the option ``--identity`` to a command. It sets the variable, which clients and child processes read."""
 
     @wraps(command)
-    def run(*, identity: str, **options: Any) -> Any:
-        if path := identity or os.environ.get(IDENTITY_VARIABLE):
+    def run(*, identity: str | None, **options: Any) -> Any:
+        path = os.environ.get(IDENTITY_VARIABLE) if identity is None else identity
+        if path == "":
+            source = f"${IDENTITY_VARIABLE}" if identity is None else "--identity"
+            raise UsageError(f"fleet: {source} is empty; expected the path of a key file")
+        if path:
             os.environ[IDENTITY_VARIABLE] = str(Path(path).absolute())
         return command(**options)
 
-    option = typer.Option("", help=f"Your key file. Default: ${IDENTITY_VARIABLE}.", metavar="FILE")
-    added = Parameter("identity", Parameter.KEYWORD_ONLY, default=option, annotation=str)
+    option = typer.Option(None, help=f"Your key file. Default: ${IDENTITY_VARIABLE}.", metavar="FILE")
+    added = Parameter("identity", Parameter.KEYWORD_ONLY, default=option, annotation=str | None)
     run.__signature__ = Signature([*signature(command, eval_str=True).parameters.values(), added])  # type: ignore[attr-defined]
     return run
 
@@ -178,12 +183,12 @@ def work(
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, _stop)
     with usage_errors("work"):
-        with Fleet() as fleet:
+        with connect() as fleet:
             # Fail early if the fleet is unreachable; once running, the worker retries for minutes.
-            fleet.request("tasks", limit=1)
+            fleet.brief_tasks(limit=1)
         environment = {**os.environ, **_fleet_environment(), AGENT_VARIABLE: worker_name}
         worker = Worker(
-            lambda patience_s: Fleet(patience_s=patience_s),
+            connect,
             command,
             environment,
             log,

@@ -56,6 +56,8 @@ def add_plan(fleet: Fleet, plan: list[Task], *, update: bool, dry_run: bool) -> 
     board, edits = _compare(fleet, plan, malformed, update=update)
     new = [task for task in plan if task["name"] not in board]
     if not dry_run:
+        unfinished = (board[name] for name in edits if board[name]["state"] != "done")
+        fleet.check_owner(task for task in unfinished if edits[task["name"]] or task["state"] == "failed")
         fleet.add_all(new)
     for task in new:
         say(f"{task['name']}: new")

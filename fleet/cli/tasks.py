@@ -25,7 +25,7 @@ from fleet.cli.status import (
 from fleet.client import Claim, Fleet
 from fleet.errors import NO_SUCH_TASK, Refused
 from fleet.settings import STATES, STUCK, Settings, as_states
-from fleet.stuck import STOPPED, downstream
+from fleet.stuck import STOPPED, cancelled_together, downstream
 from splitbrain_io.console import say
 from splitbrain_io.errors import INVALID, OK, UsageError
 from splitbrain_io.printable import printable
@@ -226,6 +226,8 @@ def cancel(
         raise UsageError("fleet cancel: use --dependents or --free, not both")
     with board("cancel") as fleet:
         chosen = _in_states(fleet, "cancel", tasks, [state for state in STATES if state != "done"])
+        if fleet.cluster.agent and not dry_run:
+            fleet.check_owner(_changed_by_cancel(fleet, chosen, dependents=dependents, free=free))
         outcomes = [fleet.cancel(name, reason, dependents=dependents, dry_run=dry_run) for name in chosen]
         cancelled = list(dict.fromkeys(name for outcome in outcomes for name in outcome["cancelled"]))
         verb = "would cancel" if dry_run else "cancelled"
@@ -244,6 +246,16 @@ def cancel(
                 "either option"
             )
     return OK
+
+
+def _changed_by_cancel(
+    fleet: Fleet, chosen: dict[str, dict[str, Any]], *, dependents: bool, free: bool
+) -> list[dict[str, Any]]:
+    """Return all tasks that ``cancel`` with these options changes."""
+    others = fleet.dependents(*chosen) if dependents or free else []
+    if free:
+        return [*chosen.values(), *(task for task in others if chosen.keys() & task["after"])]
+    return [*chosen.values(), *(task for task in others if task["state"] != "cancelled")]
 
 
 def _free(fleet: Fleet, dropped: dict[str, dict[str, Any]], *, dry_run: bool) -> None:
@@ -296,6 +308,8 @@ def retry(
         for name, task in chosen.items():
             if wrong := [other for other in names(not_after) if other not in task["after"]]:
                 raise UsageError(f"fleet retry: task {name!r} does not depend on {wrong[0]!r}")
+        if len(chosen) > 1:
+            _check_retries(fleet, chosen, names(after), dependents=dependents)
         for name in chosen:
             if name not in states:
                 states |= (revived := fleet.retry(name, dependents=dependents, **changes))
@@ -305,6 +319,18 @@ def retry(
                 fleet.edit(name, **changes)
         _warn_if_blocked(fleet, list(states))
     return OK
+
+
+def _check_retries(
+    fleet: Fleet, chosen: dict[str, dict[str, Any]], after: list[str], *, dependents: bool
+) -> None:
+    """Raise Refused or UsageError if the board would reject one of these retries after it has accepted another."""
+    others = fleet.dependents(*chosen) if dependents or after else []
+    if cyclic := {*after} & {*chosen, *(task["name"] for task in others)}:
+        raise UsageError(f"fleet retry: --after {min(cyclic)!r} would close a cycle")
+    together = {reason for task in chosen.values() for reason in cancelled_together(task) if dependents}
+    revived = [task for task in others if task["state"] == "cancelled" and str(task["result"]) in together]
+    fleet.check_owner([*chosen.values(), *revived])
 
 
 def purge(
