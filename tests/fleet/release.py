@@ -11,9 +11,9 @@ COMMIT = "c7ec365"
 ENTRY_POINTS = "[splitbrain.systems]\nfleet = fleet.system:SYSTEM\nnotes = fleet.notes:SYSTEM\n"
 
 
-def unpack(tree: Path, commit: str = COMMIT) -> dict[str, str]:
-    """Unpack the release's board, and return the environment variables that make Python run it."""
-    command = ["git", "archive", commit, "fleet", "nodes"]
+def unpack(tree: Path, commit: str = COMMIT, paths: tuple[str, ...] = ("fleet", "nodes")) -> dict[str, str]:
+    """Unpack the release's board, or these paths, and return the environment variables that make Python run it."""
+    command = ["git", "archive", commit, *paths]
     archive = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"this checkout lacks commit {commit}")
