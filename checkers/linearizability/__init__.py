@@ -14,6 +14,7 @@
 | smallest, earliest | a minimal counterexample, and the shortest non-linearizable prefix |
 | registers | which parts of a register's history can be checked alone |
 | explain, register_reasons, tell | explanations |
+| legal_order | an order of the operations that precede a violation, for reports |
 | budget | limits of time and memory, also for compiled searches |
 
 An *engine* is a checking algorithm. A *position* is an index into the history, and serves as a timestamp. An

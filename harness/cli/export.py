@@ -110,7 +110,7 @@ def _export_issue(run: str, store: Store, output: Path | None) -> int:
     spec, made_by = load_spec(failure.run.folder)
     try:
         with in_original_directory(made_by):
-            archive = Archive(failure.run, spec)
+            archive = Archive(failure.run, spec, failure.found.incidents[0].damaged)
         text = issue.markdown(failure, archive)
         output.mkdir(parents=True, exist_ok=True)
         packed = archive.packed(text)

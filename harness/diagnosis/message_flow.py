@@ -168,7 +168,7 @@ def detail(one: Activity) -> str:
     hidden = (
         ("token",)
         if one.kind == WRITE or one.type == "synced"
-        else ("traceback",)
+        else ("traceback", "source")
         if one.kind == TRACE
         else ()
     )

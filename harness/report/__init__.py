@@ -5,13 +5,13 @@ It only renders; what it says about a failure comes from `harness/diagnosis/`.
 | module | purpose |
 |---|---|
 | `run`, `history` | the report of a run, and of a standalone history |
-| `render` | assembles the sections of a report |
+| `render`, `views` | assemble a page: its summary, and what it shows of the run and of its minimized version |
+| `tracks` | the faults, roles and evidence on the timeline |
+| `node_entries` | the log lines, trace events and messages on the timeline |
+| `key_orders` | the longest legal order of a key that is not linearizable |
 | `anomalies` | the card of each anomaly |
-| `evidence_rows` | formats an anomaly's witnesses as table rows |
-| `anomaly_timeline` | the small timeline of an anomaly |
-| `cycle` | a cycle of transactions as a diagram |
-| `failure_diagram` | a diagram of node activity at the time of a failure |
-| `sequence_diagram` | the messages between nodes, one by one |
+| `evidence_rows` | formats an anomaly's witnesses as rows |
+| `cycle` | a cycle of transactions, and their statements |
 | `log_excerpts` | the log lines that passing runs lack, and those around the damage |
 | `tested` | the system, its version and configuration, and the nodes' commands |
 | `issue` | a failure as Markdown for an issue tracker |

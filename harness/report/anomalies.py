@@ -1,72 +1,85 @@
-"""Lay out each anomaly as a card: a description, a table of witnesses, and a small timeline."""
+"""Describe each anomaly on a card: the checker's explanation, its witnesses, and the source of what failed."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
 import msgspec
 
+from checkers.registry import BUILT_IN
 from checkers.result import Anomaly
 from harness.diagnosis import prose
-from harness.diagnosis.faults import Fault
-from harness.diagnosis.incidents import Incident, count_of_type
-from harness.diagnosis.suspected_faults import relevance_key
-from harness.report.anomaly_timeline import Band, Tick, lay_out
-from harness.report.cycle import Ring, Transaction, ring, transactions
+from harness.diagnosis.incidents import Incident, count_of_type, is_assertion
+from harness.report.cycle import Part, Transaction, cycle_of, transactions
 from harness.report.evidence_rows import VALUE_CHARS, Row, event_row, fault_row, operation_row
 
 ROWS_MAX = 60
-FAULTS_MAX = 6
+PRECISE_TIME = re.compile(r"\b(\d+\.\d{3})\d{3}(?= s\b)")
+
+
+class Source(msgspec.Struct):
+    """The code of an invariant or a check that failed, and its file and line if ``code`` does not have them."""
+
+    where: str
+    code: str
 
 
 class Card(msgspec.Struct):
-    """An anomaly with the table, the timeline and the diagram that display it."""
+    """An anomaly with all that the page says about it."""
 
     incident: Incident
     explanation: list[str]
     """the lines of the checker's explanation"""
     rows: list[Row]
     rows_left_out: int
-    bands: list[Band]
-    ticks: list[Tick]
-    is_compressed: bool
     data: list[tuple[str, str]]
-    ring: Ring | None
+    cycle: list[Part]
     traceback: list[str]
     transactions: list[Transaction]
     """the SQL statements of the cycle, if the history has them"""
+    source: Source | None
+    checker_module: str
+    """where a built-in checker is defined"""
 
 
-def card(incident: Incident, faults: Sequence[Fault], history_file: Path | None = None) -> Card:
-    shown, left_out = _truncate_middle(_rows(incident))
-    active = [fault for fault in faults if shown and fault.active(incident.start, incident.stop)]
-    near = [fault for fault in incident.suspects if fault in active]
-    around = [f for f in _first_distinct([*near, *by_relevance(active)]) if f not in incident.cited_faults]
-    drawn_from = min([incident.start, *(row.start for row in shown)])
-    drawn_to = max([incident.stop, *(row.start + int(row.width) for row in shown)])
-    bands, ticks, is_compressed = lay_out(shown, around, drawn_from, drawn_to)
-    drawn = ring(incident.anomaly.data.get("cycle"))
-    frames = incident.anomaly.data.get("traceback", []) if incident.checker == "startup" else []
-    data = _details(
-        incident.anomaly, exclude=("traceback",) if frames else () if drawn is None else ("cycle",)
+def card(incident: Incident, history_file: Path | None = None) -> Card:
+    anomaly = incident.anomaly
+    rows, left_out = _truncate_middle(_rows(incident))
+    cycle = cycle_of(anomaly.data.get("cycle"))
+    times = _with_short_times("\n".join(part.when.replace("\n", " ") for part in cycle)).split("\n")
+    frames = anomaly.data.get("traceback", []) if incident.checker == "startup" else []
+    shown = [name for name, value in (("traceback", frames), ("cycle", cycle)) if value]
+    lines = _with_short_times(anomaly.explanation).splitlines()
+    return Card(
+        incident=incident,
+        explanation=[prose.sentence(line, incident.nodes) for line in lines if line],
+        rows=rows,
+        rows_left_out=left_out,
+        data=_details(anomaly, exclude=shown),
+        cycle=[msgspec.structs.replace(part, when=when) for part, when in zip(cycle, times, strict=False)],
+        traceback=frames,
+        transactions=transactions(anomaly.data.get("cycle"), history_file),
+        source=_source(incident),
+        checker_module=BUILT_IN.get(incident.checker, "").partition(":")[0],
     )
-    lines = [
-        prose.sentence(line, incident.nodes) for line in incident.anomaly.explanation.splitlines() if line
-    ]
-    sent = transactions(incident.anomaly.data.get("cycle"), history_file)
-    return Card(incident, lines, shown, left_out, bands, ticks, is_compressed, data, drawn, frames, sent)
 
 
-def by_relevance(faults: Sequence[Fault]) -> list[Fault]:
-    """Sort faults by relevance, ineffective ones last, alternating families so that the first few are diverse."""
-    seen: dict[str, int] = {}
-    ranked = []
-    for fault in sorted(faults, key=relevance_key):
-        rank = seen[fault.family] = seen.get(fault.family, -1) + 1
-        ranked.append((rank, fault))
-    ranked.sort(key=lambda pair: (pair[1].bite != "bit", pair[0]))
-    return [fault for _, fault in ranked]
+def _with_short_times(text: str) -> str:
+    """Cut the times in ``text`` to milliseconds, unless two of them would become equal."""
+    found = {time[0]: time[1] for time in PRECISE_TIME.finditer(text)}
+    return PRECISE_TIME.sub(r"\1", text) if len(set(found.values())) == len(found) else text
+
+
+def _source(incident: Incident) -> Source | None:
+    if is_assertion(incident.anomaly):
+        code = str(incident.anomaly.data["assertion"])
+        return Source("", code) if code else None
+    failed = (event.data for event in incident.events if event.kind == "invariant")
+    return next(
+        (Source(str(one.get("where")), str(one["source"])) for one in failed if "source" in one), None
+    )
 
 
 def kinds(incidents: Sequence[Incident]) -> list[list[Incident]]:
@@ -96,14 +109,8 @@ def _rows(incident: Incident) -> list[Row]:
     """Return a table row for each operation, trace event and fault that the anomaly cites, sorted by time."""
     rows = [operation_row(operation, _impossible(incident.anomaly)) for operation in incident.operations]
     rows += [event_row(event) for event in (*incident.events, *incident.context)]
-    rows += [fault_row(fault, incident.stop) for fault in incident.cited_faults]
+    rows += [fault_row(fault) for fault in incident.cited_faults]
     return sorted(rows, key=lambda row: row.start)
-
-
-def _first_distinct(faults: Sequence[Fault]) -> list[Fault]:
-    """Return the first ``FAULTS_MAX`` distinct faults, sorted by start time."""
-    found = {fault.number: fault for fault in faults}
-    return sorted(list(found.values())[:FAULTS_MAX], key=lambda fault: fault.start or 0)
 
 
 def _details(anomaly: Anomaly, exclude: Collection[str]) -> list[tuple[str, str]]:

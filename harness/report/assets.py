@@ -21,8 +21,11 @@ def _text(name: str) -> str:
     return (Path(__file__).parent / "static" / name).read_text("utf-8")
 
 
-def render(template: str, scripts: tuple[str, ...], **values: Any) -> str:
-    """Render ``template`` with CSS and ``scripts`` inlined. Its CSP forbids other scripts and all connections."""
+def render(template: str, scripts: tuple[str, ...], sheets: tuple[str, ...] = (), /, **values: Any) -> str:
+    """Render ``template`` with page.css, further style ``sheets`` and ``scripts`` inlined.
+
+    Its CSP forbids other scripts and all connections.
+    """
     from markupsafe import Markup  # noqa: PLC0415 (imported late for a fast start)
 
     script = "\n".join(["(() => {", '"use strict";', *(_text(name) for name in scripts), "})();"])
@@ -32,7 +35,7 @@ def render(template: str, scripts: tuple[str, ...], **values: Any) -> str:
         _environment()
         .get_template(template)
         .render(
-            style=Markup(_text("page.css")),  # noqa: S704
+            style=Markup("".join(map(_text, ("page.css", *sheets)))),  # noqa: S704
             script=Markup(script),  # noqa: S704
             script_hash=digest,
             **values,

@@ -90,7 +90,7 @@ def pack(
             "rows": [rows.get(name, 0) for name in processes],
             "lanes": max(rows.values(), default=0) + 1,
             "fs": history.fs,
-            "keys": [_key(key) for key in keys],
+            "keys": [key_text(key) for key in keys],
             "nodes": ["" if code < 0 else history.strings[code] for code in node.tolist()],
             "errors": [prose.shorten(prose.error(error), 200) for error in errors],
             "texts": texts,
@@ -139,7 +139,8 @@ def _values(chosen: Chosen, limit: int, witnesses: frozenset[int]) -> tuple[Int6
     return value, list(numbers)[1:]
 
 
-def _key(key: Any) -> str:
+def key_text(key: Any) -> str:
+    """Return a key as the page shows it, and as its address names it."""
     if key is None:
         return ""
     return prose.shorten(key if isinstance(key, str) else prose.compact(key), 200)
@@ -165,7 +166,7 @@ def fit(
         limit = limits[min(attempt, len(limits) - 1)]
         chosen = operations.chosen(share, witnesses)
         packed = base64.b64encode(pack(chosen, rows, extra | {"share": share}, limit, witnesses)).decode()
-        if len(packed) <= budget:
+        if len(packed) <= budget or share > max(len(operations), 1):  # or nothing more can be left out
             break
         # The payload is too large, so truncate values further. Once at the shortest limit, sample fewer operations
         # instead, aiming for about half the budget.

@@ -1,6 +1,8 @@
-"""Format the operations, faults and trace events that prove an anomaly as table rows."""
+"""Format the operations, faults and trace events that prove an anomaly as rows."""
 
 from __future__ import annotations
+
+from urllib.parse import urlencode
 
 import msgspec
 
@@ -21,7 +23,7 @@ VALUE_CHARS = 600
 
 
 class Row(msgspec.Struct):
-    """An operation or event that proves an anomaly. Its bar is placed in percent; ``open``: outcome unknown."""
+    """An operation, fault or event that proves an anomaly. ``link`` is its address in the timeline."""
 
     index: str
     start: int
@@ -31,13 +33,9 @@ class Row(msgspec.Struct):
     what: str
     key: str
     value: str
-    label: str
     outcome: str
     kind: str
-    error: str = ""
-    left: float = 0.0
-    width: float = 0.0
-    open: bool = False
+    link: str
     impossible: bool = False
 
 
@@ -59,12 +57,9 @@ def operation_row(operation: Operation, impossible: frozenset[int]) -> Row:
         what=invoke.f,
         key="" if invoke.key is None else prose.shorten(str(invoke.key), 80),
         value=prose.shorten(value, VALUE_CHARS),
-        label=_label(operation) or value,
         outcome=outcome,
         kind=kind or "info",
-        error=error,
-        width=float(end_time(operation) - invoke.time),
-        open=operation.stop is None,
+        link=f"#op={invoke.index}",
         impossible=not impossible.isdisjoint(history_indexes(operation)),
     )
 
@@ -88,15 +83,8 @@ def _is_receipt(operation: Operation) -> bool:
     return isinstance(complete.value, dict)
 
 
-def _label(operation: Operation) -> str:
-    ends = (operation.invoke,) if _is_receipt(operation) else (operation.complete, operation.invoke)
-    displayed = [op for op in ends if op is not None and op.value is not None]
-    return prose.brief(displayed[0].f, displayed[0].value) if displayed else ""
-
-
-def fault_row(fault: Fault, end: int) -> Row:
+def fault_row(fault: Fault) -> Row:
     start = fault.start or 0
-    stop = end if fault.stop is None else fault.stop
     return Row(
         index="\u2013".join(str(index) for index in fault.indexes),
         start=start,
@@ -106,15 +94,14 @@ def fault_row(fault: Fault, end: int) -> Row:
         what=fault.family,
         key="",
         value=fault.what,
-        label=fault.what,
         outcome=fault.outcome,
         kind="fault",
-        width=float(stop - start),
+        link=f"#fault={fault.number}",
     )
 
 
 def event_row(event: TraceEvent) -> Row:
-    text = trace_words(event)
+    text = event_text(event)
     if event.kind == "apply" and "state" in event.data:
         text += f" (state checksum: {event.data['state']})"
     return Row(
@@ -126,7 +113,19 @@ def event_row(event: TraceEvent) -> Row:
         what=event.kind.replace("_", " "),
         key="",
         value=prose.shorten(text, VALUE_CHARS),
-        label=text,
         outcome="",
         kind="trace",
+        link="#" + urlencode({"event": event.index, "at": prose.seconds(event.time, 9), "node": event.node}),
     )
+
+
+def event_text(event: TraceEvent) -> str:
+    """Describe a trace event. One that has no words of its own is shown as its kind and its fields."""
+    data = event.data
+    if event.kind == "invariant":
+        return f"invariant {data.get('name')} failed" + (f": {data['why']}" if data.get("why") else "")
+    words = trace_words(event)
+    if words != prose.compact(data):
+        return words
+    fields = ", ".join(f"{name.replace('_', ' ')} {prose.figure(value)}" for name, value in data.items())
+    return ": ".join(filter(None, (event.kind.replace("_", " "), fields)))

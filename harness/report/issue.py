@@ -17,8 +17,9 @@ from harness.diagnosis.case import Case, of_run
 from harness.diagnosis.findings import Findings, findings, of_smallest
 from harness.diagnosis.headline import Headline, headline
 from harness.errors import UsageError
-from harness.report import anomalies, render
+from harness.report import anomalies
 from harness.report.evidence_rows import Row, operation_row
+from harness.report.log_excerpts import excerpts, read_lines
 from harness.report.tested import tested
 from harness.storage import run_reader
 from harness.storage.archive import ARCHIVE, TOP, Archive
@@ -102,7 +103,7 @@ def markdown(failed: Failure, archive: Archive) -> str:
     shown = sorted(sorted(faults, key=lambda f: f.number not in blamed)[:ROWS_MAX], key=lambda f: f.number)
     spans = [f"{prose.span(f.start or 0, f.stop, 3)}  {f.what} ({f.outcome})" for f in shown]
     out.block("## Faults", [*spans, *_more(len(faults) - len(shown))] or ["none"])
-    if logs := render.logs_of(case, found, render.scene_of(case, found), archive.redactor):
+    if logs := excerpts(run.folder, found, read_lines(run.folder, found), archive.redactor):
         out.block(
             "## Log lines that passing runs lack", (f"{r.node}: {r.text}  [{r.note}]" for r in logs.leading)
         )
@@ -123,7 +124,7 @@ def _more(count: int) -> list[str]:
 def _evidence(found: Findings, history_file: Path | None) -> Iterator[str]:
     """Yield the checker's explanation of the worst anomaly, and the operations and events that it cites."""
     incident = found.incidents[0]
-    card = anomalies.card(incident, found.faults, history_file)
+    card = anomalies.card(incident, history_file)
     rows: list[Row] = card.rows or [operation_row(o, frozenset()) for o in incident.damage.writes]
     kept = sorted(range(len(rows)), key=lambda n: (not rows[n].impossible, min(n, len(rows) - 1 - n)))[
         :ROWS_MAX

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 import msgspec
@@ -14,10 +14,13 @@ from harness.diagnosis.findings import Findings
 from harness.storage import logs
 from harness.storage.logs import LogLine
 from harness.storage.redaction import Redactor
-from splitbrain_io.log_lines import COLOUR
 from splitbrain_io.printable import printable
 
-LEADING_MAX, AROUND_MAX, TEXT_MAX = 5, 20, 320
+LEADING_MAX, AROUND_MAX, TEXT_MAX, FRAMES_MAX = 5, 20, 320, 60
+PASSING_BYTES = 1 << 19
+"""how much is read of the logs of a run without anomalies"""
+REACH_NS, MARGIN_NS = 10 * prose.SECOND, prose.SECOND // 4
+"""how far from the damage an excerpt follows a fault or the evidence, and what it adds on both sides"""
 LEVELS = (
     re.compile(
         rb'\b(?:ERROR|FATAL|PANIC|CRIT|panic:|E \|)|(?:level|"s")\W+(?:error|fatal|[EF]\b)|^[EF]\d{4} '
@@ -36,6 +39,8 @@ class Row(msgspec.Struct):
     number: int = 0
     note: str = ""
     is_leading: bool = False
+    frames: list[str] = []
+    """the stack trace whose exception is ``text``"""
 
     @property
     def when(self) -> str:
@@ -54,9 +59,40 @@ class Excerpts(msgspec.Struct):
     """a line that all of several runs with this failure have and no passing run; or else an error that is new"""
 
 
-def excerpts(folder: Path, found: Findings, window: tuple[int, int], redactor: Redactor) -> Excerpts | None:
-    """Choose from the logs of a failed run. Without times, errors and warnings stand in for the ``window``."""
-    lines, moment = list(logs.lines(folder)), found.incidents[0].damaged
+def read_lines(folder: Path, found: Findings) -> list[LogLine]:
+    """Return a run's log lines. Of long logs, these are the ones around the damage, or a few last ones."""
+    if found.incidents:
+        return list(logs.lines(folder, found.incidents[0].damaged))
+    return list(logs.lines(folder, limit=PASSING_BYTES))
+
+
+def shown_text(text: bytes, redactor: Redactor) -> str:
+    """Return a log line without secrets and control characters, and cut to ``TEXT_MAX``."""
+    return printable(prose.shorten(redactor.text(text.decode(errors="replace").strip()), TEXT_MAX))
+
+
+def frames_of(line: LogLine, redactor: Redactor) -> list[str]:
+    """Return the lines of a stack trace, without the middle of a long one."""
+    whole = redactor.text(b"\n".join(line.frames).decode(errors="replace"))
+    frames = [printable(prose.cut(frame.expandtabs(4), TEXT_MAX)) for frame in whole.splitlines()]
+    half = FRAMES_MAX // 2
+    if len(frames) <= FRAMES_MAX:
+        return frames
+    return [*frames[:half], f"\u2026 {len(frames) - FRAMES_MAX:,} more lines", *frames[-half:]]
+
+
+def _window(found: Findings) -> tuple[int, int]:
+    """Return the period of the worst anomaly, with the beginnings of the blamed faults that came shortly before."""
+    worst = found.incidents[0]
+    first = min(worst.start, worst.damage.start)
+    starts = [max(fault.start or 0, first - REACH_NS) for fault in found.blamed]
+    last = min(max(worst.stop, worst.seen), worst.damage.stop + REACH_NS)
+    return max(0, min([first, *starts]) - MARGIN_NS), last + MARGIN_NS
+
+
+def excerpts(folder: Path, found: Findings, lines: Sequence[LogLine], redactor: Redactor) -> Excerpts | None:
+    """Choose from the log ``lines`` of a failed run. Without times, errors and warnings stand in for a period."""
+    moment, window = found.incidents[0].damaged, _window(found)
     failing, passing = logs.peers(folder)
     total = Counter(line.template for line in lines)
     apart = set(total).difference(*passing) if passing else set()
@@ -67,33 +103,33 @@ def excerpts(folder: Path, found: Findings, window: tuple[int, int], redactor: R
         return (1 << 62) - line.number if line.time is None else abs(line.time - moment)
 
     def row(line: LogLine, note: str) -> Row:
-        text = redactor.text(COLOUR.sub(b"", line.text).decode(errors="replace").strip())
-        text = printable(prose.shorten(text, TEXT_MAX))
-        return Row(line.time, text, line.node, line.number, note, bool(shared.get(line.template)))
+        text = shown_text(line.text, redactor)
+        is_leading = bool(shared.get(line.template))
+        return Row(line.time, text, line.node, line.number, note, is_leading, frames_of(line, redactor))
 
-    lines.sort(key=distance)
-    nearest = _first_of_each(line for line in lines if shared.get(line.template))
-    nearest.sort(key=lambda line: (-shared[line.template], _level(line)))
+    lines = sorted(lines, key=distance)
+    nearest = first_of_each(line for line in lines if shared.get(line.template))
+    nearest.sort(key=lambda line: (-shared[line.template], level(line)))
     runs = f"of {prose.count(len(failing), 'run')} with this failure, 0 of {len(passing)} passing"
     leading = [row(line, f"in {shared[line.template]} {runs}") for line in nearest[:LEADING_MAX]]
     telling = leading[0] if nearest and shared[nearest[0].template] == len(failing) > 1 else None
-    errors = sorted((line for line in lines if not _level(line)), key=lambda e: (e.time or 0, e.number))
+    errors = sorted((line for line in lines if not level(line)), key=lambda e: (e.time or 0, e.number))
     for fault in found.blamed[:1] if telling is None else ():
-        new = (e for e in _first_of_each(errors) if e.time is None or e.time >= (fault.start or 0))
+        new = (e for e in first_of_each(errors) if e.time is None or e.time >= (fault.start or 0))
         telling = next(
             (row(e, "an error on a target of the fault") for e in new if e.node in fault.targets), None
         )
     if is_timed:
         lines = [line for line in lines if line.time is not None and window[0] <= line.time <= window[1]]
     else:
-        lines = [line for line in lines if _level(line) < len(LEVELS)]
+        lines = [line for line in lines if level(line) < len(LEVELS)]
     repeats = Counter(line.template for line in lines)
     # Lines that also occur at other times are routine, and say less than those that occur only here.
     chosen = sorted(
-        _first_of_each(lines),
+        first_of_each(lines),
         key=lambda line: (
             -shared.get(line.template, 0),
-            _level(line) + 2 * (repeats[line.template] < total[line.template]),
+            level(line) + 2 * (repeats[line.template] < total[line.template]),
         ),
     )[:AROUND_MAX]
     chosen.sort(key=lambda line: (line.time or 0, line.node, line.number))
@@ -106,16 +142,18 @@ def excerpts(folder: Path, found: Findings, window: tuple[int, int], redactor: R
     return Excerpts(leading, around, is_timed, is_cut, telling) if leading or around or telling else None
 
 
-def _first_of_each(lines: Iterable[LogLine]) -> list[LogLine]:
+def first_of_each(lines: Iterable[LogLine]) -> list[LogLine]:
     first: dict[str, LogLine] = {}
     for line in lines:
         first.setdefault(line.template, line)
     return list(first.values())
 
 
-def _level(line: LogLine) -> int:
-    text = COLOUR.sub(b"", line.text)
-    return next((rank for rank, level in enumerate(LEVELS) if level.search(text)), len(LEVELS))
+def level(line: LogLine) -> int:
+    """Return 0 for an error or a stack trace, 1 for a warning, and 2 for any other line."""
+    if line.frames:
+        return 0
+    return next((rank for rank, words in enumerate(LEVELS) if words.search(line.text)), len(LEVELS))
 
 
 def _events(found: Findings) -> list[Row]:

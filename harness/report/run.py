@@ -22,10 +22,11 @@ from harness.planning.spec import RunSpec, known
 from harness.report import assets, render
 from harness.report.tested import tested
 from harness.storage import run_reader
-from harness.storage.provenance import recorded_system
+from harness.storage.provenance import CHECKER_OPTIONS, recorded_system
 from harness.storage.redaction import Redactor
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER
+from harness.storage.store import CAMPAIGN_FILE, RUN_FILE
 from harness.user_input import decode
 from nemeses.phrases import mapping
 from splitbrain_loader.references import is_local
@@ -44,7 +45,10 @@ def run_report(folder_: Path) -> Path:
     about = render.About(
         title=f"{run.verdict.capitalize()}: {name}, seed {run.spec.get('seed', 'unknown')}",
         place=_location(run.folder),
+        parents=_parents(run.folder),
         rows=_timeline_rows(run),
+        smallest_rows=_timeline_rows(run_reader.read(run.folder / FOLDER)) if case.smallest else {},
+        checker_options=mapping(run.made_by.get(CHECKER_OPTIONS)),
         commands=commands(run),
         facts=facts(run, case.operations, case.means),
         notes=[prose.sentence(starved), *run.notes] if (starved := starvation(run.summary)) else run.notes,
@@ -63,6 +67,18 @@ def _timeline_rows(run: Run) -> dict[str, int]:
     numbered = {str(process): process % threads for process in processes if process >= 0}
     named = [str(history.names[-1 - process]) for process in processes if process < NEMESIS]
     return numbered | {name: threads + number for number, name in enumerate(named)}
+
+
+def _parents(folder: Path) -> list[tuple[str, str]]:
+    """Return the names and relative URLs of the reports of the run's campaign, and of the run it was shrunk from."""
+    run = folder.resolve()
+    is_shrunk = run.name == FOLDER and (run.parent / RUN_FILE).is_file()
+    up = "../" if is_shrunk else ""
+    runs = run.parent.parent if is_shrunk else run.parent
+    # A campaign that is still running has no campaign.json yet.
+    is_campaign = _STAMP.match(runs.parent.name) or (runs.parent / CAMPAIGN_FILE).is_file()
+    found = [("Campaign", f"{up}../../report.html")] if runs.name == "runs" and is_campaign else []
+    return [*found, ("Original run", "../report.html")] if is_shrunk else found
 
 
 def _location(folder: Path) -> str:

@@ -2,15 +2,30 @@
 
 from __future__ import annotations
 
+import linecache
+import textwrap
+import traceback
 from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
 from types import CoroutineType, GeneratorType
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.errors import one_line
 from harness.sim.event_loop import World
 from harness.sim.node import SimNode
 from nodes.description import System
 from nodes.kernel import Core, Now
+
+SOURCE_LINES, LINES_BEFORE, LINES_AFTER = 60, 12, 2
+"""how much is quoted of an invariant's definition, and around a failed assertion"""
+
+
+class _Violation(NamedTuple):
+    """``why`` may be empty. ``source`` has the trace event's ``where`` and ``source``, if the file can be read."""
+
+    why: str
+    source: dict[str, str]
 
 
 class Invariants:
@@ -43,10 +58,10 @@ class Invariants:
         if self._is_own is not None:
             cores = {name: core for name, core in cores.items() if self._is_own(name)}
         for invariant in tuple(self._holding):
-            why = _violation(invariant, cores)
-            if why is not None:
+            violation = _violation(invariant, cores)
+            if violation is not None:
                 self._holding.remove(invariant)
-                self._report(node, invariant, why)
+                self._report(node, invariant, violation)
 
     def check_step(self, node: str, core: Core | None, event: Any, effects: list[Any], now: Now) -> None:
         """Check the step invariants. ``core`` is None if the node is Byzantine.
@@ -60,16 +75,18 @@ class Invariants:
             self._stepwise = [one for one in self._stepwise if getattr(one, "tolerates_byzantine", False)]
             return
         for invariant in self._stepwise:
-            why = _violation(invariant, node, core, event, effects, now)
-            if why is not None:
+            violation = _violation(invariant, node, core, event, effects, now)
+            if violation is not None:
                 self._stepwise = [other for other in self._stepwise if other is not invariant]
-                self._report(node, invariant, why)
+                self._report(node, invariant, violation)
         self._steps += self._counts_steps
 
-    def _report(self, node: str, invariant: object, why: str) -> None:
+    def _report(self, node: str, invariant: object, violation: _Violation) -> None:
         self.violated = True
         name = getattr(invariant, "__name__", type(invariant).__name__)
-        self._world.trace(node, "invariant", {"name": name, "why": one_line(why)})
+        self._world.trace(
+            node, "invariant", {"name": name, "why": one_line(violation.why), **violation.source}
+        )
 
     def conclude(self) -> None:
         """Record how many steps were checked, without which the checker cannot say that the invariants held."""
@@ -77,18 +94,48 @@ class Invariants:
             self._world.trace(next(iter(self._nodes)), "invariants", {"steps": self._steps})
 
 
-def _violation(invariant: Callable[..., object], *given: object) -> str | None:
-    """Return None if the invariant holds, and otherwise its message, which may be empty."""
+def _violation(invariant: Callable[..., object], *given: object) -> _Violation | None:
+    """Return None if the invariant holds."""
     try:
         result = invariant(*given)
     except AssertionError as e:
-        return str(e).partition("\n")[0]  # pytest adds lines with memory addresses
+        *_, (frame, line) = traceback.walk_tb(e.__traceback__)
+        why = str(e).partition("\n")[0]  # pytest adds lines with memory addresses
+        return _Violation(why, _source_at(frame.f_code.co_filename, frame.f_code.co_firstlineno, line))
     except Exception as e:  # noqa: BLE001  state that an invariant cannot even read does not satisfy it
-        return f"the invariant raised {type(e).__name__}: {e}"
+        return _Violation(f"the invariant raised {type(e).__name__}: {e}", _definition(invariant))
     if result is None or result is True:
         return None
+    why_not = _message(result)
+    return None if why_not is None else _Violation(why_not, _definition(invariant))
+
+
+def _message(result: object) -> str | None:
+    """Return None if an invariant's result means that it holds, and otherwise its message."""
     if isinstance(result, str):
         return result or None
     if isinstance(result, GeneratorType | CoroutineType):  # is true, although its body has not run
         return f"the invariant returned a {type(result).__name__}; expected a bool, a message or None"
     return None if result else ""
+
+
+def _definition(invariant: object) -> dict[str, str]:
+    """Return the source of an invariant's function, or of its method ``__call__``."""
+    function = invariant.func if isinstance(invariant, partial) else invariant
+    code = getattr(function, "__code__", None) or getattr(type(function).__call__, "__code__", None)
+    if code is None:
+        return {}
+    lines = linecache.getlines(code.co_filename)[code.co_firstlineno - 1 :][:SOURCE_LINES]
+    last = max((line for *_, line in code.co_lines() if line), default=0)
+    return _quoted(code.co_filename, code.co_firstlineno, lines[: last - code.co_firstlineno + 1])
+
+
+def _source_at(file: str, function_line: int, line: int) -> dict[str, str]:
+    """Return the lines of a function around a failed assertion."""
+    first = max(function_line, line - LINES_BEFORE)
+    return _quoted(file, line, linecache.getlines(file)[first - 1 : line + LINES_AFTER])
+
+
+def _quoted(file: str, line: int, lines: list[str]) -> dict[str, str]:
+    source = textwrap.dedent("".join(lines)).rstrip()
+    return {"where": f"{Path(file).name}:{line}", "source": source} if source else {}

@@ -9,6 +9,7 @@
 | `run_reader` | reads a run directory, even an incomplete one |
 | `launch` | `launch.json`, the command and configuration files of a real node |
 | `logs` | the nodes' log lines with their times, and the line templates of a campaign's runs |
+| `stack_traces` | finds the stack traces in a log |
 | `redaction` | removes secrets and local paths from text |
 | `credentials`, `replacer` | find credentials by their context, and replace many strings at once |
 | `secret_scan` | finds possible secrets in a finished archive |

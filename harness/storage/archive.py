@@ -38,6 +38,7 @@ CONFIG_SUFFIXES = ("", *SUFFIXES, ".conf", ".cnf", ".cfg", ".ini", ".properties"
 """files in which a value without quotes is a literal"""
 MARGIN = 8192
 """how much is dropped of a line that a log's limit has cut"""
+KEY_END = re.compile(r"-----END [A-Z ]{0,30}PRIVATE KEY[A-Z ]{0,30}-----")
 LOG_BYTES, LISTED_MAX, MTIME = 4 << 20, 12, 946684800
 
 
@@ -45,9 +46,11 @@ class Archive:
     """The contents of an archive, for a run that began in the current directory. Raises UsageError.
 
     ``notes`` tell the recipient what differs from the original, and ``warnings`` tell the sender what to check.
+    Long logs keep the part around the time ``failed_at``.
     """
 
-    def __init__(self, run: Run, spec: RunSpec) -> None:
+    def __init__(self, run: Run, spec: RunSpec, failed_at: int | None = None) -> None:
+        self._failed_at = failed_at
         self.files = files = UserFiles(spec)
         self.requirements = files.requirements()
         self.notes: list[str] = []
@@ -224,14 +227,24 @@ class Archive:
             self.members[f"run/nodes/{node}/{logs.LOG_FILE}"] = self._log(node, path).encode()
 
     def _log(self, node: str, path: Path) -> str:
-        """Return the redacted start of a log. Its last line is dropped, or shortened if it is very long."""
+        """Return a redacted log, or its part around the failure without the lines that the limit has cut."""
+        part = logs.part_around(path, self._failed_at, LOG_BYTES)
         with path.open("rb") as file:
-            text = self.redactor.text(file.read(LOG_BYTES).decode(errors="replace"))
-            if not file.read(1):
-                return text
-        self.notes.append(f"Only the first {LOG_BYTES >> 20} MB of the log of {node} are included.")
+            file.seek(part.start)
+            text = self.redactor.text(file.read(len(part)).decode(errors="replace"))
+            is_followed = bool(file.read(1))
         # A secret that the limit has cut in two cannot be recognized.
-        return text[: max(text.rfind("\n") + 1, len(text) - MARGIN)]
+        if is_followed:
+            text = text[: max(text.rfind("\n") + 1, len(text) - MARGIN)]
+        if part.start:
+            key = KEY_END.search(text)  # whole keys are masked by now
+            text = text[key.end() :] if key else text[min(text.find("\n") + 1 or MARGIN, MARGIN) :]
+        if part.start or is_followed:
+            where = "around the failure" if is_followed else "at its end"
+            self.notes.append(
+                f"The log of {node} is long: only the {LOG_BYTES >> 20} MB {where} are included."
+            )
+        return text
 
 
 def _records(folder: Path) -> dict[str, str]:

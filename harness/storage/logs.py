@@ -5,18 +5,21 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from itertools import accumulate
 from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
 
 from harness.storage.shrunk import FOLDER
+from harness.storage.stack_traces import stack_traces
 from harness.storage.store import write_atomic
-from splitbrain_io.log_lines import template
+from splitbrain_io.log_lines import COLOUR, template
 
 LOG_FILE, TIMES_FILE, TEMPLATES_FILE = "stderr.log", "log-times.json", "log-templates.jsonl"
 BYTES_MAX, LINE_BYTES = 16 << 20, 2000
 """how much is read of all logs of a run, and of one line"""
+CHUNK = 1 << 20
 
 
 class LogLine(NamedTuple):
@@ -27,6 +30,8 @@ class LogLine(NamedTuple):
     time: int | None
     text: bytes
     template: str
+    frames: tuple[bytes, ...] = ()
+    """all lines of a stack trace, whose exception is ``text``; empty for an ordinary line"""
 
 
 class Templates(msgspec.Struct):
@@ -48,20 +53,53 @@ def write_times(node_folder: Path, sizes: Iterable[tuple[int, int]]) -> None:
     write_atomic(node_folder / TIMES_FILE, msgspec.json.encode(list(sizes)))
 
 
-def lines(folder: Path) -> Iterator[LogLine]:
-    """Yield the lines of each node's log, up to its share of ``BYTES_MAX``, if they have any words."""
+def _sizes(log: Path) -> list[tuple[int, int]]:
+    """Return what ``write_times`` recorded for a log; nothing if the file is missing or damaged."""
+    with suppress(OSError, msgspec.MsgspecError):
+        return msgspec.json.decode(log.with_name(TIMES_FILE).read_bytes(), type=list[tuple[int, int]])
+    return []
+
+
+def part_around(log: Path, time: int | None, limit: int) -> range:
+    """Return the offsets of up to ``limit`` bytes of a log: those written around ``time``, or else the last ones."""
+    size = log.stat().st_size
+    reached = (length for at, length in _sizes(log) if time is not None and at >= time)
+    start = max(0, min(next(reached, size) - limit // 2, size - limit))
+    return range(start, min(start + limit, size))
+
+
+def lines(folder: Path, around: int | None = None, limit: int | None = None) -> Iterator[LogLine]:
+    """Yield the lines of each node's log that have any words. A stack trace counts as one line.
+
+    The logs share ``limit`` bytes, by default ``BYTES_MAX``. Of a longer one, the part ``around`` a time is read.
+    """
     files = log_files(folder)
     for node, path in files.items():
-        sizes: list[tuple[int, int]] = []
-        with suppress(OSError, msgspec.MsgspecError):
-            sizes = msgspec.json.decode(path.with_name(TIMES_FILE).read_bytes(), type=list[tuple[int, int]])
-        with suppress(OSError), path.open("rb") as file:
-            offset = 0
-            for number, line in enumerate(file.read(BYTES_MAX // len(files)).split(b"\n"), 1):
-                at = bisect_left(sizes, offset + 1, key=lambda pair: pair[1])
-                offset, text = offset + len(line) + 1, line[:LINE_BYTES]
-                if words := template(text):
-                    yield LogLine(node, number, sizes[at][0] if at < len(sizes) else None, text, words)
+        with suppress(OSError):
+            yield from _lines_of(node, path, part_around(path, around, (limit or BYTES_MAX) // len(files)))
+
+
+def _lines_of(node: str, path: Path, part: range) -> Iterator[LogLine]:
+    with path.open("rb") as file:
+        chunks = (file.read(min(CHUNK, part.start - at)) for at in range(0, part.start, CHUNK))
+        skipped = sum(chunk.count(b"\n") for chunk in chunks)
+        raw = file.read(len(part)).split(b"\n")
+    offsets = list(accumulate((len(line) + 1 for line in raw), initial=part.start))
+    texts = [COLOUR.sub(b"", line[:LINE_BYTES]) for line in raw]
+    traces = {trace.start: trace for trace in stack_traces(texts)}
+    sizes = _sizes(path)
+    following = 1 if part.start else 0  # the first line of a part is incomplete
+    for at, text in enumerate(texts):
+        if at < following:
+            continue
+        trace = traces.get(at)
+        following = trace.stop if trace else at + 1
+        shown = trace.exception if trace else text
+        if words := template(shown) or (template(text) if trace else ""):
+            sample = bisect_left(sizes, offsets[at] + 1, key=lambda pair: pair[1])
+            time = sizes[sample][0] if sample < len(sizes) else None
+            frames = tuple(texts[at:following]) if trace else ()
+            yield LogLine(node, skipped + at + 1, time, shown, words, frames)
 
 
 def is_read_whole(folder: Path) -> bool:

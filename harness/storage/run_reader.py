@@ -37,7 +37,7 @@ class Run(msgspec.Struct):
 
     def lanes(self) -> int:
         """Return the number of client threads. Process p belongs to thread p mod that number."""
-        shape = self._cluster_spec()
+        shape = self._cluster_spec("spares")
         if shape is not None:
             return shape.clients()
         process = self.history.process
@@ -49,12 +49,13 @@ class Run(msgspec.Struct):
             return list(shape.node_names())
         return nodes_in(self.history)
 
-    def _cluster_spec(self) -> RunSpec | None:
+    def _cluster_spec(self, *more: str) -> RunSpec | None:
         """Return a ``RunSpec`` with only this run's node and client counts, or None if they are missing or invalid.
 
-        Other fields are ignored because another version of Splitbrain may have written them.
+        ``more`` names further fields to use. Others are ignored: another version may have written them.
         """
-        known = {name: self.spec[name] for name in ("nodes", "concurrency", "groups") if name in self.spec}
+        names = ("nodes", "concurrency", "groups", *more)
+        known = {name: self.spec[name] for name in names if name in self.spec}
         try:
             return msgspec.convert(known, RunSpec) if known else None
         except msgspec.ValidationError:
@@ -191,9 +192,9 @@ class _Line(msgspec.Struct, gc=False):
 
 
 def trace(
-    path: Path, kinds: frozenset[str], indexes: frozenset[int], notes: list[str]
+    path: Path, kinds: frozenset[str] | None, indexes: frozenset[int], notes: list[str]
 ) -> Iterator[TraceEvent]:
-    """Yield the trace events of these kinds or indexes, one by one, because a trace can be very large."""
+    """Yield the trace events of these kinds (None: all) or indexes, one by one, as a trace can be very large."""
     decoder = msgspec.json.Decoder(_Line)
     try:
         file = path.open("rb")
@@ -204,7 +205,7 @@ def trace(
         for number, line in enumerate(file, 1):
             try:
                 event = decoder.decode(line)
-                if event.kind in kinds or event.index in indexes:
+                if kinds is None or event.kind in kinds or event.index in indexes:
                     data = msgspec.json.decode(event.data)
                     yield TraceEvent(event.index, event.time, event.node, event.kind, data)
             except msgspec.MsgspecError:

@@ -19,6 +19,7 @@ from harness.planning.plan import checked, make_plan
 from harness.planning.spec import RunSpec
 from splitbrain import strategies
 from tests.api.projects import pytest_in
+from tests.harness.report.reader import entries
 
 RUN = {"nodes": 3, "time_limit": 2, "rate": 20}
 
@@ -54,7 +55,10 @@ def test_an_invariant_fails_and_its_text_stays_text(tmp_path):
     result = splitbrain.run(invariants=[lambda _: "<img src=x>"], store=tmp_path, **RUN)
     with pytest.raises(AssertionError, match="<img src=x>"):
         result.assert_valid()
-    assert "&lt;img src=x" in result.report.read_text().partition('id="messages"')[2]
+    page = result.report.read_text()
+    assert any("<img src=x>" in entry["text"] for entry in entries(page))
+    assert any("sender" in entry for entry in entries(page))
+    assert "lambda _:" in page.partition('<pre class="source')[2]
     assert "<img" not in result.report.read_text()
 
 
@@ -130,7 +134,7 @@ def test_a_failure_is_told_without_shrinking_or_a_slow_diagram(limit, tmp_path, 
     with pytest.raises(AssertionError, match=r"(?s)further: splitbrain shrink .*never_holds.*report: "):
         result.assert_valid()
     assert not list(tmp_path.rglob("shrunk"))
-    assert 'id="messages"' not in result.report.read_text()
+    assert not any("sender" in entry for entry in entries(result.report.read_text()))
     assert result.messages()
 
 

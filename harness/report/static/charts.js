@@ -1,173 +1,153 @@
-// Latency, rate and availability of the operations in view, on the timeline's own axis.
-function buckets(g, n) {
-  const count = Math.max(4, Math.min(Math.floor(g.plot / 5), Math.ceil(n / 12)));
-  return { count, ns: (V.to - V.from) / count, of: (t) => Math.min(count - 1, Math.floor(((t - V.from) / (V.to - V.from)) * count)) };
+// The tracks that summarize operations: latency, throughput and the spreading of updates; and the overview.
+const LEVELS = 22;
+
+function chartTracks(isNarrow) {
+  if (!D.has.times || !O.n) return [];
+  const latency = { name: "latency", height: 2 * LEVELS + 8, draw: drawLatency };
+  const throughput = { name: isNarrow ? "rate" : "throughput", height: 30, draw: drawThroughput };
+  return [latency, throughput, ...(D.spreading.length ? [{ name: "spreading", height: 40, draw: drawSpreading }] : [])];
 }
 
-function scaleText(g, text, y) {
-  g.c.fillStyle = ink.soft;
-  g.c.textAlign = "right";
-  g.c.fillText(text, g.gutter - 6, Math.max(7, y));
-  g.c.textAlign = "left";
+const scaleLabel = (g, text, y) => write(g, text, g.left + 3, y, { font: SMALL, colour: ink.soft, backed: true });
+
+// A logarithmic scale that holds `low` to `high` ns. `share` gives a duration's place on it, from 0 to 1.
+function durations(low, high) {
+  const first = Math.floor(Math.log10(Math.max(low, 1000)));
+  const last = Math.max(first + 1, Math.ceil(Math.log10(Math.max(high, 1000))));
+  return { first, last, share: (ns) => Math.max(0, Math.log10(Math.max(ns, 1)) - first) / (last - first) };
 }
 
-function gridLine(g, y) {
-  const { c } = g;
-  c.strokeStyle = ink.line;
-  c.lineWidth = 1;
-  c.beginPath();
-  c.moveTo(g.gutter, Math.round(y) + 0.5);
-  c.lineTo(g.gutter + g.plot, Math.round(y) + 0.5);
-  c.stroke();
+function drawDurations(g, track, { first, last }) {
+  const text = (power) => took(10 ** power).replace(/\.0+ /, " ");
+  scaleLabel(g, text(last), track.y + 8);
+  scaleLabel(g, text(first), track.y + track.height - 8);
 }
 
-function percentile(sorted, permille) {
-  return sorted[Math.min(sorted.length - 1, Math.ceil((sorted.length * permille) / 1000) - 1)];
-}
-
-// a logarithmic scale of durations; returns where one of so many ns lies
-function durations(g, bottom, low, high) {
-  const a = Math.floor(Math.log10(low)), b = Math.max(a + 1, Math.ceil(Math.log10(high)));
-  const y = (ns) => bottom - ((Math.log10(Math.max(ns, 10 ** a)) - a) / (b - a)) * (bottom - 8);
-  for (let power = a; power <= b; power++) {
-    gridLine(g, y(10 ** power));
-    scaleText(g, took(10 ** power).replace(/\.0+ /, " "), y(10 ** power));
+// Each operation's height on the latency scale, which is the same for every range.
+function latencyLevels() {
+  if (O.latency) return O.latency;
+  let low = Infinity;
+  let high = 0;
+  for (let o = 0; o < O.n; o++) {
+    if (O.type[o] === OPEN) continue;
+    low = Math.min(low, O.stop[o] - O.start[o]);
+    high = Math.max(high, O.stop[o] - O.start[o]);
   }
-  return y;
+  const axis = durations(Math.min(low, high), high);
+  const levels = new Uint8Array(O.n);
+  for (let o = 0; o < O.n; o++) levels[o] = Math.min(LEVELS - 1, axis.share(O.stop[o] - O.start[o]) * LEVELS);
+  O.latency = { axis, levels };
+  return O.latency;
 }
 
-// through the points in order, with a gap where there is null
-function drawLine(g, points, colour) {
-  const { c } = g;
-  for (const [shade, width] of [[ink.page, 4], [colour, 2]]) {
-    c.strokeStyle = shade;
-    c.lineWidth = width;
-    c.beginPath();
-    let on = false;
-    for (const point of points) {
-      if (!point) on = false;
-      else {
-        if (!on) c.moveTo(point[0] - 1, point[1]);
-        c.lineTo(...point);
-        on = true;
-      }
+const bucketCount = (g, n) => Math.max(8, Math.min(Math.floor((g.right - g.left) / 6), Math.ceil(n / 10)));
+
+function drawLatency(g, track, seen) {
+  const { axis, levels } = latencyLevels();
+  const columns = Math.floor((g.right - g.left) / 2);
+  const buckets = bucketCount(g, seen.length);
+  const outcomes = new Uint8Array(columns * LEVELS);
+  const counts = new Uint32Array(buckets * LEVELS);
+  const length = span() + 1;
+  for (let i = 0; i < seen.length; i++) {
+    const o = seen[i];
+    if (O.type[o] === OPEN || O.start[o] < V.from) continue;
+    const share = (O.start[o] - V.from) / length;
+    outcomes[levels[o] * columns + Math.floor(share * columns)] |= 1 << O.type[o];
+    if (O.type[o] === OK) counts[Math.floor(share * buckets) * LEVELS + levels[o]]++;
+  }
+  const y = (level) => track.y + track.height - 6 - 2 * level;
+  const extra = seen.length < 500 ? 1 : 0;
+  for (const outcome of [OK, FAIL, INFO])
+    for (let level = 0; level < LEVELS; level++) {
+      const dots = (x, w) => fill(g, ink[TYPE[outcome]], g.left + 2 * x, y(level), 2 * w + extra, 2 + extra, outcome === OK ? 0.55 : 1);
+      eachRun(outcomes.subarray(level * columns, (level + 1) * columns), 1 << outcome, dots);
     }
-    c.stroke();
+  for (const [share, colour] of seen.length < 200 ? [] : [[0.99, ink.p99], [0.5, ink.p50]]) {
+    const points = Array.from({ length: buckets }, (_, n) => {
+      const level = percentile(counts.subarray(n * LEVELS, (n + 1) * LEVELS), share);
+      return level < 0 ? null : [g.left + ((n + 0.5) * (g.right - g.left)) / buckets, y(level) + 1];
+    });
+    stroke(g, colour, points, { width: 1.5 });
   }
+  drawDurations(g, track, axis);
 }
 
-function drawLatencies(seen) {
-  const bottom = 190, g = frame($("latencies"), bottom + AXIS), { c } = g;
-  const ended = seen.filter((o) => O.type[o] < 3 && O.start[o] >= V.from);
-  shade(g, 0, bottom);
-  axis(g, bottom);
-  if (!ended.length) return scaleText(g, "no data", bottom / 2);
-  let low = Infinity, high = 1000;
-  for (const o of ended) {
-    const ns = Math.max(O.stop[o] - O.start[o], 1000);
-    low = Math.min(low, ns);
-    high = Math.max(high, ns);
-  }
-  const y = durations(g, bottom, low, high);
-  const size = ended.length > 5000 ? 1.5 : ended.length > 800 ? 2 : 3;
-  const taken = new Uint8Array((Math.ceil(g.width) + 1) * (bottom + 2));
-  for (const type of [0, 1, 2]) {
-    c.fillStyle = ink[TYPE[type]];
-    c.globalAlpha = type ? 0.9 : 0.55;
-    taken.fill(0);
-    for (const o of ended) {
-      if (O.type[o] !== type) continue;
-      const px = xOf(g, O.start[o]), py = y(O.stop[o] - O.start[o]);
-      const cell = Math.floor(px) * (bottom + 2) + Math.floor(py);
-      if (taken[cell]) continue;
-      taken[cell] = 1;
-      c.fillRect(px - size / 2, py - size / 2, size, size);
+// The level of a histogram at which `share` of its total is reached; -1 if it is empty.
+function percentile(counts, share) {
+  const needed = Math.ceil(counts.reduce((a, b) => a + b, 0) * share);
+  let sum = 0;
+  return needed ? counts.findIndex((count) => (sum += count) >= needed) : -1;
+}
+
+// Stack the counts of each outcome, which are `count` triples, as bars that grow up from `bottom`.
+function drawStacks(g, counts, bottom, height) {
+  const count = counts.length / 3;
+  const width = (g.right - g.left) / count;
+  let most = 1;
+  for (let n = 0; n < count; n++) most = Math.max(most, counts[3 * n] + counts[3 * n + 1] + counts[3 * n + 2]);
+  for (let n = 0; n < count; n++) {
+    let top = bottom;
+    for (const outcome of [OK, FAIL, INFO]) {
+      const h = (counts[3 * n + outcome] / most) * height;
+      top -= h;
+      if (h) fill(g, ink[TYPE[outcome]], g.left + n * width, top, width > 4 ? width - 1 : width, Math.max(h, 1), outcome === OK ? 0.5 : 1);
     }
   }
-  c.globalAlpha = 1;
-  const cut = buckets(g, ended.length);
-  const groups = Array.from({ length: cut.count }, () => []);
-  for (const o of ended) if (O.type[o] === 0) groups[cut.of(O.start[o])].push(O.stop[o] - O.start[o]);
-  for (const group of groups) group.sort((p, q) => p - q);
-  for (const [permille, name] of [[990, "p99"], [950, "p95"], [500, "p50"]])
-    drawLine(g, groups.map((group, n) => group.length ? [xOf(g, V.from + (n + 0.5) * cut.ns), y(percentile(group, permille))] : null), ink[name]);
+  return most;
 }
 
-// how long updates took to reach half of the members, and all of them, by when they were taken: [time, half, all] in ns
-function drawSpreading() {
-  if (!$("spreading")) return;
-  const bottom = 150, g = frame($("spreading"), bottom + AXIS);
-  shade(g, 0, bottom);
-  axis(g, bottom);
+// Count the operations by outcome, in `count` equal parts of [from, to] by when they completed.
+function completions(ops, from, to, count) {
+  const counts = new Uint32Array(3 * count);
+  const perNs = count / (to - from + 1);
+  for (let i = 0; i < ops.length; i++) {
+    const o = ops[i];
+    if (O.type[o] !== OPEN && O.stop[o] <= to) counts[3 * Math.floor((O.stop[o] - from) * perNs) + O.type[o]]++;
+  }
+  return counts;
+}
+
+function drawThroughput(g, track, seen) {
+  const count = Math.max(40, bucketCount(g, seen.length));
+  const counts = completions(seen, V.from, V.to, count);
+  const most = drawStacks(g, counts, track.y + track.height - 2, track.height - 6);
+  const rate = (most * D.share * count * 1e9) / span();
+  // A few operations make no rate.
+  if (seen.length >= 5 * count) scaleLabel(g, `${rate.toLocaleString("en", { maximumSignificantDigits: 2 })}/s`, track.y + 8);
+}
+
+// How long updates took to reach half of the nodes, and all of them.
+function drawSpreading(g, track) {
+  const axis = durations(Math.max(1e6, Math.min(...D.spreading.map((p) => p[1]))), Math.max(...D.spreading.map((p) => p[2])));
   const seen = D.spreading.filter(([time]) => time >= V.from && time <= V.to);
-  if (!seen.length) return scaleText(g, "no data", bottom / 2);
-  const y = durations(g, bottom, Math.max(1e6, Math.min(...seen.map((p) => p[1]))), Math.max(1e7, ...seen.map((p) => p[2])));
-  drawLine(g, seen.map((p) => [xOf(g, p[0]), y(p[2])]), ink.p99);
-  drawLine(g, seen.map((p) => [xOf(g, p[0]), y(p[1])]), ink.p50);
+  const y = (ns) => track.y + track.height - 4 - axis.share(ns) * (track.height - 8);
+  for (const [column, colour] of [[2, ink.p99], [1, ink.p50]]) {
+    const points = seen.map((point) => [g.x(point[0]), y(point[column])]);
+    stroke(g, colour, points, { width: 1.5 });
+    for (const [x, top] of points.length < 60 ? points : []) disc(g, colour, x, top, 2);
+  }
+  drawDurations(g, track, axis);
 }
 
-function ends(g, seen) {
-  const ended = seen.filter((o) => O.type[o] < 3 && O.stop[o] >= V.from && O.stop[o] <= V.to);
-  const cut = buckets(g, ended.length);
-  const counts = [0, 1, 2].map(() => new Float64Array(cut.count));
-  for (const o of ended) counts[O.type[o]][cut.of(O.stop[o])]++;
-  return { cut, counts, n: ended.length };
+// --- overview: the whole run, which is redrawn only with the layout
+
+const wholeScale = () => scale(layout.width, layout.left, { from: D.begin, to: D.end });
+
+function drawOverview() {
+  const g = frame($("overview"), wholeScale(), 30);
+  fill(g, ink.panel, g.left, 0, g.right - g.left, 30);
+  D.faults.forEach((_, id) => {
+    const box = boxOf(g, faultItem(id), 0, 3, 1);
+    fill(g, ink.fault, box.x, box.y, box.w, box.h, 0.6);
+  });
+  drawStacks(g, completions(filtered, D.begin, D.end, Math.floor((g.right - g.left) / 3)), 30, 24);
+  for (const anomaly of D.anomalies) disc(g, ink.proof, g.inside(anomaly.moment), 26, 3);
+  write(g, "overview", 0, 15, { room: g.left - 4, font: SMALL, colour: ink.soft });
+  paintLabels(g);
 }
 
-function drawRates(seen) {
-  const bottom = 120, g = frame($("rates"), bottom + AXIS), { c } = g;
-  const { cut, counts, n } = ends(g, seen);
-  shade(g, 0, bottom);
-  axis(g, bottom);
-  if (!n) return scaleText(g, "no data", bottom / 2);
-  let most = 0;
-  for (let k = 0; k < cut.count; k++) most = Math.max(most, counts[0][k] + counts[1][k] + counts[2][k]);
-  const perSecond = (1e9 / cut.ns) * D.share, by = step(most * perSecond, 3), top = Math.max(by, Math.ceil((most * perSecond) / by) * by);
-  const y = (rate) => bottom - (rate / top) * (bottom - 8);
-  for (let k = 0; k < cut.count; k++) {
-    const a = xOf(g, V.from + k * cut.ns), width = g.plot / cut.count;
-    let rate = 0;
-    for (const type of [0, 1, 2]) {
-      const more = counts[type][k] * perSecond;
-      c.fillStyle = ink[TYPE[type]];
-      c.fillRect(a, y(rate + more), Math.max(width - 0.5, 0.5), y(rate) - y(rate + more));
-      rate += more;
-    }
-  }
-  for (let rate = 0; rate <= top * 1.001; rate += by) {
-    gridLine(g, y(rate));
-    scaleText(g, `${rate.toLocaleString("en", { maximumFractionDigits: 1 })}/s`, y(rate));
-  }
-}
-
-function drawAvailability(seen) {
-  const bottom = 90, g = frame($("availability"), bottom + AXIS), { c } = g;
-  const { cut, counts, n } = ends(g, seen);
-  shade(g, 0, bottom);
-  axis(g, bottom);
-  if (!n) return scaleText(g, "no data", bottom / 2);
-  const y = (share) => bottom - share * (bottom - 8);
-  for (const share of [0, 0.5, 1]) {
-    gridLine(g, y(share));
-    scaleText(g, `${share * 100} %`, y(share));
-  }
-  for (let k = 0; k < cut.count; k++) {
-    const all = counts[0][k] + counts[1][k] + counts[2][k];
-    if (!all) continue;
-    const a = xOf(g, V.from + k * cut.ns), width = g.plot / cut.count, share = counts[0][k] / all;
-    c.fillStyle = ink.ok;
-    c.globalAlpha = 0.25;
-    c.fillRect(a, y(share), width + 0.3, bottom - y(share));
-    c.globalAlpha = 1;
-    c.fillRect(a, y(share) - 1, width + 0.3, 2.5);
-  }
-}
-
-function drawCharts() {
-  if (!$("latencies")) return;
-  const seen = visible();
-  drawLatencies(seen);
-  drawRates(seen);
-  drawAvailability(seen);
-  drawSpreading();
+function frameOverview() {
+  const box = boxOf(wholeScale(), { start: V.from, stop: V.to }, 0, 0, 4);
+  Object.assign($("visible").style, { left: `${box.x}px`, width: `${box.w}px` });
 }

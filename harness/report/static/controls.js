@@ -1,234 +1,242 @@
-// Hands on: buttons, keys, wheel, drag, pinch. window.splitbrain is for tests and for the console.
-function inputs() {
-  const digits = D.has.times ? digitsFor(V.to - V.from) : 0;
-  if (document.activeElement !== $("from")) $("from").value = seconds(V.from, digits);
-  if (document.activeElement !== $("to")) $("to").value = seconds(V.to, digits);
+// Input: the filters, buttons, keys and gestures. window.splitbrain is for tests and for the console.
+const OPTIONS_MAX = 1000;
+
+function fillSelect(id, options, chosen) {
+  const all = chosen === null || options.some(([value]) => value === chosen) ? options : [[chosen, chosen], ...options];
+  $(id).replaceChildren(new Option("all", ""), ...all.map(([value, text]) => new Option(text.slice(0, 40), value)));
+  $(id).value = chosen ?? "";
+  $(id).parentElement.hidden = !all.length;
 }
 
-function point(o, text) {
-  V.hot = o;
-  $("detail").textContent = text !== undefined ? text : o >= 0 ? sentenceOf(o) : "";
-  changed();
+// The keys for the filter: those of legal orders first, then the others of the first operations.
+function keyOptions() {
+  const keys = new Set(D.keys.slice(0, OPTIONS_MAX));
+  if (D.fs.includes("txn")) for (let o = 0; o < Math.min(O.n, 5000) && keys.size < OPTIONS_MAX; o++) keysOf(o).forEach((key) => keys.add(key));
+  const broken = D.orders.map((order) => order.key);
+  const others = [...keys].filter((key) => !broken.includes(key)).sort(new Intl.Collator("en", { numeric: true }).compare);
+  return [...broken.map((key) => [key, `${key} (not linearizable)`]), ...others.map((key) => [key, key])].filter(([key]) => key);
 }
+
+function showFilters() {
+  D.keyOptions ??= keyOptions();
+  const firstProcess = (lane) => D.processes[D.rows.indexOf(lane)];
+  const clients = [...new Set(D.rows)].sort((a, b) => a - b).slice(0, OPTIONS_MAX).map(firstProcess);
+  fillSelect("key", D.keyOptions, V.key || null);
+  fillSelect("node", D.roles.map(([node]) => [node, node]), V.nodes.join(",") || null);
+  fillSelect("client", clients.map((process) => [process, process]), V.lane === null ? null : firstProcess(V.lane));
+  if ($("run")) $("run").value = V.run;
+  $("failure").hidden = !evidence();
+}
+
+function zoomToSelection() {
+  const { from, to } = V.item ? around([V.item.start, V.item.stop], span() / 20) : home();
+  look(from, to);
+}
+
+// The track in which the keys move, as its position in the layout.
+let cursor = -1;
+const holds = (track, item) => track?.items?.(item.start, item.stop + 1).some((one) => isSame(one, item));
+
+function currentTrack() {
+  if (!V.item) return -1;
+  return holds(layout.tracks[cursor], V.item) ? cursor : layout.tracks.findIndex((track) => holds(track, V.item));
+}
+
+function changeTrack(by) {
+  const time = V.item ? Math.max(V.item.start, V.from) : (evidence()?.moment ?? middle());
+  const from = currentTrack() < 0 && V.item ? cursor : currentTrack();
+  for (let at = from + by; layout.tracks[at]; at += by) {
+    const track = layout.tracks[at];
+    const item = nearest(track.items?.(V.from, V.to) ?? [], time);
+    if (!item) continue;
+    cursor = at;
+    return select(item);
+  }
+}
+
+function stepAlong(by) {
+  const at = currentTrack();
+  if (at < 0) return changeTrack(1);
+  const items = layout.tracks[at].items(D.begin, D.end);
+  const own = items.findIndex((item) => isSame(item, V.item));
+  const next = items[(own < 0 ? items.findLastIndex((item) => item.start <= V.item.start) : own) + by];
+  if (!next) return;
+  cursor = at;
+  select(next);
+  reveal(next);
+}
+
+const ACTIONS = {
+  in: () => zoomAt(V.item && isInView(V.item) ? Math.max(V.item.start, V.from) : middle(), 0.5),
+  out: () => zoomAt(middle(), 2),
+  all: () => look(D.begin, D.end),
+  failure: () => follow({ anomaly: V.anomaly + 1 }),
+};
+const KEYS = {
+  "+": ACTIONS.in,
+  "=": ACTIONS.in,
+  "-": ACTIONS.out,
+  0: ACTIONS.all,
+  f: ACTIONS.failure,
+  z: zoomToSelection,
+  n: () => stepAlong(1),
+  p: () => stepAlong(-1),
+  ArrowLeft: () => pan(-span() / 4),
+  ArrowRight: () => pan(span() / 4),
+  ArrowUp: () => changeTrack(-1),
+  ArrowDown: () => changeTrack(1),
+  Escape: () => select(null),
+};
 
 function place(event) {
   const box = event.currentTarget.getBoundingClientRect();
   return [event.clientX - box.left, event.clientY - box.top];
 }
 
-function gestures(canvas, tap) {
+function showTip(item, [x, y] = []) {
+  const tip = $("tip");
+  tip.hidden = !item || (item.kind === "moment" && !item.node);
+  if (tip.hidden) return;
+  tip.textContent = sentenceOf(item);
+  tip.style.left = "0";
+  tip.style.left = `${Math.max(0, Math.min(x + 10, layout.width - tip.offsetWidth - 1))}px`;
+  tip.style.top = `${$("tracks").offsetTop + y + 16}px`;
+}
+
+function listenToPointers(canvas) {
   const down = new Map();
-  let moved = false, pinch = 0;
+  let hasMoved = false;
+  const timeAt = (x) => scale(layout.width, layout.left, V).time(x);
   canvas.addEventListener("pointerdown", (event) => {
     if (event.button) return;
     canvas.setPointerCapture(event.pointerId);
-    down.set(event.pointerId, place(event));
-    moved = false;
-    if (event.shiftKey && down.size === 1) {
-      const time = timeAt(canvas, place(event)[0]);
-      V.brush = [time, time];
-    }
+    down.set(event.pointerId, place(event)[0]);
+    hasMoved = down.size > 1;
+    if (event.shiftKey) V.brush = [timeAt(place(event)[0]), timeAt(place(event)[0])];
   });
   canvas.addEventListener("pointermove", (event) => {
-    const now = place(event), before = down.get(event.pointerId);
-    if (!before) {
-      if (event.pointerType === "mouse" && tap) tap(...now, false);
-      return;
-    }
-    if (Math.abs(now[0] - before[0]) < 3 && !moved) return;
-    moved = true;
-    const perPixel = timeAt(canvas, 1) - timeAt(canvas, 0);
-    if (down.size === 2) {
-      const other = [...down].find(([id]) => id !== event.pointerId)[1];
-      const apart = Math.abs(now[0] - other[0]), was = Math.abs(before[0] - other[0]);
-      if (was > 5 && apart > 5) zoomAt(timeAt(canvas, (now[0] + other[0]) / 2), was / apart);
-      pinch = 1;
-    } else if (V.brush) {
-      V.brush[1] = timeAt(canvas, now[0]);
-      changed();
-    } else if (!pinch) {
-      pan((before[0] - now[0]) * perPixel);
-    }
-    down.set(event.pointerId, now);
+    const [x, y] = place(event);
+    const before = down.get(event.pointerId);
+    if (before === undefined) return showTip(picture && itemAtPoint(x, y, 4), [x, y]);
+    if (Math.abs(x - before) < 4 && !hasMoved) return;
+    hasMoved = true;
+    showTip(null);
+    down.set(event.pointerId, x);
+    const other = [...down].find(([id]) => id !== event.pointerId)?.[1];
+    if (other !== undefined) zoomAt(timeAt(other), Math.max(Math.abs(before - other), 20) / Math.max(Math.abs(x - other), 20));
+    else if (V.brush) V.brush[1] = timeAt(x);
+    else pan(timeAt(before) - timeAt(x));
+    changed();
   });
-  const up = (event) => {
+  const release = (event) => {
     if (!down.delete(event.pointerId)) return;
-    if (down.size === 0) pinch = 0;
-    if (V.brush) {
-      const [a, b] = [Math.min(...V.brush), Math.max(...V.brush)];
-      V.brush = null;
-      if (moved) look(a, b);
-    } else if (!moved && tap && event.type === "pointerup") tap(...place(event), true);
+    if (V.brush && hasMoved) look(Math.min(...V.brush), Math.max(...V.brush));
+    V.brush = null;
+    if (hasMoved || event.type === "pointercancel") return changed();
+    const [x, y] = place(event);
+    cursor = layout.tracks.indexOf(trackAt(y));
+    select(itemAtPoint(x, y, event.pointerType === "touch" ? 12 : 4));
+    showTip(V.item, [x, y]); // on a phone, the details are out of sight
   };
-  canvas.addEventListener("pointerup", up);
-  canvas.addEventListener("pointercancel", up);
-  canvas.addEventListener(
-    "wheel",
-    (event) => {
-      // wheeling out of the whole scrolls the page; charts below the timeline zoom with ctrl only
-      if (Math.abs(event.deltaX) > Math.abs(event.deltaY)) {
-        if (whole()) return;
-        pan((event.deltaX / canvas.clientWidth) * (V.to - V.from));
-      } else {
-        if (whole() && event.deltaY > 0) return;
-        if (canvas.id !== "ops" && !event.ctrlKey) return;
-        zoomAt(timeAt(canvas, place(event)[0]), Math.exp(Math.max(-1, Math.min(1, event.deltaY / 300))));
-      }
-      event.preventDefault();
-    },
-    { passive: false },
-  );
+  canvas.addEventListener("pointerup", release);
+  canvas.addEventListener("pointercancel", release);
+  canvas.addEventListener("pointerleave", (event) => event.pointerType === "mouse" && showTip(null));
+  canvas.addEventListener("dblclick", (event) => zoomAt(timeAt(place(event)[0]), 0.25));
+  // A plain turn of the wheel scrolls the page. A pinch on a touchpad arrives as one with Ctrl.
+  const turn = (event) => {
+    if (event.ctrlKey || event.metaKey) zoomAt(timeAt(place(event)[0]), Math.exp(Math.max(-0.5, Math.min(0.5, event.deltaY / 100))));
+    else if (Math.abs(event.deltaX) > Math.abs(event.deltaY)) pan(timeAt(event.deltaX) - timeAt(0));
+    else return;
+    event.preventDefault();
+    showTip(null);
+  };
+  canvas.addEventListener("wheel", turn, { passive: false });
 }
 
-function overviewHands() {
-  const canvas = $("overview");
+// Dragging in the overview moves the visible range, or marks one if everything is visible.
+function listenToOverview(canvas) {
   let begun = null;
-  const timeOf = (event) => {
-    const width = canvas.clientWidth, gutter = gutterOf(width);
-    return ((place(event)[0] - gutter) / (width - gutter - PAD)) * (D.end - D.begin) + D.begin;
+  const move = (event) => {
+    const time = wholeScale().time(place(event)[0]);
+    begun ??= { time, isMarking: span() >= D.end - D.begin };
+    if (!begun.isMarking) pan(time - middle());
+    else if (Math.abs(time - begun.time) > (D.end - D.begin) / 200) look(Math.min(time, begun.time), Math.max(time, begun.time));
   };
   canvas.addEventListener("pointerdown", (event) => {
     canvas.setPointerCapture(event.pointerId);
-    begun = { time: timeOf(event), brush: whole() };
-    if (!begun.brush) pan(begun.time - (V.from + V.to) / 2);
+    move(event);
   });
-  canvas.addEventListener("pointermove", (event) => {
-    if (!begun) return;
-    const now = timeOf(event);
-    if (!begun.brush) pan(now - (V.from + V.to) / 2);
-    else if (Math.abs(now - begun.time) > (D.end - D.begin) / 200) look(Math.min(now, begun.time), Math.max(now, begun.time));
-  });
+  canvas.addEventListener("pointermove", (event) => begun && move(event));
   for (const name of ["pointerup", "pointercancel"]) canvas.addEventListener(name, () => (begun = null));
 }
 
-const span = () => V.to - V.from;
-const middle = () => (V.from + V.to) / 2;
-function stepTo(by) {
-  const seen = visible();
-  if (!seen.length) return;
-  const at = seen.indexOf(V.hot);
-  point(seen[at < 0 ? 0 : (at + by + seen.length) % seen.length]);
-}
-const ACTIONS = {
-  in: () => zoomAt(middle(), 0.5),
-  out: () => zoomAt(middle(), 2),
-  left: () => pan(-span() / 4),
-  right: () => pan(span() / 4),
-  all: () => look(D.begin, D.end),
-};
-const KEYS = {
-  "+": ACTIONS.in, "=": ACTIONS.in, "-": ACTIONS.out, "_": ACTIONS.out, ArrowLeft: ACTIONS.left, ArrowRight: ACTIONS.right,
-  0: ACTIONS.all, Home: ACTIONS.all, n: () => stepTo(1), p: () => stepTo(-1), Escape: () => ((V.anomaly = -1), point(-1)),
-};
-
-function hands() {
-  for (const name of Object.keys(ACTIONS)) $(name).addEventListener("click", ACTIONS[name]);
-  $("ops").addEventListener("keydown", (event) => {
+function listen() {
+  for (const [id, act] of Object.entries(ACTIONS)) $(id).addEventListener("click", act);
+  for (const [id, name] of [["key", "key"], ["node", "nodes"], ["client", "client"]])
+    $(id).addEventListener("change", () => follow({ [name]: $(id).value || null }));
+  $("run")?.addEventListener("change", () => follow({ run: $("run").value }, { isFresh: true }));
+  $("tracks").addEventListener("keydown", (event) => {
     const act = KEYS[event.key.length === 1 ? event.key.toLowerCase() : event.key];
     if (!act || event.ctrlKey || event.metaKey || event.altKey) return;
     event.preventDefault();
+    showTip(null);
     act();
   });
-  for (const id of ["from", "to"])
-    $(id).addEventListener("change", () => {
-      const [a, b] = [parseFloat($("from").value), parseFloat($("to").value)];
-      if (isFinite(a) && isFinite(b)) look(a * 1e9, b * 1e9);
-    });
-  gestures($("ops"), (px, py, tapped) => {
-    const fault = py < layout.top ? faultAt($("ops"), px, py) : undefined;
-    if (fault) return point(-1, `${fault[WHAT]} (${fault[FAMILY]}), ${seconds(fault[START])}–${seconds(faultStop(fault))} s, ${fault[BITE]}`);
-    const o = operationAt(px, py);
-    if (o >= 0 || tapped) point(o);
+  listenToPointers($("tracks"));
+  listenToOverview($("overview"));
+  listenToTable();
+  document.addEventListener("click", followClick);
+  addEventListener("hashchange", followAddress);
+  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {
+    readColours();
+    changed("layout");
   });
-  for (const id of ["latencies", "rates", "availability", "spreading"]) if ($(id)) gestures($(id), null);
-  if ($("nodes")) gestures($("nodes"), (px, py) => ($("node-detail").textContent = nodeAt(px, py)));
-  overviewHands();
-  for (const id of ["find", "outcome"]) $(id).addEventListener("input", tableSoon);
-  $("table").addEventListener("toggle", tableSoon);
-  $("more").addEventListener("click", () => {
-    rowsShown += PAGE;
-    drawTable();
-  });
-  $("rows").addEventListener("click", (event) => {
-    const row = event.target.closest("tr");
-    if (row) point(Number(row.dataset.operation));
-  });
-  for (const button of document.querySelectorAll("button.show"))
-    button.addEventListener("click", () => {
-      select(Number(button.dataset.anomaly));
-      const { operations, marks } = D.anomalies[V.anomaly];
-      if (!operations.length && marks.length && $("nodes")) return $("roles").scrollIntoView();
-      $("timeline").scrollIntoView();
-      $("ops").focus({ preventScroll: true });
-    });
-  for (const button of document.querySelectorAll("button.goto"))
-    button.addEventListener("click", () => {
-      const start = Number(button.dataset.start), stop = button.dataset.stop ? Number(button.dataset.stop) : D.end;
-      const margin = Math.max((stop - start) * 0.25, 1e8);
-      look(start - margin, stop + margin);
-      $("timeline").scrollIntoView();
-    });
+  new ResizeObserver(() => $("tracks").clientWidth !== layout.width && changed("layout")).observe($("tracks"));
 }
 
-function copying() {
-  for (const button of document.querySelectorAll("button.copy"))
-    button.addEventListener("click", async () => {
+function listenToCopyButtons() {
+  for (const copy of document.querySelectorAll("button.copy"))
+    copy.addEventListener("click", async () => {
       try {
-        await navigator.clipboard.writeText(button.dataset.copy);
-        button.textContent = "Copied";
+        await navigator.clipboard.writeText(copy.dataset.copy);
+        copy.textContent = "Copied";
       } catch {
-        // without a clipboard the command is marked, ready to be copied by hand
-        getSelection().selectAllChildren(button.parentElement.querySelector("code"));
+        // Without a clipboard, the command is selected, ready to be copied by hand.
+        getSelection().selectAllChildren(copy.parentElement.querySelector("code"));
       }
     });
 }
 
-// of a long run the charts follow when the hand rests
-let resting = 0;
-function drawRest() {
-  drawCharts();
-  drawNodes();
-}
-function drawRestSoon() {
-  if (O.n < 20000) return drawRest();
-  clearTimeout(resting);
-  resting = setTimeout(drawRest, 60);
+// If `splitbrain serve` shows this page, lead back to where its reader came from.
+function linkToStore() {
+  if (!location.protocol.startsWith("http") || !location.pathname.startsWith("/store/")) return;
+  for (const [href, text] of [["/", "Store"], ["./", "Files"]]) $("served").append(" \u00b7 ", Object.assign(element("a", "", text), { href }));
 }
 
 async function begin() {
-  copying();
-  if (location.protocol.startsWith("http") && location.pathname.startsWith("/store/")) {
-    // splitbrain serve shows this page: lead back to where its reader came from
-    for (const [to, text] of [["/", "Store"], ["./", "Files"]]) {
-      const link = document.createElement("a");
-      link.href = to;
-      link.textContent = text;
-      $("served").append(" \u00b7 ", link);
-    }
-  }
+  listenToCopyButtons();
+  linkToStore();
   readColours();
-  parse(await inflate($("data").textContent));
-  V.from = D.begin;
-  V.to = D.end;
-  listeners.push(drawOps, drawOverview, inputs, tableSoon, drawRestSoon);
-  hands();
-  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => (readColours(), changed()));
-  new ResizeObserver(changed).observe($("ops"));
-  changed();
+  await followAddress();
+  listen();
 }
 
 window.splitbrain = {
   ready: begin().catch((error) => {
-    const old = typeof DecompressionStream === "undefined";
     $("trouble").hidden = false;
-    $("trouble").textContent = old ? "This browser is too old to unpack the operations (it lacks DecompressionStream); the rest of this page works without them." : `The operations could not be unpacked: ${error}`;
+    $("trouble").textContent = `This browser cannot show the timeline (${error}). The rest of this page works without it.`;
     throw error;
   }),
-  visibleOps,
   zoom: (from, to) => look(from * 1e9, to * 1e9),
-  select,
-  window: () => [V.from / 1e9, V.to / 1e9],
-  selected: () => (V.anomaly < 0 ? [] : D.anomalies[V.anomaly].ops.slice()),
-  // the stretch in ns, exactly: [from, to)
+  // The visible range in ns: [from, to).
   stretch: () => [V.from, V.to],
+  // The history indexes of the operations in view.
+  visibleOps: () => [...visible()].flatMap((o) => [O.invoke[o], O.complete[o]].filter((line) => line >= 0).map((line) => D.index[line])).sort((a, b) => a - b),
+  // Where the last frame has its tracks and its text, in pixels from the canvas's corner.
+  picture: () => ({
+    left: picture.left,
+    right: picture.right,
+    tracks: layout.tracks.map(({ name, node, y, height }) => ({ name, node, y, height })),
+    labels: picture.labels.map(({ text, badge, x, y, w, h }) => ({ text, badge, x, y, w, h })),
+  }),
 };

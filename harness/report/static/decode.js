@@ -1,8 +1,19 @@
-// The payload of harness/report/compact_history.py, back into arrays. D: the header; O: operations as arrays.
+// Unpacks a run's payload (compact_history.py, tracks.py). D is its header and lines; O has the operations as arrays.
 const TYPE = ["ok", "fail", "info", "open"];
-const OUTCOME = ["ok", "failed: did not take effect", "unknown: may take effect at any later time", "no response"];
+const [OK, FAIL, INFO, OPEN] = [0, 1, 2, 3];
+const $ = (id) => document.getElementById(id);
+const PAYLOADS = new Map([...document.querySelectorAll("script[data-payload]")].map((one) => [one.dataset.payload, one]));
+const RUNS = [...PAYLOADS.keys()];
+const unpacked = new Map();
 let D = null;
-const O = { n: 0 };
+let O = null;
+
+async function unpack(run) {
+  if (unpacked.has(run)) return unpacked.get(run);
+  const data = parse(await inflate(PAYLOADS.get(run).textContent));
+  unpacked.set(run, [data, pair(data)]);
+  return unpacked.get(run);
+}
 
 async function inflate(text) {
   const raw = atob(text.trim());
@@ -27,67 +38,85 @@ function varints(bytes, count) {
   return out;
 }
 
+// Replace zigzag-encoded differences by their running sum.
 function summed(deltas) {
   let sum = 0;
-  return deltas.map((z) => (sum += z % 2 ? -(z + 1) / 2 : z / 2));
+  for (let i = 0; i < deltas.length; i++) {
+    const z = deltas[i];
+    sum += z % 2 ? -(z + 1) / 2 : z / 2;
+    deltas[i] = sum;
+  }
+  return deltas;
 }
 
 function parse(bytes) {
   const size = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0, true);
-  D = JSON.parse(new TextDecoder().decode(bytes.subarray(4, 4 + size)));
-  const columns = {};
+  const data = JSON.parse(new TextDecoder().decode(bytes.subarray(4, 4 + size)));
   let at = 4 + size;
-  for (const [name, length] of D.columns) {
-    columns[name] = varints(bytes.subarray(at, at + length), D.count);
+  for (const [name, length] of data.columns) {
+    const column = varints(bytes.subarray(at, at + length), data.count);
+    data[name] = name === "index" || name === "time" ? summed(column) : new Int32Array(column);
     at += length;
   }
-  D.index = summed(columns.index);
-  D.time = summed(columns.time);
-  for (const name of ["process", "type", "f", "key", "value", "node", "error"]) D[name] = Int32Array.from(columns[name]);
-  D.end = Math.max(D.end, D.begin + 1, D.count ? D.time.reduce((a, b) => Math.max(a, b), 0) : 1);
-  pair();
+  let end = Math.max(data.end, data.begin + 1000);
+  for (let i = 0; i < data.count; i++) end = Math.max(end, data.time[i]);
+  data.end = end;
+  return data;
 }
 
-// lines to operations; texts: the number of each line's value, -1 for none
-function pair() {
-  const open = new Map();
-  const invokes = [];
-  const text = new Int32Array(D.count);
-  const ends = new Int32Array(D.count).fill(-1);
+// Pair the lines into operations. Sets data.text: for each line, the number of its value's text, or -1.
+function pair(data) {
+  const most = data.count;
+  const ops = {
+    n: 0,
+    invoke: new Int32Array(most),
+    complete: new Int32Array(most).fill(-1),
+    start: new Float64Array(most),
+    stop: new Float64Array(most).fill(data.end),
+    type: new Uint8Array(most).fill(OPEN),
+    lane: new Int32Array(most),
+    ofLine: new Int32Array(most),
+  };
+  const latest = new Int32Array(data.processes.length).fill(-1);
+  const text = new Int32Array(most);
   let fresh = 0;
-  for (let i = 0; i < D.count; i++) {
-    const p = D.process[i], begun = open.get(p), v = D.value[i];
-    text[i] = v === 0 ? -1 : v === 1 ? text[begun] : v === 2 ? fresh++ : v - 3;
-    if (D.type[i] === 0) {
-      open.set(p, i);
-      invokes.push(i);
-    } else if (begun !== undefined) {
-      // the invocation stays known: a later line of this process may refer to its value
-      if (ends[begun] < 0) ends[begun] = i;
+  for (let i = 0; i < most; i++) {
+    const process = data.process[i];
+    if (data.type[i] === 0) {
+      latest[process] = ops.n;
+      ops.invoke[ops.n] = i;
+      ops.start[ops.n] = data.time[i];
+      ops.lane[ops.n] = data.rows[process];
+      ops.n++;
+    } else {
+      ops.complete[latest[process]] = i;
+      ops.stop[latest[process]] = data.time[i];
+      ops.type[latest[process]] = data.type[i] - 1;
     }
+    const value = data.value[i];
+    ops.ofLine[i] = latest[process];
+    text[i] = value === 0 ? -1 : value === 1 ? text[ops.invoke[latest[process]]] : value === 2 ? fresh++ : value - 3;
   }
-  D.text = text;
-  const n = (O.n = invokes.length);
-  O.invoke = Int32Array.from(invokes);
-  O.complete = new Int32Array(n);
-  O.start = new Float64Array(n);
-  O.stop = new Float64Array(n);
-  O.type = new Uint8Array(n);
-  O.lane = new Int32Array(n);
-  O.proof = new Uint8Array(n);
-  D.byIndex = new Map();
-  for (let o = 0; o < n; o++) {
-    const i = O.invoke[o], e = ends[i];
-    O.complete[o] = e;
-    O.start[o] = D.time[i];
-    O.stop[o] = e < 0 ? D.end : D.time[e];
-    O.type[o] = e < 0 ? 3 : D.type[e] - 1;
-    O.lane[o] = D.rows[D.process[i]];
-    D.byIndex.set(D.index[i], o);
-    if (e >= 0) D.byIndex.set(D.index[e], o);
-  }
-  for (const anomaly of D.anomalies) {
-    anomaly.operations = [...new Set(anomaly.ops.map((index) => D.byIndex.get(index)).filter((o) => o !== undefined))];
-    for (const o of anomaly.operations) O.proof[o] = 1;
-  }
+  data.text = text;
+  return ops;
 }
+
+// The first position in [0, length) at which isPast holds; it must hold from there on.
+function bisect(length, isPast) {
+  let low = 0;
+  let high = length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (isPast(middle)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
+// The operation with this history index, or -1. Another tool's indexes may be out of order.
+function operationOf(index) {
+  const sorted = bisect(D.count, (line) => D.index[line] >= index);
+  const line = D.index[sorted] === index ? sorted : D.index.indexOf(index);
+  return line < 0 ? -1 : O.ofLine[line];
+}
+const operationsOf = (indexes) => [...new Set(indexes.map(operationOf))].filter((o) => o >= 0);

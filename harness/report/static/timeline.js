@@ -1,434 +1,248 @@
-// Canvases on one time axis: the overview, the operations, the nodes. Colours are the style sheet's.
-let ink = {};
-function readColours() {
-  const style = getComputedStyle(document.documentElement);
-  ink = {};
-  for (const name of ["page", "ink", "soft", "line", "panel", "ok", "fail", "info", "proof", "fault", "fault-shade", "leader", "candidate", "follower", "down", "paused", "unknown", "p50", "p95", "p99", "link"])
-    ink[name] = style.getPropertyValue(`--${name}`).trim();
-  ink.open = ink.info;
-}
-const FONT = "11px system-ui, sans-serif";
-const AXIS = 20, FAULT_ROW = 17, PAD = 10;
+// Stacks the tracks on one time axis, and draws what crosses them: messages, dependencies and the legal order.
+const AXIS = 20;
+const ARROWS_MAX = 200;
+const layout = { width: 0, left: 0, top: 0, height: 0, tracks: [], clients: [], rowOfLane: null, cited: [], writes: [], wrong: -1 };
+let picture = null;
 
-// The column of labels is as wide as the longest node name, up to a third of the chart.
-let namesWidth = null;
-function gutterOf(width) {
-  if (namesWidth === null) {
-    const c = document.createElement("canvas").getContext("2d");
-    c.font = FONT;
-    namesWidth = Math.max(0, ...D.roles.map(([node]) => c.measureText(node).width));
-  }
-  return Math.max(width < 600 ? 66 : 88, Math.ceil(Math.min(namesWidth + 8, width / 3)));
-}
-
-function frame(canvas, height) {
-  const width = canvas.clientWidth || 600;
-  const scale = window.devicePixelRatio || 1;
-  canvas.style.height = `${height}px`;
-  const w = Math.round(width * scale), h = Math.round(height * scale);
-  if (canvas.width !== w || canvas.height !== h) {
-    canvas.width = w;
-    canvas.height = h;
-  }
-  const c = canvas.getContext("2d");
-  c.setTransform(scale, 0, 0, scale, 0, 0);
-  c.clearRect(0, 0, width, height);
-  c.font = FONT;
-  c.textBaseline = "middle";
-  c.textAlign = "left";
-  const gutter = gutterOf(width);
-  return { c, width, height, gutter, plot: width - gutter - PAD };
-}
-const xOf = (g, time) => g.gutter + ((time - V.from) / (V.to - V.from)) * g.plot;
-const timeAt = (canvas, px) => {
-  const width = canvas.clientWidth || 600, gutter = gutterOf(width);
-  return V.from + ((px - gutter) / (width - gutter - PAD)) * (V.to - V.from);
-};
-
-function step(span, count) {
-  const raw = span / count, unit = 10 ** Math.floor(Math.log10(raw));
-  return unit * (raw / unit > 5 ? 10 : raw / unit > 2 ? 5 : raw / unit > 1 ? 2 : 1);
-}
-
-function axis(g, y) {
-  const { c } = g;
-  const by = Math.max(step(V.to - V.from, Math.max(g.plot / (g.width < 600 ? 70 : 110), 2)), D.has.times ? 0 : 1e9);
-  const digits = Math.max(0, 9 - Math.floor(Math.log10(by) + 1e-9));
-  c.fillStyle = ink.soft;
-  c.strokeStyle = ink.line;
-  c.lineWidth = 1;
-  c.textAlign = "center";
-  for (let t = Math.ceil(V.from / by) * by; t <= V.to; t += by) {
-    const x = Math.round(xOf(g, t)) + 0.5;
-    c.beginPath();
-    c.moveTo(x, y);
-    c.lineTo(x, y + 4);
-    c.stroke();
-    const label = D.has.times ? `${(t / 1e9).toFixed(digits)} s` : moment(t), half = c.measureText(label).width / 2;
-    if (x - half >= 0 && x + half <= g.width) c.fillText(label, x, y + 12);
-  }
-  c.textAlign = "left";
-}
-
-const bounds = (g, start, stop) => [Math.max(g.gutter, xOf(g, start)), Math.min(g.gutter + g.plot, xOf(g, stop))];
-const [NUMBER, FAMILY, START, STOP, WHAT, BITE] = [0, 1, 2, 3, 4, 5];
-const faultStop = (fault) => (fault[STOP] === null ? D.end : fault[STOP]);
-const faultsInView = () => D.faults.filter((fault) => fault[START] < V.to && faultStop(fault) >= V.from);
-
-function shade(g, top, bottom) {
-  const { c } = g;
-  const faults = faultsInView().sort((a, b) => a[START] - b[START]);
-  // one shade however many are in force: their own rows tell them apart
-  c.fillStyle = ink["fault-shade"];
-  let begun = -1, until = -1;
-  for (const fault of [...faults, null]) {
-    const [a, b] = fault ? bounds(g, fault[START], faultStop(fault)) : [Infinity, Infinity];
-    if (a > until) {
-      if (until >= 0) c.fillRect(begun, top, Math.max(until - begun, 1), bottom - top);
-      begun = a;
+function layOut() {
+  const width = Math.max($("tracks").clientWidth, 200);
+  const isNarrow = width < 600;
+  const liars = new Set(D.faults.flatMap((fault) => (fault.is_byzantine ? fault.nodes : [])));
+  const nameWidth = (node) => widthOf(node, BOLD) + (liars.has(node) && !isNarrow ? widthOf(" Byzantine", SMALL) + 4 : 0);
+  const names = [...D.roles.map(([node]) => nameWidth(node)), ...D.faults.map((fault) => widthOf(fault.family))];
+  const left = Math.ceil(Math.min(Math.max(isNarrow ? 56 : 76, ...names) + 8, width / 3));
+  const clients = clientTracks();
+  const groups = [faultTracks(), nodeTracks(scale(width, left, home())), clients.tracks, ...chartTracks(isNarrow).map((track) => [track])];
+  const top = AXIS + (pins().length ? BADGE + 6 : 0);
+  let y = top;
+  for (const group of groups.filter((tracks) => tracks.length)) {
+    group[0].isFirst = true;
+    y += 4;
+    for (const track of group) {
+      y += track.isFirst ? 0 : (track.gap ?? 0);
+      track.y = y;
+      y += track.height;
     }
-    until = Math.max(until, b);
+    y += 4;
   }
-  if (faults.length > 8) return;
-  for (const fault of faults) {
-    c.strokeStyle = ink.fault;
-    c.lineWidth = 1;
-    c.setLineDash([3, 3]);
-    c.beginPath();
-    for (const time of [fault[START], faultStop(fault)]) {
-      if (time < V.from || time > V.to) continue;
-      const x = Math.round(xOf(g, time)) + 0.5;
-      c.moveTo(x, top);
-      c.lineTo(x, bottom);
-    }
-    c.stroke();
-    c.setLineDash([]);
-  }
+  const shown = evidence();
+  Object.assign(layout, { width, left, top, height: y, tracks: groups.flat(), clients: clients.tracks, rowOfLane: clients.rowOfLane });
+  layout.cited = shown ? operationsOf(shown.ops) : [];
+  layout.writes = shown ? operationsOf(shown.writes) : [];
+  layout.wrong = shown && shown.wrong !== null ? operationOf(shown.wrong) : -1;
 }
 
-function clipText(c, text, x, y, room) {
-  if (room < 14 || !text) return;
-  let shown = text;
-  if (c.measureText(shown).width > room) {
-    let keep = Math.max(1, Math.floor((shown.length * room) / c.measureText(shown).width) - 1);
-    while (keep > 1 && c.measureText(`${text.slice(0, keep)}…`).width > room) keep--;
-    if (keep < 3) return;
-    shown = `${text.slice(0, keep)}…`;
-  }
-  c.fillText(shown, x, y);
-}
-
-// black or white, whichever is more legible on a "#rrggbb" colour
-function over(colour) {
-  const n = parseInt(colour.slice(1), 16);
-  return ((n >> 16) & 255) * 0.299 + ((n >> 8) & 255) * 0.587 + (n & 255) * 0.114 > 140 ? "#111111" : "#ffffff";
-}
-
-const families = () => [...new Set(D.faults.map((fault) => fault[FAMILY]))].sort();
-
-function drawFaultRows(g) {
-  const { c } = g;
-  families().forEach((family, row) => {
-    const y = row * FAULT_ROW;
-    c.fillStyle = ink.soft;
-    clipText(c, family, 0, y + FAULT_ROW / 2, g.gutter - 4);
-    for (const fault of faultsInView()) {
-      if (fault[FAMILY] !== family) continue;
-      const [a, b] = bounds(g, fault[START], faultStop(fault));
-      c.fillStyle = ink.fault;
-      c.globalAlpha = fault[BITE] === "no effect" ? 0.45 : 1;
-      c.fillRect(a, y + 1, Math.max(b - a, 2), FAULT_ROW - 3);
-      c.globalAlpha = 1;
-      c.fillStyle = over(ink.fault);
-      clipText(c, fault[WHAT], a + 4, y + FAULT_ROW / 2, b - a - 6);
-    }
-  });
-  return families().length * FAULT_ROW;
-}
-
-// --- operations
-
-const SINGLE_MAX = 4000;
-const layout = { top: 0, row: 20, rows: 1 };
-
-function rowsOf() {
-  const rows = Math.min(D.lanes, 120);
-  return { rows, height: Math.min(22, Math.max(5, Math.floor(440 / rows))) };
-}
-// by its first process; others came after it
-function rowName(lane) {
-  const held = D.processes.filter((_, p) => D.rows[p] === lane);
-  return held.length ? `process ${held[0]}${held.length > 1 ? " …" : ""}` : "";
-}
-const rowOf = (o) => Math.floor((O.lane[o] * layout.rows) / D.lanes);
-
-function drawOps() {
-  const { rows, height } = rowsOf();
-  layout.top = families().length * FAULT_ROW + 2;
-  layout.row = height;
-  layout.rows = rows;
-  const bottom = layout.top + rows * height;
-  const g = frame($("ops"), bottom + AXIS);
-  const { c } = g;
+function drawTimeline() {
+  const g = frame($("tracks"), scale(layout.width, layout.left, V), layout.height);
   const seen = visible();
-  shade(g, layout.top, bottom);
-  drawFaultRows(g);
-  c.fillStyle = ink.soft;
-  const every = Math.ceil(14 / height);
-  for (let row = 0; row < rows; row += every) {
-    const lane = Math.ceil((row * D.lanes) / rows);
-    clipText(c, rowName(lane), 0, layout.top + (row + 0.5) * height, g.gutter - 4);
-  }
-  c.strokeStyle = ink.line;
-  c.lineWidth = 1;
-  c.beginPath();
-  for (let row = 0; row <= rows; row += rows > 40 ? 10 : 1) {
-    const y = Math.round(layout.top + row * height) + 0.5;
-    c.moveTo(g.gutter, y);
-    c.lineTo(g.gutter + g.plot, y);
-  }
-  c.stroke();
-  if (seen.length > SINGLE_MAX) drawDensity(g, seen);
-  else {
-    // a chosen anomaly stands out: all else steps back
-    const chosen = V.anomaly >= 0 ? new Set(D.anomalies[V.anomaly].operations) : null;
-    for (const o of seen) {
-      c.globalAlpha = chosen && chosen.size && !chosen.has(o) ? 0.3 : 1;
-      drawBar(g, o, seen.length < 1200);
-    }
-    c.globalAlpha = 1;
-  }
-  if (V.anomaly >= 0) for (const o of D.anomalies[V.anomaly].operations) if (inView(o)) outline(g, o, ink.proof, 2);
-  if (V.hot >= 0 && inView(V.hot)) outline(g, V.hot, ink.ink, 2);
-  if (V.brush) {
-    const [a, b] = bounds(g, Math.min(...V.brush), Math.max(...V.brush));
-    c.strokeStyle = ink.link;
-    c.lineWidth = 2;
-    c.strokeRect(a, 1, b - a, bottom - 2);
-  }
-  axis(g, bottom);
-  const n = seen.length;
-  const [a, b] = [V.from, V.to].map((time) => moment(time, digitsFor(V.to - V.from)));
-  const sum = seen.length > SINGLE_MAX ? " Bars are merged; zoom in to see individual operations." : "";
-  $("shown").textContent = `${n.toLocaleString("en")} ${n === 1 ? "operation" : "operations"} from ${a} to ${b}.${sum}`;
+  drawAxis(g);
+  drawBackdrop(g);
+  drawPins(g);
+  for (const track of layout.tracks) drawName(g, track);
+  for (const track of layout.tracks) track.draw?.(g, track, seen);
+  drawOperations(g, seen);
+  drawMessages(g);
+  drawCycle(g);
+  drawLegalOrder(g);
+  drawSelection(g);
+  paintLabels(g);
+  picture = g;
+  const range = period(V.from, V.to, span() > 1e7 ? 3 : 6);
+  $("shown").textContent = `${counted(seen.length, "operation")} in ${range}.`;
 }
 
-function barOf(g, o) {
-  const [a, b] = bounds(g, O.start[o], O.stop[o]);
-  const gap = layout.row > 8 ? 2 : 0.5;
-  return [a, layout.top + rowOf(o) * layout.row + gap, Math.max(b - a, 2), layout.row - 2 * gap];
-}
-
-function drawBar(g, o, named) {
-  const { c } = g;
-  const [x, y, w, h] = barOf(g, o);
-  const colour = ink[TYPE[O.type[o]]];
-  const alpha = c.globalAlpha;
-  c.fillStyle = colour;
-  if (O.type[o] === 3) c.globalAlpha = alpha * 0.5;
-  c.fillRect(x, y, w, h);
-  c.globalAlpha = alpha;
-  if (O.type[o] === 2) {
-    // unknown: it may still happen later
-    const tail = Math.min(26, g.gutter + g.plot - x - w);
-    if (tail > 2 && xOf(g, O.stop[o]) >= g.gutter) {
-      const fade = c.createLinearGradient(x + w, 0, x + w + tail, 0);
-      fade.addColorStop(0, colour);
-      fade.addColorStop(1, "transparent");
-      c.fillStyle = fade;
-      c.fillRect(x + w, y + h / 3, tail, h / 3);
-    }
-  }
-  if (named && w > 26 && h > 11) {
-    c.fillStyle = over(colour);
-    clipText(c, shortOf(o), x + 3, y + h / 2, w - 6);
+function drawAxis(g) {
+  const by = Math.max(roundStep(span(), (g.right - g.left) / (span() < 1e7 ? 100 : 72)), D.has.times ? 1 : 1e9);
+  const digits = Math.max(0, 9 - Math.floor(Math.log10(by) + 1e-9));
+  const first = Math.ceil(V.from / by);
+  for (let n = 0; n < 50 && (first + n) * by <= V.to; n++) {
+    const time = (first + n) * by;
+    const x = Math.round(g.x(time));
+    const text = moment(time, digits);
+    fill(g, ink.line, x, AXIS - 4, 1, g.height - AXIS + 4, 0.55);
+    write(g, text, Math.min(x - widthOf(text, SMALL) / 2, g.width - widthOf(text, SMALL) - 1), 9, { font: SMALL, colour: ink.soft });
   }
 }
 
-function outline(g, o, colour, width) {
-  const { c } = g;
-  const [x, y, w, h] = barOf(g, o);
-  if (colour === ink.proof) {
-    c.fillStyle = ink[TYPE[O.type[o]]];
-    c.fillRect(x, y, Math.max(w, 4), h);
-    drawBar(g, o, true);
+// What lies behind the tracks: the lines between them, an outage, the selected fault and the moment of the anomaly.
+function drawBackdrop(g) {
+  const band = (item, colour, alpha) => {
+    const box = boxOf(g, item, layout.top, g.height - layout.top, 1);
+    if (isInView(item)) fill(g, colour, box.x, box.y, box.w, box.h, alpha);
+  };
+  for (const track of layout.tracks) {
+    if (track.isFirst) fill(g, ink.line, 0, track.y - 4, g.right, 1);
+    if (track.node) fill(g, ink.soft, 0, track.y, g.right, track.height, 0.07);
   }
-  c.strokeStyle = colour;
-  c.lineWidth = width;
-  c.strokeRect(x - 1, y - 1, Math.max(w, 4) + 2, h + 2);
+  if (V.item?.kind === "fault") band(V.item, ink.fault, 0.12);
+  const shown = evidence();
+  if (shown?.outage) band({ start: shown.outage[0], stop: shown.outage[1] }, ink.proof, 0.07);
+  if (!shown || !isInView(momentItem(shown.moment))) return;
+  const x = g.x(shown.moment);
+  stroke(g, ink.proof, [[x, layout.top], [x, g.height]], { dash: [4, 3] });
 }
 
-// many operations a pixel: a column of each row is split by how many of each outcome it holds, the rare ones
-// kept at two pixels so that they do not vanish
-function drawDensity(g, seen) {
-  const { c } = g;
-  const columns = Math.max(1, Math.floor(g.plot));
-  const cells = new Uint16Array(layout.rows * columns * 3);
-  const scale = columns / (V.to - V.from);
-  for (const o of seen) {
-    const first = Math.max(0, Math.min(columns - 1, Math.floor((O.start[o] - V.from) * scale)));
-    const last = Math.max(first, Math.min(columns - 1, Math.floor((O.stop[o] - V.from) * scale)));
-    const type = Math.min(O.type[o], 2);
-    const base = rowOf(o) * columns;
-    for (let x = first; x <= last; x++) cells[(base + x) * 3 + type]++;
-  }
-  const gap = layout.row > 8 ? 1 : 0.5, height = layout.row - 2 * gap;
-  const rare = Math.min(2, height / 3);
-  for (let row = 0; row < layout.rows; row++) {
-    const top = layout.top + row * layout.row + gap;
-    let begun = 0, last = "";
-    for (let x = 0; x <= columns; x++) {
-      const at = (row * columns + x) * 3;
-      const [ok, fail, info] = x < columns ? [cells[at], cells[at + 1], cells[at + 2]] : [0, 0, 0];
-      const all = ok + fail + info;
-      const share = (n) => (n ? Math.max(rare, Math.round((n / all) * height)) : 0);
-      const key = x < columns ? `${share(info)} ${share(fail)} ${ok > 0}` : "end";
-      if (key === last) continue;
-      if (last && last !== "0 0 false") {
-        const [infos, fails, oks] = last.split(" ");
-        const left = g.gutter + begun, width = x - begun;
-        if (oks === "true") {
-          c.fillStyle = ink.ok;
-          c.fillRect(left, top, width, height);
-        }
-        c.fillStyle = ink.info;
-        c.fillRect(left, top, width, Number(infos));
-        c.fillStyle = ink.fail;
-        c.fillRect(left, top + height - Number(fails), width, Number(fails));
-      }
-      begun = x;
-      last = key;
-    }
-  }
+function drawName(g, track) {
+  const font = track.isRole ? BOLD : track.isMinor || track.isClient ? SMALL : FONT;
+  const colour = track.tag ? ink.proof : track.isRole ? ink.ink : ink.soft;
+  const x = track.isMinor ? 10 : 0;
+  const y = track.y + Math.min(track.height / 2, 10);
+  write(g, track.name, x, y, { room: g.left - x - 4, font, colour });
+  const tagX = widthOf(track.name, font) + 5;
+  if (track.tag && tagX + widthOf(track.tag, SMALL) < g.left) write(g, track.tag, tagX, y, { font: SMALL, colour });
 }
 
-function operationAt(px, py) {
-  const canvas = $("ops"), width = canvas.clientWidth, gutter = width < 600 ? 66 : 88;
-  const g = { gutter, plot: width - gutter - PAD };
-  const row = Math.floor((py - layout.top) / layout.row);
-  if (row < 0 || row >= layout.rows || px < gutter) return -1;
-  let best = -1, near = 7;
-  for (let o = 0; o < O.n; o++) {
-    if (!inView(o) || rowOf(o) !== row) continue;
-    const [x, , w] = barOf(g, o);
-    const far = px < x ? x - px : px > x + w ? px - x - w : 0;
-    // the operation that proves something wins over its neighbours
-    if (far < near || (far === near && O.proof[o] > O.proof[best])) [best, near] = [o, far];
-  }
-  return best;
-}
-
-function faultAt(canvas, px, py) {
-  const family = families()[Math.floor(py / FAULT_ROW)];
-  const time = timeAt(canvas, px);
-  return D.faults.find((fault) => fault[FAMILY] === family && fault[START] <= time && faultStop(fault) >= time);
-}
-
-// --- overview
-
-function drawOverview() {
-  const g = frame($("overview"), 46);
-  const { c } = g;
-  const columns = Math.max(1, Math.floor(g.plot));
-  const counts = new Float64Array(columns), bad = new Float64Array(columns);
-  for (let o = 0; o < O.n; o++) {
-    const x = Math.min(columns - 1, Math.floor(((O.start[o] - D.begin) / (D.end - D.begin)) * columns));
-    counts[x]++;
-    if (O.type[o] > 0) bad[x]++;
-  }
-  const most = counts.reduce((a, b) => Math.max(a, b), 1);
-  const at = (time) => g.gutter + ((time - D.begin) / (D.end - D.begin)) * g.plot;
-  c.fillStyle = ink["fault-shade"];
-  let until = g.gutter;
-  for (const fault of [...D.faults].sort((a, b) => a[START] - b[START])) {
-    const start = Math.max(at(fault[START]), until), stop = at(faultStop(fault));
-    if (stop > start) c.fillRect(start, 0, Math.max(stop - start, 1), 40);
-    until = Math.max(until, stop);
-  }
-  for (let x = 0; x < columns; x++) {
-    if (!counts[x]) continue;
-    const height = Math.max(2, (counts[x] / most) * 32), worse = (bad[x] / counts[x]) * height;
-    c.fillStyle = ink.ok;
-    c.fillRect(g.gutter + x, 40 - height, 1, height);
-    c.fillStyle = ink.info;
-    c.fillRect(g.gutter + x, 40 - height, 1, worse);
-  }
-  c.fillStyle = ink.soft;
-  clipText(c, "overview", 0, 22, g.gutter - 4);
-  D.anomalies.forEach((anomaly, number) => {
-    c.fillStyle = number === V.anomaly ? ink.ink : ink.proof;
-    c.fillRect(at(anomaly.from), 41, Math.max(at(anomaly.to) - at(anomaly.from), 3), 5);
+// The numbers of the summary's events. Where they would collide, they move apart and point to their times.
+function drawPins(g) {
+  const shown = pins().filter((pin) => pin.time >= V.from && pin.time <= V.to).sort((a, b) => a.time - b.time);
+  let free = 0;
+  shown.forEach((pin, n) => {
+    const at = g.x(pin.time);
+    const x = Math.min(Math.max(at - BADGE / 2, free), g.width - (shown.length - n) * (BADGE + 3));
+    free = x + BADGE + 3;
+    write(g, "", x, AXIS + BADGE / 2, { badge: pin.number, item: pin.item });
+    stroke(g, ink.soft, [[x + BADGE / 2, AXIS + BADGE], [at, layout.top], [at, g.height]], { dash: [1, 3] });
   });
-  c.strokeStyle = ink.ink;
-  c.lineWidth = 2;
-  c.strokeRect(at(V.from) + 1, 1, Math.max(at(V.to) - at(V.from) - 2, 3), 39);
 }
 
-// --- nodes
-
-const LOOK = ["leader", "candidate", "follower", "down", "paused", "unknown"];
-const nodeRow = () => Math.max(6, Math.min(24, Math.floor(560 / Math.max(D.roles.length, 1))));
-
-function drawNodes() {
-  if (!$("nodes")) return;
-  const row = nodeRow(), bottom = D.roles.length * row;
-  const g = frame($("nodes"), bottom + AXIS);
-  const { c } = g;
-  D.roles.forEach(([node, spans], n) => {
-    const y = n * row;
-    c.fillStyle = ink.soft;
-    if (row >= 12 || n % 3 === 0) clipText(c, node, 0, y + row / 2, g.gutter - 4);
-    let written = -1;
-    for (const [start, stop, role, term] of spans) {
-      if (stop < V.from || start > V.to) continue;
-      const [a, b] = bounds(g, start, stop);
-      const colour = ink[LOOK[role]];
-      const tall = role === 0 || role === 1 || row < 10;
-      c.fillStyle = colour;
-      c.fillRect(a, y + (tall ? 1 : row / 4), Math.max(b - a, role < 2 ? 2 : 1), tall ? row - 2 : row / 2);
-      if (role === 3) {
-        c.strokeStyle = ink.soft;
-        c.lineWidth = 1;
-        c.strokeRect(a + 0.5, y + row / 4, Math.max(b - a - 1, 1), row / 2);
-      }
-      const label = role === 3 ? "down" : role === 4 ? "paused" : term > 0 && term !== written ? (role === 0 && b - a > 56 ? `${D.epoch} ${term}` : String(term)) : "";
-      if (label && b - a > 14 && row >= 12) {
-        c.fillStyle = over(colour);
-        if (c.measureText(label).width < b - a - 5) {
-          c.fillText(label, a + 3, y + row / 2);
-          if (role < 3) written = term;
-        }
-      }
-    }
-  });
-  shade(g, 0, bottom);
-  axis(g, bottom);
-  if (V.anomaly >= 0) for (const [time, node] of D.anomalies[V.anomaly].marks) drawMark(g, time, D.roles.findIndex(([name]) => name === node), row);
+function drawMessages(g) {
+  const middles = new Map(layout.tracks.filter((track) => track.name === "events").map((track) => [track.node, track.y + track.height / 2]));
+  const isShown = (entry) => middles.has(entry.sender) && middles.has(entry.node) && entry.time >= V.from && entry.time <= V.to;
+  const messages = D.records.entries.filter(isShown);
+  const selected = V.item?.kind === "entry" ? D.records.entries[V.item.id] : null;
+  for (const entry of messages.length > ARROWS_MAX ? messages.filter((one) => one === selected) : messages) {
+    const from = [g.inside(entry.sent ?? entry.time), middles.get(entry.sender)];
+    const style = entry === selected ? { width: 2 } : { alpha: messages.length > 40 ? 0.3 : 0.6 };
+    const isLost = entry.look === "lost";
+    arrow(g, isLost ? ink.proof : ink.ok, from, [g.x(entry.time), middles.get(entry.node)], { ...style, dash: isLost ? [3, 3] : [] });
+  }
 }
 
-// the trace events that prove the chosen anomaly
-function drawMark(g, time, n, row) {
-  if (n < 0 || time < V.from || time > V.to) return;
-  const { c } = g;
-  const x = xOf(g, time), y = (n + 0.5) * row, size = Math.min(7, row / 2);
-  c.beginPath();
-  c.moveTo(x, y - size);
-  c.lineTo(x + size, y);
-  c.lineTo(x, y + size);
-  c.lineTo(x - size, y);
-  c.closePath();
-  c.fillStyle = ink.proof;
-  c.fill();
-  c.strokeStyle = ink.page;
-  c.lineWidth = 1.5;
-  c.stroke();
+function drawCycle(g) {
+  const boxAt = (index) => g.places.get(placeKey({ kind: "op", id: operationOf(index) }))?.[0];
+  const arrows = evidence()?.arrows ?? [];
+  for (const [n, [source, target, kind]] of arrows.entries()) {
+    const a = boxAt(source);
+    const b = boxAt(target);
+    if (!a || !b) continue;
+    // Each arrow has its own place on the bars, to the right of their labels.
+    const share = 0.6 + (0.35 * (n + 1)) / arrows.length;
+    const isLevel = a.y === b.y;
+    const from = [a.x + a.w * share, b.y > a.y || (isLevel && b.x < a.x) ? a.y + a.h : a.y];
+    const to = [b.x + b.w * share, isLevel ? from[1] : b.y > a.y ? b.y : b.y + b.h];
+    arrow(g, ink.proof, from, to, { width: 1.5 });
+    write(g, kind, (from[0] + to[0]) / 2 + 4, (from[1] + to[1]) / 2, { font: SMALL, colour: ink.proof, backed: true });
+  }
 }
 
-function nodeAt(px, py) {
-  const found = D.roles[Math.floor(py / nodeRow())];
-  if (!found) return "";
-  const time = timeAt($("nodes"), px);
-  const span = found[1].find(([start, stop]) => start <= time && time < stop);
-  if (!span) return "";
-  return `${found[0]}: ${D.looks[span[2]]}${span[3] ? `, ${D.epoch} ${span[3]}` : ""}, ${seconds(span[0])}–${seconds(span[1])} s`;
+// Each step takes effect halfway between the earliest and the latest time that the order allows.
+function linearizationPoints(order) {
+  const steps = order.steps.map(([index]) => ({ o: operationOf(index) })).filter((step) => step.o >= 0);
+  let earliest = -Infinity;
+  for (const step of steps) {
+    earliest = Math.max(earliest, O.start[step.o]);
+    step.earliest = earliest;
+  }
+  let latest = O.stop[operationOf(order.stuck)];
+  for (const step of [...steps].reverse()) {
+    if (O.type[step.o] < INFO) latest = Math.min(latest, O.stop[step.o]);
+    step.time = (step.earliest + latest) / 2;
+  }
+  return steps;
+}
+
+function drawLegalOrder(g) {
+  const order = legalOrder();
+  if (!order) return;
+  const at = (o, time) => {
+    const box = operationBox(g, o);
+    return [g.x(time), box.y + box.h / 2];
+  };
+  const steps = linearizationPoints(order).filter(({ o }) => passes(o));
+  const points = steps.map(({ o, time }) => at(o, time));
+  const stuck = operationOf(order.stuck);
+  g.c.save();
+  g.c.beginPath();
+  g.c.rect(g.left, 0, g.right - g.left, g.height);
+  g.c.clip();
+  stroke(g, ink.leader, points, { width: 2 });
+  for (const [x, y] of points) disc(g, ink.leader, x, y, 4);
+  if (passes(stuck)) {
+    const end = at(stuck, O.stop[stuck]);
+    stroke(g, ink.proof, [points.at(-1), end], { width: 2, dash: [4, 3] });
+    disc(g, ink.proof, ...end, 5);
+  }
+  g.c.restore();
+  // Bars that are too short for a label get one beside them.
+  for (const { o } of [...steps].reverse()) {
+    const { x, y, w, h } = operationBox(g, o);
+    const style = { room: Math.min(g.right - x - w - 6, 240), font: SMALL, backed: true, item: opItem(o) };
+    if (w <= 44 && isInView(opItem(o))) write(g, shortOf(o), x + w + 6, y + h / 2, style);
+  }
+}
+
+function drawSelection(g) {
+  const line = (time, colour) => fill(g, colour, g.inside(time), layout.top, 1, g.height - layout.top);
+  if (V.item && isInView(V.item)) {
+    if (V.item.start === V.item.stop) line(V.item.start, ink.link);
+    for (const { x, y, w, h } of g.places.get(placeKey(V.item)) ?? []) outline(g, ink.link, { x: x - 1, y: y - 1, w: w + 2, h: h + 2 });
+  }
+  if (!V.brush) return;
+  const box = boxOf(g, { start: Math.min(...V.brush), stop: Math.max(...V.brush) }, 0, g.height);
+  fill(g, ink.link, box.x, box.y, box.w, box.h, 0.15);
+}
+
+const trackAt = (y) => layout.tracks.find((track) => y >= track.y && y < track.y + track.height);
+
+// What lies at a point of the canvas: a label's item, the track's nearest item, or else just that moment.
+function itemAtPoint(x, y, reach) {
+  const label = picture.labels.find((one) => one.item && x >= one.x && x <= one.x + one.w && y >= one.y && y <= one.y + one.h);
+  if (label) return label.item;
+  if (x < picture.left) return null;
+  const track = trackAt(y);
+  const time = Math.min(Math.round(picture.time(x)), D.end);
+  const near = track?.items && !track.isRole ? track.items(picture.time(x - reach), picture.time(x + reach)) : [];
+  return nearest(near, time) ?? momentItem(time, track?.node);
+}
+
+function nearest(items, time) {
+  const distance = (item) => Math.max(item.start - time, time - item.stop, 0);
+  return items.reduce((best, item) => (best && distance(best) <= distance(item) ? best : item), null);
+}
+
+function drawLegend() {
+  const has = (look) => D.roles.some(([, spans]) => spans.some((one) => LOOKS[one[2]] === look));
+  const entries = [
+    ...LOOKS.map((look, n) => [look, D.looks[n], has(look)]),
+    ["struck", "target of a fault", D.faults.some((fault) => !fault.is_byzantine && fault.nodes.length)],
+    ["byzantine", "Byzantine", D.faults.some((fault) => fault.is_byzantine)],
+    ["ok", "ok", O.n],
+    ["fail", "failed", O.n],
+    ["info", "outcome unknown", O.n],
+    ["cited", "evidence", layout.cited.length],
+    ["affected", "affected write", layout.writes.length],
+    ["proof", "wrong response", layout.wrong >= 0],
+    ["moment", evidence()?.outage ? "outage begins" : "anomaly observed", evidence()],
+    ["order", "legal order", legalOrder()],
+    ["median", D.spreading.length ? "median; half of the nodes" : "median", D.has.times && O.n >= 200],
+    ["tail", D.spreading.length ? "99th percentile; all nodes" : "99th percentile", D.has.times && O.n >= 200],
+  ];
+  const shown = entries.filter(([, , isShown]) => isShown);
+  $("legend").replaceChildren(...shown.map(([look, text]) => element("span", "", element("i", `dot ${look}`), text)));
+}
+
+function redraw() {
+  if (stale.layout) {
+    layOut();
+    drawOverview();
+    drawLegend();
+    showFilters();
+  }
+  drawTimeline();
+  frameOverview();
+  if (stale.details) drawDetails();
+  stale.layout = false;
+  stale.details = false;
+  tableSoon();
+  saveAddressSoon();
 }

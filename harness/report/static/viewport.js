@@ -1,102 +1,131 @@
-// What is in view: a stretch [from, to) of ns, a selected anomaly, an operation pointed at.
-const V = { from: 0, to: 1, anomaly: -1, hot: -1, brush: null };
+// The state of the timeline: the run, the range [from, to) in ns, the filters and the selection.
+const V = { run: "", from: 0, to: 1, anomaly: -1, item: null, key: null, nodes: [], lane: null, brush: null };
 const SPAN_MIN = 1000;
-const listeners = [];
-const $ = (id) => document.getElementById(id);
-const whole = () => V.from <= D.begin && V.to >= D.end;
+const span = () => V.to - V.from;
+const middle = () => (V.from + V.to) / 2;
+const evidence = () => D.anomalies[V.anomaly];
+const legalOrder = () => D.orders.find((order) => order.key === V.key);
+
+// What must be rebuilt before the next frame, besides the picture itself.
+const stale = { layout: true, details: true, isQueued: false };
+function changed(...parts) {
+  for (const part of parts) stale[part] = true;
+  if (stale.isQueued) return;
+  stale.isQueued = true;
+  requestAnimationFrame(() => {
+    stale.isQueued = false;
+    redraw();
+  });
+}
+
+function clamped(from, to) {
+  const lack = Math.max(0, SPAN_MIN - (to - from));
+  const first = Math.max(D.begin, Math.min(Math.round(from - lack / 2), D.end - SPAN_MIN));
+  return { from: first, to: Math.min(D.end, Math.max(Math.round(to + lack / 2), first + SPAN_MIN)) };
+}
 
 function look(from, to) {
-  from = Math.round(from);
-  to = Math.round(to);
-  if (!(to - from >= SPAN_MIN)) {
-    const middle = Math.round((from + to) / 2);
-    from = middle - SPAN_MIN / 2;
-    to = from + SPAN_MIN;
-  }
-  V.from = Math.max(D.begin, Math.min(from, D.end - SPAN_MIN));
-  V.to = Math.min(D.end, Math.max(to, V.from + SPAN_MIN));
+  Object.assign(V, clamped(from, to));
   changed();
 }
 
 function pan(by) {
-  const span = V.to - V.from;
-  const from = Math.max(D.begin, Math.min(V.from + by, D.end - span));
-  look(from, from + span);
+  const from = Math.max(D.begin, Math.min(V.from + by, D.end - span()));
+  look(from, from + span());
 }
 
 function zoomAt(time, factor) {
-  const span = Math.min(Math.max((V.to - V.from) * factor, SPAN_MIN), D.end - D.begin);
-  const share = (time - V.from) / (V.to - V.from);
-  const from = Math.max(D.begin, Math.min(time - share * span, D.end - span));
-  look(from, from + span);
+  const length = Math.min(Math.max(span() * factor, SPAN_MIN), D.end - D.begin);
+  const from = Math.max(D.begin, Math.min(time - ((time - V.from) / span()) * length, D.end - length));
+  look(from, from + length);
 }
 
-let queued = false;
-function changed() {
-  if (queued) return;
-  queued = true;
-  requestAnimationFrame(() => {
-    queued = false;
-    for (const listen of listeners) listen();
-  });
+// A range that holds these times with a margin. An instant gets `context` on both sides.
+function around(times, context) {
+  const first = Math.min(...times);
+  const last = Math.max(...times);
+  const margin = last > first ? (last - first) * 0.1 : context;
+  return clamped(first - margin, last + margin);
 }
 
-// an operation is in view when it ran at some time of [from, to); the end of the run belongs to the last view
-function inView(o) {
-  return O.stop[o] >= V.from && (O.start[o] < V.to || (V.to >= D.end && O.start[o] <= V.to));
-}
-
-function visible() {
-  const out = [];
-  for (let o = 0; o < O.n; o++) if (inView(o)) out.push(o);
-  return out;
-}
-
-function visibleOps() {
-  const out = [];
-  for (const o of visible()) {
-    out.push(D.index[O.invoke[o]]);
-    if (O.complete[o] >= 0) out.push(D.index[O.complete[o]]);
+// The range that shows the legal order's last steps, or else the anomaly and the summary's events.
+// If those are a single instant, it reaches back by the nodes' last STEPS_BEFORE entries.
+const STEPS_BEFORE = 40;
+function home() {
+  const order = legalOrder();
+  if (order) {
+    const last = operationsOf([...order.steps.slice(-6).map(([index]) => index), order.stuck]);
+    return around(last.flatMap((o) => (O.type[o] < INFO ? [O.start[o], O.stop[o]] : [])), 1e8);
   }
-  return out.sort((a, b) => a - b);
+  if (!evidence()) return { from: D.begin, to: D.end };
+  const { entries } = D.records;
+  const earlier = entries[Math.max(0, bisect(entries.length, (n) => entries[n].time >= evidence().start) - STEPS_BEFORE)];
+  const context = earlier && earlier.time < evidence().start ? Math.min(evidence().start - earlier.time, 5e8) : 5e8;
+  return around([evidence().start, evidence().stop, ...pins().map((pin) => pin.time)], Math.max(context, 5e6));
 }
 
-function select(number) {
-  const anomaly = D.anomalies[number];
-  if (!anomaly) throw new RangeError(`no anomaly ${number}: there are ${D.anomalies.length}`);
-  V.anomaly = number;
-  V.hot = -1;
-  // moments of the trace need their surroundings, operations their neighbours
-  const margin = Math.max((anomaly.to - anomaly.from) * 0.08, anomaly.operations.length ? 5e5 : 5e8);
-  look(anomaly.from - margin, anomaly.to + margin);
+// --- items: what can be selected
+
+const opItem = (o) => ({ kind: "op", id: o, start: O.start[o], stop: O.stop[o], node: responderOf(o) });
+const faultItem = (id) => ({ kind: "fault", id, start: D.faults[id].start, stop: D.faults[id].stop ?? D.end, node: "" });
+const markItem = (mark) => ({ kind: "event", id: mark.index, start: mark.time, stop: mark.time, node: mark.node, text: mark.text });
+const momentItem = (time, node = "") => ({ kind: "moment", id: `${time} ${node}`, start: time, stop: time, node });
+function entryItem(id) {
+  const { time, node } = D.records.entries[id];
+  return { kind: "entry", id, start: time, stop: time, node };
+}
+const isSame = (a, b) => Boolean(a && b) && a.kind === b.kind && a.id === b.id;
+const isInView = (item) => item.stop >= V.from && item.start <= V.to;
+
+function select(item) {
+  V.item = item;
+  changed("details");
 }
 
-// --- words of an operation
-
-function digitsFor(span) {
-  return span > 20e9 ? 1 : span > 1e9 ? 3 : span > 1e6 ? 6 : 9;
+function roleAt(node, time) {
+  const spans = D.roles.find(([name]) => name === node)?.[1] ?? [];
+  return spans.find(([start, stop]) => start <= time && (time < stop || stop >= D.end));
 }
-// cut, not rounded, as in the explanations, so that order is kept
-const seconds = (ns, digits = 3) => (Math.floor(ns / 10 ** (9 - digits)) / 10 ** digits).toFixed(digits);
-// of a history without times a second stands for one op
-const moment = (ns, digits) => (D.has.times ? `${seconds(ns, digits)} s` : `op ${Math.floor(ns / 1e9)}`);
-function took(ns) {
-  if (ns >= 1e9) return `${(ns / 1e9).toFixed(2)} s`;
-  return ns >= 1e6 ? `${(ns / 1e6).toFixed(1)} ms` : `${(ns / 1e3).toFixed(0)} µs`;
-}
-const textOf = (line) => (line >= 0 && D.text[line] >= 0 ? D.texts[D.text[line]] : "");
-const valueOf = (o) => textOf(O.complete[o]) || textOf(O.invoke[o]);
-const keyOf = (o) => D.keys[D.key[O.invoke[o]]];
-const nodeOf = (o) => D.nodes[D.node[O.invoke[o]]] || (O.complete[o] >= 0 ? D.nodes[D.node[O.complete[o]]] : "");
-const errorOf = (o) => (O.complete[o] >= 0 ? D.errors[D.error[O.complete[o]]] : "");
-const fOf = (o) => D.fs[D.f[O.invoke[o]]];
-const processOf = (o) => D.processes[D.process[O.invoke[o]]];
-const indexOf = (o) => D.index[O.invoke[o]] + (O.complete[o] >= 0 ? `–${D.index[O.complete[o]]}` : "");
-const outcomeOf = (o) => OUTCOME[O.type[o]] + (errorOf(o) ? ` (${errorOf(o)})` : "");
-const shortOf = (o) => [fOf(o), keyOf(o), valueOf(o)].filter(Boolean).join(" ");
 
-function sentenceOf(o) {
-  const node = nodeOf(o);
-  const when = D.has.times ? `${seconds(O.start[o])}–${seconds(O.stop[o])} s (${took(O.stop[o] - O.start[o])}), ` : "";
-  return `${shortOf(o)}: process ${processOf(o)}${node ? ` to ${node}` : ""}, ${when}${outcomeOf(o)}; index ${indexOf(o)}`;
+// The summary's numbered events. They are about the first anomaly of the run that it describes.
+function pins() {
+  if (V.run !== RUNS[0] || V.anomaly !== 0) return [];
+  D.pins ??= [...document.querySelectorAll("header a.event[data-at]")].map((link, n) => ({
+    number: n + 1,
+    time: Math.min(Math.max(Number(link.dataset.at), D.begin), D.end),
+    item: itemAt(new URLSearchParams(link.hash.slice(1))) ?? momentItem(Number(link.dataset.at)),
+  }));
+  return D.pins;
+}
+
+// --- filters
+
+let filtered = null;
+let buffer = null;
+const hasNode = (node) => !V.nodes.length || V.nodes.includes(node);
+
+function passes(o) {
+  if (V.lane !== null && O.lane[o] !== V.lane) return false;
+  return (hasNode(nodeOf(o)) || hasNode(responderOf(o))) && (!V.key || keysOf(o).includes(V.key));
+}
+
+function applyFilters() {
+  const isAll = !V.key && V.lane === null && !V.nodes.length;
+  const kept = new Int32Array(O.n);
+  let count = 0;
+  for (let o = 0; o < O.n; o++) if (isAll || passes(o)) kept[count++] = o;
+  filtered = kept.subarray(0, count);
+  buffer = new Int32Array(count);
+}
+
+// The operations that pass the filters and ran at some time of [from, to). The next call overwrites the result.
+function visible(from = V.from, to = V.to) {
+  const { start, stop } = O;
+  const before = to >= D.end ? Infinity : to;
+  let count = 0;
+  for (let i = 0; i < filtered.length; i++) {
+    const o = filtered[i];
+    if (stop[o] >= from && start[o] < before) buffer[count++] = o;
+  }
+  return buffer.subarray(0, count);
 }

@@ -87,6 +87,15 @@ class Page:
         """Open a page. If it has a script that reports when it is ready, wait for that."""
         self.requests.clear()
         self.errors.clear()
+        self.screen(width, height, dark=dark)
+        if "loaderId" in self.call("Page.navigate", url=url):  # or else only the fragment has changed
+            while self._receive().get("method") != "Page.loadEventFired":
+                pass
+        self.eval("window.splitbrain ? window.splitbrain.ready.then(() => true) : true")
+        self.settle()
+
+    def screen(self, width: int, height: int = 900, *, dark: bool = False) -> None:
+        """Change the size of the window and its theme."""
         self.call(
             "Emulation.setDeviceMetricsOverride",
             width=width,
@@ -96,11 +105,6 @@ class Page:
         )
         scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
         self.call("Emulation.setEmulatedMedia", features=[scheme])
-        self.call("Page.navigate", url=url)
-        while self._receive().get("method") != "Page.loadEventFired":
-            pass
-        self.eval("window.splitbrain ? window.splitbrain.ready.then(() => true) : true")
-        self.settle()
 
     def settle(self) -> None:
         """Wait until the browser has drawn all changes."""

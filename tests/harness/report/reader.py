@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import base64
+import json
+import zlib
 from html.parser import HTMLParser
+from typing import Any
 
 
 class Text(HTMLParser):
@@ -36,3 +40,17 @@ class Text(HTMLParser):
             self.h1 += data
         if not {"script", "style"} & set(self._inside):
             self.text.append(data)
+
+
+def payload(page: str) -> dict[str, Any]:
+    """Return the header of the timeline's data, for the run on which the page opens."""
+    packed = page.partition(" data-payload=")[2].partition(">")[2].partition("<")[0]
+    raw = zlib.decompress(base64.b64decode(packed))
+    header: dict[str, Any] = json.loads(raw[4 : 4 + int.from_bytes(raw[:4], "little")])
+    return header
+
+
+def entries(page: str) -> list[dict[str, Any]]:
+    """Return the log lines, events and messages on the timeline."""
+    found: list[dict[str, Any]] = payload(page)["records"]["entries"]
+    return found

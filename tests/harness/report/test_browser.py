@@ -2,20 +2,35 @@
 
 from __future__ import annotations
 
+import json
+from itertools import combinations
+from urllib.parse import parse_qsl
+
 import msgspec
 import pytest
 
 from checkers import check
 from checkers.columns import History
-from checkers.history import NEMESIS, Op
+from checkers.history import Op
 from harness.campaigns.html_report import campaign_report
 from harness.report import history_report, run_report
 from harness.report.assets import BYTES_MAX
 from tests.harness.report import chromium, synthetic
+from tests.harness.report.test_history import CYCLE, STALE, made
+from tests.harness.report.test_logs import TRACEBACK, write_log
 from tests.text import mentions
 
 SECOND = 1_000_000_000
-DASH = "\u2013"
+CTRL, SHIFT = 2, 8
+OVERFLOWING = """[...document.querySelectorAll("main *")].filter((e) => {
+  if (!e.checkVisibility() || e.closest(".scroll, .skip, select")) return false;
+  const box = e.getBoundingClientRect();
+  const isCut = e.clientWidth > 0 && e.scrollWidth > e.clientWidth + 1;
+  return box.left < 0 || box.right > document.documentElement.clientWidth || isCut;
+}).map((e) => e.outerHTML.slice(0, 80))"""
+PARTS = """[...document.querySelectorAll("header, .toolbar :is(h2, label, button), canvas, #legend, #details, .hint")]
+  .filter((e) => e.checkVisibility()).map((e) => e.getBoundingClientRect())
+  .map(({ x, y, width, height }) => ({ x, y, w: width, h: height }))"""
 
 pytestmark = pytest.mark.needs("chromium")
 
@@ -24,6 +39,15 @@ pytestmark = pytest.mark.needs("chromium")
 def page():
     with chromium.browser() as found:
         yield found
+
+
+@pytest.fixture(scope="module")
+def failed(tmp_path_factory):
+    """Return a failed run with faults, roles and logs, and the path of its report."""
+    directory = tmp_path_factory.mktemp("failed")
+    run = synthetic.make(directory, "linearizability", 1000)
+    write_log(directory, [(0.1, "listening"), *((0.55, line) for line in TRACEBACK)])
+    return run, run_report(directory)
 
 
 def overlapping(ops, start, stop, end):
@@ -44,48 +68,219 @@ def overlapping(ops, start, stop, end):
     )
 
 
-def end_of(ops, page):
-    """Return the end of the page's time axis in ns, which is not before the last op."""
-    end = page.eval("(splitbrain.zoom(0, 1e6), splitbrain.stretch()[1])")
-    assert end >= max(op.time for op in ops)
-    return end
-
-
 def quiet(page):
     """Check that the page fetched nothing and that no script failed."""
     assert page.errors == []
     assert [url for url in page.requests if not url.startswith(("file:", "data:"))] == []
 
 
-@pytest.mark.parametrize("operations", [100, 2000])
-def test_zooming_to_a_stretch_shows_exactly_its_operations(page, tmp_path, operations):
-    made = synthetic.make(tmp_path, "valid", operations)
-    page.open(run_report(tmp_path))
-    end = end_of(made.ops, page)
-    stretches = [(0, 1), (1, 2), (0.25, 0.5), (end / SECOND - 1, end / SECOND), (0, end / SECOND)]
-    for start, stop in stretches:
-        seen = page.eval(f"(splitbrain.zoom({start!r}, {stop!r}), splitbrain.visibleOps())")
-        a, b = page.eval("splitbrain.stretch()")
-        assert abs(a - start * SECOND) <= 1
-        assert abs(b - stop * SECOND) <= 1
-        assert seen == overlapping(made.ops, a, b, end)
+def details(page):
+    return page.eval("document.getElementById('details').innerText")
+
+
+def address(page):
+    return dict(parse_qsl(page.eval("location.hash.slice(1)")))
+
+
+def texts(page):
+    return [label["text"] for label in page.eval("splitbrain.picture().labels")]
+
+
+def point(page, track_name, time):
+    """Return the place in the window of a time in the first track of this name."""
+    picture = page.eval("splitbrain.picture()")
+    start, stop = page.eval("splitbrain.stretch()")
+    track = next(track for track in picture["tracks"] if track["name"] == track_name)
+    left, top = page.eval(
+        "(() => { const c = document.getElementById('tracks'); c.scrollIntoView();"
+        " const box = c.getBoundingClientRect(); return [box.x, box.y]; })()"
+    )
+    x = picture["left"] + (time - start) / (stop - start) * (picture["right"] - picture["left"])
+    return left + x, top + track["y"] + track["height"] / 2
+
+
+def drag(page, x, y, by, modifiers=0):
+    for kind, at in (("mousePressed", x), ("mouseMoved", x + by), ("mouseReleased", x + by)):
+        button = {"button": "left", "buttons": 1, "clickCount": 1, "modifiers": modifiers}
+        page.call("Input.dispatchMouseEvent", type=kind, x=at, y=y, **button)
+    page.settle()
+
+
+def are_apart(boxes):
+    return not any(
+        all(a[at] < b[at] + b[size] and b[at] < a[at] + a[size] for at, size in ("xw", "yh"))
+        for a, b in combinations(boxes, 2)
+    )
+
+
+def assert_tidy(page):
+    """Check that no part of the page, and no text in the timeline, is clipped or lies on another."""
+    assert page.eval(OVERFLOWING) == []
+    assert are_apart(page.eval(PARTS))
+    labels = page.eval("splitbrain.picture().labels")
+    width, height = page.eval("[tracks.clientWidth, tracks.clientHeight]")
+    assert all(0 <= one["x"] <= width - one["w"] and 0 <= one["y"] <= height - one["h"] for one in labels)
+    assert are_apart(labels)
+
+
+def witnesses(run):
+    return [op for op in run.ops if op.index in run.results[0].anomalies[0].op_indexes]
+
+
+@pytest.mark.parametrize(("width", "dark"), [(1366, False), (1366, True), (390, False), (390, True)])
+def test_the_timeline_opens_at_the_failure_and_works_by_mouse_and_keyboard(page, failed, width, dark):
+    run, path = failed
+    page.open(path, width, dark=dark)
+    cited = witnesses(run)
+    start, stop = page.eval("splitbrain.stretch()")
+    assert start <= cited[0].time < cited[-1].time <= stop < run.end / 2
+    assert {*synthetic.NODES, "partition", "log", "client 0", "latency"} <= set(texts(page))
+    assert sum("key 3" in text for text in texts(page)) >= len(cited) // 2
+    assert "nonlinearizable" in details(page)
+    assert page.eval("document.documentElement.scrollHeight") < (2000 if width > 1000 else 3500)
+    assert_tidy(page)
+
+    first = cited[0]
+    page.mouse(*point(page, f"client {first.process % 10}", first.time + 1_000_000))
+    assert address(page)["op"] == str(first.index)
+    assert mentions(details(page), first.f, first.node, "cut off", "anomaly 1")
+    page.key("n")
+    later = run.ops[[op.index for op in run.ops].index(int(address(page)["op"]))]
+    assert (later.process % 10, later.time > first.time) == (first.process % 10, True)
+    page.key("0")
+    assert page.eval("splitbrain.stretch()")[0] == 0
+    page.eval("document.querySelectorAll('details').forEach((one) => (one.open = true))")
+    assert_tidy(page)
     quiet(page)
 
 
-def test_at_100_000_operations_any_second_shows_exactly_that_seconds_ops(page, tmp_path):
-    made = synthetic.make(tmp_path, "linearizability", 100_000)
-    assert len(made.ops) > 199_000
+def test_faults_roles_and_log_lines_show_their_details(page, failed):
+    run, path = failed
+    page.visit(f"{path.as_uri()}#from=0&to=2", 1366)
+    cut, healed = run.faults[0]
+    page.mouse(*point(page, "partition", cut + 10**8))
+    assert mentions(details(page), "n2", "took effect", "blocked")
+    page.mouse(*point(page, "n0", healed - 10**7))
+    assert mentions(details(page), "n0: leader", "term 2", "committed")
+    page.mouse(*point(page, "log", 0.55 * SECOND))
+    assert mentions(details(page), "KeyError", "node.py")
+    page.key("Escape")
+    page.key("ArrowDown")
+    assert "fault" in address(page)
+    quiet(page)
+
+
+def test_gestures_and_keys_move_the_range(page, failed):
+    page.visit(f"{failed[1].as_uri()}#from=1&to=2", 1366)
+    x, y = point(page, "latency", 1.5 * SECOND)
+    quarter = x - point(page, "latency", 1.25 * SECOND)[0]
+
+    def seconds():
+        return pytest.approx([time / SECOND for time in page.eval("splitbrain.stretch()")], abs=0.01)
+
+    drag(page, x, y, -quarter)
+    assert seconds() == [1.25, 2.25]
+    drag(page, x, y, quarter, SHIFT)
+    assert seconds() == [1.75, 2]
+    page.key("-")
+    page.key("ArrowLeft")
+    assert seconds() == [1.5, 2]
+    page.call("Input.dispatchMouseEvent", type="mouseWheel", x=x, y=y, deltaX=0, deltaY=-120, modifiers=CTRL)
+    page.eval("new Promise((done) => setInterval(() => splitbrain.stretch()[0] > 1.55e9 && done(), 20))")
+    page.click("#failure")
+    assert page.eval("splitbrain.stretch()")[0] <= witnesses(failed[0])[0].time
+
+
+def test_filters_narrow_the_operations_and_the_address_keeps_the_view(page, failed):
+    run, path = failed
+    page.open(path, 1366)
+    page.click("#all")
+    for name, value in (("key", "2"), ("node", "n1"), ("client", "4")):
+        page.type(f"#{name}", value)
+    wanted = [op.index for op in run.ops if (op.key, op.node, op.process % 10) == (2, "n1", 4)]
+    assert page.eval("splitbrain.visibleOps()") == wanted != []
+    page.click("#operations summary")
+    assert page.eval("rows.children.length") == len(wanted) // 2
+    page.click("#rows a")
+    assert address(page)["op"] == str(wanted[0])
+    url, shown = page.eval("location.href"), details(page)
+    page.visit("about:blank")
+    page.visit(url, 1366)
+    assert (page.eval("splitbrain.visibleOps()"), details(page)) == (wanted, shown)
+    assert "n0" not in texts(page)
+    page.visit(f"{path.as_uri()}#op=x&fault=99&anomaly=-1&from=9e99&to=&client=none&run=no&entry=0.5", 1366)
+    assert "nonlinearizable" in details(page)
+    quiet(page)
+
+
+def test_links_lead_into_the_timeline_and_back_returns(page, failed):
+    run, path = failed
+    page.open(path, 1366)
+    before = page.eval("splitbrain.stretch()")
+    page.click("#faults summary")
+    page.click('#faults a[href="#fault=4"]')
+    start, stop = page.eval("splitbrain.stretch()")
+    assert start <= run.faults[4][0] <= stop
+    assert "clock" in details(page)
+    assert 0 <= page.eval("tracks.getBoundingClientRect().top") < 900
+    page.eval("new Promise((done) => (addEventListener('hashchange', () => done()), history.back()))")
+    page.settle()
+    assert page.eval("splitbrain.stretch()") == before
+
+
+def test_a_key_shows_its_legal_order_and_what_cannot_follow(page, tmp_path):
+    found = made(STALE, step=SECOND)
+    result = check(found, checker="linearizability", model="register")
+    page.open(history_report(tmp_path / "page.html", found, [result], name="h", command="check h"), 390)
+    page.click('#details a[href^="#key="]')
+    steps = page.eval("[...document.querySelectorAll('#details .order li')].map((step) => step.innerText)")
+    assert len(steps) == 3
+    assert mentions(steps[1], "write 2", "leaves 2")
+    assert mentions(steps[2], "read = 1", "cannot follow")
+    assert_tidy(page)
+    quiet(page)
+
+
+def test_the_boxes_of_a_cycle_hold_their_labels_in_a_history_without_times(page, tmp_path):
+    key = "account-" + "9" * 70
+    lines = [(*line[:3], [[f, k.replace("x", key), v] for f, k, v in line[3]]) for line in CYCLE]
+    found = made(lines)
+    result = check(found, checker="list-append")
+    page.open(history_report(tmp_path / "page.html", found, [result], name="h", command="check h"), 390)
+    assert mentions(page.eval("document.querySelector('#details .box').innerText"), "T1", key)
+    assert "op 2" in texts(page)
+    assert "latency" not in texts(page)
+    assert_tidy(page)
+    assert page.eval("[...document.getElementById('key').options].map((one) => one.value)") == ["", key, "y"]
+    quiet(page)
+
+
+def test_a_shrunk_run_opens_on_its_minimized_version_and_hostile_values_stay_text(page, tmp_path):
+    synthetic.make(tmp_path, "hostile", 300)
+    synthetic.make(tmp_path / "shrunk", "invariant", 50)
+    (tmp_path / "shrunk/shrunk.json").write_text(json.dumps({"sign": "", "tried": 9}))
+    page.open(run_report(tmp_path))
+    assert "ElectionSafety" in details(page)
+    assert any("became leader" in text for text in texts(page))
+    page.type("#run", "original")
+    page.eval("new Promise((done) => setInterval(() => location.hash.includes('original') && done(), 20))")
+    page.click("#details .evidence a")
+    assert synthetic.HOSTILE in details(page)
+    assert page.eval("[document.title.startsWith('Invalid: '), document.images.length]") == [True, 0]
+    quiet(page)
+
+
+@pytest.mark.parametrize("operations", [2000, pytest.param(100_000, marks=pytest.mark.nightly)])
+def test_any_range_shows_exactly_its_operations(page, tmp_path, operations):
+    run = synthetic.make(tmp_path, "valid", operations)
     path = run_report(tmp_path)
     assert path.stat().st_size < BYTES_MAX
     page.open(path)
-    end = end_of(made.ops, page)
-    for second in (0, 1, 57, 250, 449):
-        seen = page.eval(f"(splitbrain.zoom({second}, {second + 1}), splitbrain.visibleOps())")
-        assert seen == overlapping(made.ops, second * SECOND, (second + 1) * SECOND, end)
-        assert len(seen) > 100
-    assert page.eval("(splitbrain.zoom(0, 1e6), splitbrain.visibleOps().length)") == len(made.ops)
-    page.settle()
-    assert "100,000 operations" in page.eval("document.getElementById('shown').textContent")
+    end = page.eval("splitbrain.stretch()")[1]
+    assert f"{operations:,} operations" in page.eval("document.getElementById('shown').textContent")
+    for start, stop in ((0, 1), (0.25, 0.5), (end / SECOND - 1, end / SECOND), (0, end / SECOND)):
+        seen = page.eval(f"(splitbrain.zoom({start!r}, {stop!r}), splitbrain.visibleOps())")
+        assert seen == overlapping(run.ops, *page.eval("splitbrain.stretch()"), end)
     quiet(page)
 
 
@@ -112,202 +307,6 @@ def test_10_000_anomalies_make_no_large_page(page, tmp_path):
     quiet(page)
 
 
-@pytest.mark.parametrize("kind", ["linearizability", "cycle"])
-def test_a_click_on_an_anomaly_brings_its_operations_into_view(page, tmp_path, kind):
-    made = synthetic.make(tmp_path, kind, 2000)
-    page.open(run_report(tmp_path))
-    anomalies = [anomaly for result in made.results for anomaly in result.anomalies]
-    everything = page.eval("splitbrain.visibleOps().length")
-    for number, anomaly in enumerate(anomalies):
-        page.click(f"#anomaly-{number + 1} button.show")
-        seen = page.eval("splitbrain.visibleOps()")
-        assert set(anomaly.op_indexes) <= set(seen)
-        assert len(seen) < everything / 2
-        assert sorted(page.eval("splitbrain.selected()")) == sorted(anomaly.op_indexes)
-        marked = page.eval(
-            "[...document.querySelectorAll('#rows tr.proof')].map((r) => r.cells[0].textContent)"
-        )
-        assert sorted(int(n) for text in marked for n in text.split(DASH)) == sorted(anomaly.op_indexes)
-        assert 0 <= page.eval("document.getElementById('ops').getBoundingClientRect().top") < 900
-    quiet(page)
-
-
-def test_what_is_alike_is_told_once_and_opens_on_a_click(page, tmp_path):
-    made = synthetic.make(tmp_path, "linearizability", 1000)
-    found = made.results[0]
-    found.anomalies = [found.anomalies[0]] * 5
-    judged = {"verdict": "invalid", "seed": 7, "results": made.results}
-    (tmp_path / "results.json").write_bytes(msgspec.json.encode(judged))
-    page.open(run_report(tmp_path))
-    shown = "[...document.querySelectorAll('.anomaly')].filter((card) => card.checkVisibility()).length"
-    assert page.eval(shown) == 1
-    assert page.eval("document.querySelector('.alike summary').textContent") == "4 more like this"
-    page.eval("document.querySelector('.alike summary').click()")
-    assert page.eval(shown) == 5
-    quiet(page)
-
-
-def test_the_picture_shows_each_node_and_what_cannot_be_right(page, tmp_path):
-    synthetic.make(tmp_path, "linearizability", 1000)
-    page.open(run_report(tmp_path), width=390)
-    names = page.eval("[...document.querySelectorAll('.scene .name')].map((name) => name.textContent)")
-    assert names == list(synthetic.NODES)
-    assert page.eval("document.querySelectorAll('.scene .hit').length") > 0
-    assert page.eval("document.querySelectorAll('.scene .op').length") > 0
-    assert page.eval("document.documentElement.scrollWidth") <= 390
-    quiet(page)
-
-
-def test_the_first_screen_works_by_keyboard_on_a_phone(page, tmp_path):
-    """What opens and what scrolls is reached by the tab key, and opens by the enter key."""
-    made = synthetic.make(tmp_path, "linearizability", 1000)
-    made.results[0].anomalies = [made.results[0].anomalies[0]] * 5
-    judged = {"verdict": "invalid", "seed": 7, "results": made.results}
-    (tmp_path / "results.json").write_bytes(msgspec.json.encode(judged))
-    page.open(run_report(tmp_path), width=390)
-    assert mentions(page.eval("document.querySelector('header .how').innerText"), "n0 and n2", "leader")
-    wide = "[...document.querySelectorAll('header *')].filter((e) => e.getBoundingClientRect().right > 390).length"
-    assert page.eval(wide) == 0
-    reached = []
-    for _ in range(40):
-        page.key("Tab")
-        reached.append(page.eval("document.activeElement.closest('.again, #scene, .alike, nav')?.className"))
-        if reached[-1] == "alike":
-            break
-    assert {"again", "alike"} <= set(reached)
-    page.key("Enter")
-    assert page.eval("document.querySelector('.alike').open")
-    quiet(page)
-
-
-def test_an_anomaly_of_the_trace_alone_brings_its_time_into_view(page, tmp_path):
-    synthetic.make(tmp_path, "invariant", 2000)
-    page.open(run_report(tmp_path))
-    page.click("#anomaly-1 button.show")
-    a, b = page.eval("splitbrain.window()")
-    assert a <= 0.155
-    assert 1.338 <= b < 2
-    assert 0 <= page.eval("document.getElementById('nodes').getBoundingClientRect().top") < 900
-    quiet(page)
-
-
-def test_table_filters_and_says_how_much_it_shows(page, tmp_path):
-    made = synthetic.make(tmp_path, "valid", 2000)
-    page.open(run_report(tmp_path))
-    assert page.eval("document.querySelectorAll('#rows tr').length") == 200
-    page.type("#outcome", "1")
-    failed = sum(op.type == "fail" for op in made.ops)
-    assert 0 < failed < 200
-    assert page.eval("document.querySelectorAll('#rows tr').length") == failed
-    index = next(op.index for op in made.ops if op.type == "fail")
-    page.type("#find", str(index))
-    rows = page.eval("[...document.querySelectorAll('#rows tr')].map((r) => r.textContent)")
-    assert rows
-    assert all(str(index) in row for row in rows)
-    assert len(rows) < failed
-
-
-def test_keys_zoom_pan_and_step(page, tmp_path):
-    synthetic.make(tmp_path, "valid", 500)
-    page.open(run_report(tmp_path))
-    page.eval("document.getElementById('ops').focus()")
-    whole = page.eval("splitbrain.window()")
-    page.key("+")
-    near = page.eval("splitbrain.window()")
-    assert near[1] - near[0] == pytest.approx((whole[1] - whole[0]) / 2)
-    page.key("ArrowRight")
-    moved = page.eval("splitbrain.window()")
-    assert moved[0] > near[0]
-    assert moved[1] - moved[0] == pytest.approx(near[1] - near[0])
-    page.key("n")
-    assert "process" in page.eval("document.getElementById('detail').textContent")
-    page.key("0")
-    assert page.eval("splitbrain.window()") == whole
-
-
-def test_wheel_drag_and_fields_change_the_view(page, tmp_path):
-    synthetic.make(tmp_path, "valid", 500)
-    page.open(run_report(tmp_path))
-    x, y = page.eval(
-        "(() => { const c = document.getElementById('ops'); c.scrollIntoView({block: 'center'});"
-        " const b = c.getBoundingClientRect(); return [b.x + b.width / 2, b.y + b.height / 2]; })()"
-    )
-    whole = page.eval("splitbrain.window()")
-    page.call("Input.dispatchMouseEvent", type="mouseWheel", x=x, y=y, deltaX=0, deltaY=-240)
-    page.settle()
-    near = page.eval("splitbrain.window()")
-    assert near[1] - near[0] < whole[1] - whole[0]
-    for kind, at in (("mousePressed", x), ("mouseMoved", x - 60), ("mouseReleased", x - 60)):
-        page.call("Input.dispatchMouseEvent", type=kind, x=at, y=y, button="left", buttons=1, clickCount=1)
-    page.settle()
-    assert page.eval("splitbrain.window()")[0] > near[0]
-    page.type("#from", "1.5")
-    page.type("#to", "2.25")
-    assert page.eval("splitbrain.window()") == [1.5, 2.25]
-
-
-def test_a_tap_on_a_bar_tells_its_operation(page, tmp_path):
-    made = synthetic.make(tmp_path, "linearizability", 1000)
-    page.open(run_report(tmp_path), width=390, height=844)
-    page.click("#anomaly-1 button.show")
-    # the first witness, where its bar must be drawn
-    first = made.results[0].anomalies[0].op_indexes[0]
-    op = next(op for op in made.ops if op.index == first)
-    lane = op.process % 10
-    x, y = page.eval(
-        "(() => { const c = document.getElementById('ops'); c.scrollIntoView({block: 'center'});"
-        " const b = c.getBoundingClientRect(); const [from, to] = splitbrain.stretch();"
-        f" const time = {op.time}; const families = 5;"
-        " return [b.x + 66 + (time - from) / (to - from) * (b.width - 76) + 2,"
-        f" b.y + families * 17 + 2 + ({lane} + 0.5) * 22]; }})()"
-    )
-    page.mouse(x, y)
-    detail = page.eval("document.getElementById('detail').textContent")
-    assert f"process {op.process} " in detail
-    assert f"index {op.index}{DASH}" in detail
-
-
-def test_hostile_values_stay_text(page, tmp_path):
-    synthetic.make(tmp_path, "hostile", 300)
-    page.open(run_report(tmp_path))
-    page.eval("splitbrain.select(0)")
-    page.settle()
-    assert page.eval("document.title").startswith("Invalid: ")
-    assert page.eval("document.images.length") == 0
-    assert "<img src=x" in page.eval("document.getElementById('rows').textContent")
-    quiet(page)
-
-
-@pytest.mark.parametrize("width", [390, 1280])
-@pytest.mark.parametrize("dark", [False, True])
-def test_the_page_fits_the_screen(page, tmp_path, width, dark):
-    synthetic.make(tmp_path, "linearizability", 1000)
-    page.open(run_report(tmp_path), width=width, dark=dark)
-    assert page.eval("document.documentElement.scrollWidth") <= width
-    # every canvas holds more than one colour: something was drawn
-    drawn = page.eval(
-        "[...document.querySelectorAll('canvas')].map((c) => new Set(new Uint32Array(c.getContext('2d')"
-        ".getImageData(0, 0, c.width, c.height).data.buffer)).size)"
-    )
-    assert len(drawn) == 7
-    assert all(colours > 3 for colours in drawn)
-    quiet(page)
-
-
-def test_the_roles_say_who_led(page, tmp_path):
-    made = synthetic.make(tmp_path, "valid", 1000)
-    page.open(run_report(tmp_path))
-    (cut, healed) = made.faults[0]
-    time = (cut + 4 * healed) // 5
-    told = page.eval(
-        "(() => { const c = document.getElementById('nodes'); c.scrollIntoView({block: 'center'});"
-        " const b = c.getBoundingClientRect(); const [from, to] = splitbrain.stretch();"
-        f" return [b.x + 88 + ({time} - from) / (to - from) * (b.width - 98), b.y + 12]; }})()"
-    )
-    page.mouse(*told)
-    assert page.eval("document.getElementById('node-detail').textContent").startswith("n0: leader, term 2")
-
-
 def test_a_campaign_page_filters_its_runs(page, tmp_path):
     runs = [
         {"folder": f"runs/{n}", "seed": n, "system": "raft", "bug": None, "workload": "register", "nemesis": ["kill"],
@@ -329,29 +328,4 @@ def test_a_campaign_page_filters_its_runs(page, tmp_path):
     page.click("#surprises")
     assert "1 of 8" in page.eval("document.getElementById('matches').textContent")
     assert page.eval("document.images.length") == 0
-    quiet(page)
-
-
-def test_the_nemesis_is_no_client(tmp_path):
-    """The helper above judges clients' ops: guard that the made-up history keeps them apart."""
-    made = synthetic.make(tmp_path, "valid", 100)
-    assert all(op.process != NEMESIS for op in made.ops)
-
-
-def test_a_history_without_times_is_drawn_by_its_order(page, tmp_path):
-    ops = [
-        Op(2 * n + half, 0, n % 3, ("invoke", "ok")[half], "write", None, n)
-        for n in range(50)
-        for half in (0, 1)
-    ]
-    path = history_report(tmp_path / "page.html", History.from_ops(ops), [], name="h", command="check h")
-    page.open(path)
-    assert page.eval("document.querySelectorAll('#rows tr').length") == 50
-    assert mentions(
-        page.eval("document.getElementById('shown').textContent"), "50 operations", "op 0", "op 99"
-    )
-    columns = page.eval("[...document.querySelectorAll('#table th')].map((c) => c.textContent)")
-    assert columns == ["Index", "Process", "Operation", "Value", "Outcome"]
-    assert page.eval("document.querySelector('#rows tr').cells.length") == len(columns)
-    assert page.eval("(splitbrain.zoom(10, 11.5), splitbrain.visibleOps())") == [10, 11]
     quiet(page)

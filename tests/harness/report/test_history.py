@@ -12,7 +12,7 @@ from harness.diagnosis.operations import Operations
 from harness.report import history_report
 from harness.report.history import timeline_rows
 from tests.harness.report import synthetic
-from tests.harness.report.reader import Text
+from tests.harness.report.reader import Text, payload
 from tests.text import mentions
 
 STALE = [
@@ -59,7 +59,7 @@ def test_a_history_without_times_is_told_by_its_order(tmp_path):
 def test_a_cycle_without_times_names_its_ops(tmp_path):
     found = made(CYCLE)
     text = report(tmp_path, found, [check(found, checker="list-append")]).text
-    assert "ops 0, 2" in text
+    assert "process 0, ops 0, 2" in text
     assert any(line.startswith("T1: process 0, ops 0, 2: append x 1") for line in text)
     assert "0.000000" not in " ".join(text)
 
@@ -69,7 +69,11 @@ def test_a_history_with_times_has_latency_and_no_word_of_runs_faults_and_nodes(t
     page = report(tmp_path, found, [check(found, checker="linearizability", model="register")])
     text = " ".join(page.text)
     assert "This happened at 99.0\u2013104.0 s." in page.text
-    assert "Latency, throughput and availability" in text
+    assert payload((tmp_path / "page.html").read_text())["has"] == {
+        "times": True,
+        "nodes": False,
+        "keys": False,
+    }
     assert "splitbrain check h.edn" in page.text
     for word in ("fault", "Fault", "replay", "Nodes", "Seed", "this run"):
         assert word not in text
@@ -113,7 +117,7 @@ def test_faults_and_roles_are_shown_where_they_are_known(tmp_path):
     results = msgspec.convert(judged["results"], list[Result])
     text = " ".join(report(tmp_path, found, results, trace=folder / "trace.jsonl").text)
     assert mentions(text, "n2 (leader)", "all others (partition")
-    assert "Nodes: roles and terms" in text
+    assert dict(payload((tmp_path / "page.html").read_text())["roles"])["n2"]
 
 
 def test_who_comes_after_an_unknown_outcome_has_the_row_of_who_went():

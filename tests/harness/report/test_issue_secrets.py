@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.storage import archive
+from harness.storage import archive, logs
 from harness.storage.credentials import credentials
 from harness.storage.redaction import Redactor
 from harness.storage.replacer import Replacer
@@ -159,6 +159,19 @@ def test_the_limit_of_a_log_leaves_no_part_of_a_secret(export, monkeypatch):
     files = export({"db.env": "A=Inv3nted-and-long\n"}, "x " * 9995 + "Inv3nted-and-long" + " y" * 9999)
     assert 0 < len(files["run/nodes/n0/stderr.log"]) < 20_000
     assert "Inv3" not in files["run/nodes/n0/stderr.log"]
+
+
+def test_a_long_log_keeps_the_part_around_the_failure_and_no_rest_of_a_key(export, tmp_path, monkeypatch):
+    monkeypatch.setattr(archive, "LOG_BYTES", 2000)
+    key = "-----BEGIN PRIVATE KEY-----\n" + "MadeUpKey\n" * 300 + "-----END PRIVATE KEY-----\n"
+    log = key + "ERROR out of balance\n" + "closed\n" * 999
+    (tmp_path / "run/nodes/n0").mkdir(parents=True)
+    logs.write_times(
+        tmp_path / "run/nodes/n0", [(-1, len(key)), (10**9, len(key) + 21), (9 * 10**9, len(log))]
+    )
+    kept = export({}, log)["run/nodes/n0/stderr.log"]
+    assert kept.split()[:5] == ["ERROR", "out", "of", "balance", "closed"]
+    assert len(kept) < 2000
 
 
 def test_the_longest_of_several_strings_is_replaced():

@@ -11,9 +11,15 @@ from harness.report import run_report
 from harness.storage import logs
 from harness.storage.launch import record_launch
 from tests.harness.report import synthetic
-from tests.harness.report.reader import Text
+from tests.harness.report.reader import Text, entries
 
 SECOND = 1_000_000_000
+TRACEBACK = (
+    "Traceback (most recent call last):",
+    '  File "node.py", line 14, in serve',
+    "    body[name]",
+    "KeyError: leader_hint",
+)
 
 
 def write_log(run, timed, *, has_times=True):
@@ -92,3 +98,21 @@ def test_a_new_error_on_a_target_of_the_fault_is_in_the_summary(tmp_path, node, 
     write_log(tmp_path, [(0.1, earlier or error), (0.7, error)])
     (tmp_path / "nodes" / "n0").rename(tmp_path / "nodes" / node)
     assert ("torn index" in run_report(tmp_path).read_text().partition("</header>")[0]) is is_shown
+
+
+def test_a_stack_trace_is_one_row_that_unfolds(tmp_path):
+    synthetic.make(tmp_path, "linearizability", 1000)
+    write_log(tmp_path, [(0.55, line) for line in TRACEBACK])
+    shown = section(tmp_path, "logs")
+    assert shown.count("n0:") == 1
+    assert shown.index("<summary><code>KeyError") < shown.index("<pre>Traceback")
+
+
+def test_a_long_log_keeps_the_part_around_the_failure(tmp_path, monkeypatch):
+    monkeypatch.setattr(logs, "BYTES_MAX", 2000)
+    synthetic.make(tmp_path, "linearizability", 1000)
+    early, late = [(-1, "loaded a page")] * 999, [(4, "closed a page")] * 999
+    write_log(tmp_path, [*early, (0.55, "ERROR out of balance"), *late])
+    assert "n0:1000<" in section(tmp_path, "logs")
+    (error,) = (one for one in entries(run_report(tmp_path).read_text()) if one["look"] == "error")
+    assert (error["text"], error["time"]) == ("ERROR out of balance", 0.55 * SECOND)

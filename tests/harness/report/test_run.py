@@ -20,13 +20,13 @@ from harness.diagnosis import prose
 from harness.diagnosis.operations import Operations
 from harness.errors import UsageError
 from harness.report import compact_history as columns
-from harness.report import run_report
+from harness.report import node_entries, run_report
 from harness.report.assets import BYTES_MAX
 from harness.report.history import timeline_rows
 from harness.storage import run_reader
 from nemeses.registry import FAMILIES
 from tests.harness.report import synthetic
-from tests.harness.report.reader import Text
+from tests.harness.report.reader import Text, entries, payload
 from tests.text import mentions
 
 
@@ -218,16 +218,49 @@ def test_the_command_names_the_drivers_and_checks(tmp_path):
     assert 'eventually=["my checks.py:charged"]' in shlex.split(command)
 
 
-def test_the_diagram_has_room_for_long_node_names(tmp_path):
-    name = "notification-worker1"
-    synthetic.make(tmp_path, "linearizability", 1000)
-    for file in (*tmp_path.glob("*.jsonl"), tmp_path / "results.json"):
-        file.write_text(file.read_text().replace('"n1"', f'"{name}"'))
-    (tmp_path / "history.npz").unlink(missing_ok=True)
-    report(tmp_path)
-    page = (tmp_path / "report.html").read_text()
-    starts = re.findall(rf'<title>{name}: [^<]*</title><rect x="(\d+)"', page)
-    assert min(map(int, starts)) > 8 * len(name)
+def test_clients_of_spares_have_their_own_rows(tmp_path):
+    synthetic.make(tmp_path, "valid", 100, lanes=8)
+    spec = yaml.safe_load((tmp_path / "run.yaml").read_text())
+    (tmp_path / "run.yaml").write_text(yaml.safe_dump(spec | {"nodes": 3, "spares": 1, "concurrency": "2n"}))
+    assert payload(run_report(tmp_path).read_text())["lanes"] == 8
+
+
+@pytest.mark.parametrize(
+    ("result", "tag"),
+    [
+        (Result("valid", "a"), "valid"),
+        (Result("valid", "a", why="not checked: idle", reason="not-checked"), "not-checked"),
+        (Result("valid", "raft-invariants", why="not checked: leases"), "partly-checked"),
+        (Result("valid", "a", why="short", reason="short-faults"), "partly-checked"),
+    ],
+)
+def test_only_a_checker_that_checked_everything_is_shown_as_valid(tmp_path, result, tag):
+    synthetic.make(tmp_path, "valid", 20)
+    (tmp_path / "results.json").write_bytes(msgspec.json.encode({"verdict": "valid", "results": [result]}))
+    assert re.findall(r'class="tag ([\w-]+)"', run_report(tmp_path).read_text()) == [tag]
+
+
+def test_a_run_links_to_its_campaign_and_a_minimized_one_to_its_original(tmp_path):
+    campaign = tmp_path / "20260101T000000Z-1"
+    run = campaign / "runs" / "00001-raft"
+    for place, parents in ((run, [campaign]), (run / "shrunk", [campaign, run])):
+        synthetic.make(place, "valid", 20)
+        links = [(place / link).resolve() for link in report(place).links if link.startswith("..")]
+        assert links == [parent.resolve() / "report.html" for parent in parents]
+
+
+def test_the_timeline_has_the_events_around_a_failure_in_words(tmp_path, monkeypatch):
+    monkeypatch.setattr(node_entries, "BEFORE", 15)
+    monkeypatch.setattr(node_entries, "AFTER", 2)
+    synthetic.make(tmp_path, "invariant", 400)
+    trace = tmp_path / "trace.jsonl"
+    trace.write_text(trace.read_text().replace('"commit"', '"new_kind"'))
+    page = run_report(tmp_path).read_text()
+    ((first, last),) = payload(page)["records"]["periods"]
+    assert first < payload(page)["anomalies"][0]["moment"] < last
+    texts = [entry["text"] for entry in entries(page)]
+    assert len(texts) == 17
+    assert any(text.startswith("new kind: index") for text in texts)
 
 
 def test_faults_by_hand_are_named_and_played_again(tmp_path):

@@ -249,6 +249,9 @@ def test_invariants_are_checked_after_every_step(tmp_path, monkeypatch):
     [anomaly] = [anomaly for result in broken.results for anomaly in result.anomalies]
     assert anomaly.data["invariant"] == "nobody_leads"
     assert anomaly.explanation.endswith("somebody leads")
+    failed = trace[anomaly.trace_indexes[0]].data
+    assert failed["source"].startswith("def nobody_leads(cores):\n    assert all(")
+    assert failed["where"] == f"test_step_faults.py:{nobody_leads.__code__.co_firstlineno + 1}"
     assert trace[anomaly.trace_indexes[0]].time == elections(trace)[0].time
 
 

@@ -10,6 +10,7 @@ import pytest
 
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
+from tests.harness.report.reader import payload
 from tests.sample_size import sized
 
 WORKLOADS = (
@@ -50,7 +51,7 @@ def test_the_sound_build_is_valid(tmp_path: Path, workload: str) -> None:
         lags = found.summary["convergence"]["lag_ms"]
         assert 0 < lags["p50"] <= lags["max"]
     if workload == "g-set":
-        assert "Convergence: " in (tmp_path / "report.html").read_text()
+        assert payload((tmp_path / "report.html").read_text())["spreading"]
 
 
 @pytest.mark.parametrize("workload", ["g-set", "lww-register"])

@@ -11,6 +11,7 @@ from harness.live.links import recorded_network
 from harness.live.links.stdio_network import Latency
 from harness.planning.random_streams import Streams
 from tests.harness.live.clusters import script
+from tests.harness.report.reader import entries
 
 FORGETFUL = """
 import json, sys
@@ -43,8 +44,8 @@ def test_the_api_the_command_and_the_report_show_them(call, tmp_path):
     assert {(one.type, one.body["text"]) for one in messages} == {("heard", "<b>")}
     assert {one.fate for one in messages} <= {"partitioned", "delivered"}
     assert {"request", "reply"} <= {one.kind for one in result.messages(everything=True)}
-    diagram = result.report.read_text().partition('id="messages"')[2]
-    assert re.search(r"n\d → n\d <b>heard</b> text=\S*&lt;b&gt;", diagram)
+    shown = [entry for entry in entries(result.report.read_text()) if entry["text"].startswith("heard")]
+    assert {entry["detail"] for entry in shown} == {'text="<b>"'}
     printed = call("replay", str(result.directory), "--messages", "--no-clients")
     assert printed.code == 1
     assert re.search(r"n\d -. n\d +heard", printed.out)

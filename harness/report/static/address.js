@@ -1,0 +1,128 @@
+// The view as the fragment of the page's address (docs/reports.md), and the links that change it.
+const inSeconds = (ns) => String(Number((ns / 1e9).toFixed(9)));
+const numberIn = (parts, name) => (parts.get(name)?.trim() && Number.isFinite(Number(parts.get(name))) ? Number(parts.get(name)) : null);
+const timeIn = (parts, name) => (numberIn(parts, name) === null ? null : Math.round(numberIn(parts, name) * 1e9));
+
+function partsOf(item) {
+  const place = { at: inSeconds(item.start), ...(item.node && { node: item.node }) };
+  if (item.kind === "op") return { op: D.index[O.invoke[item.id]] };
+  if (item.kind === "fault") return { fault: D.faults[item.id].number, at: place.at };
+  if (item.kind === "entry") return { entry: item.id };
+  return item.kind === "event" ? { event: item.id, ...place } : place;
+}
+
+// The item that an address selects, or null.
+function itemAt(parts) {
+  const time = timeIn(parts, "at");
+  const o = numberIn(parts, "op") === null ? -1 : operationOf(numberIn(parts, "op"));
+  if (o >= 0) return opItem(o);
+  const strikes = D.faults.flatMap((fault, id) => (fault.number === numberIn(parts, "fault") ? [faultItem(id)] : []));
+  if (strikes.length) return strikes.find((item) => item.start === time) ?? nearest(strikes, time ?? 0);
+  const mark = D.anomalies.flatMap((anomaly) => anomaly.marks).find((one) => one.index === numberIn(parts, "event"));
+  if (mark) return markItem(mark);
+  if (D.records.entries[numberIn(parts, "entry")]) return entryItem(numberIn(parts, "entry"));
+  return time === null ? null : momentItem(Math.min(Math.max(time, D.begin), D.end), parts.get("node") ?? "");
+}
+
+function address() {
+  return new URLSearchParams({
+    ...(V.run !== RUNS[0] && { run: V.run }),
+    ...(V.anomaly > 0 && { anomaly: V.anomaly + 1 }),
+    ...(V.item && partsOf(V.item)),
+    ...(V.key !== null && { key: V.key }),
+    ...(V.nodes.length && { nodes: V.nodes.join(",") }),
+    ...(V.lane !== null && { client: D.processes[D.rows.indexOf(V.lane)] }),
+    from: inSeconds(V.from),
+    to: inSeconds(V.to),
+  });
+}
+
+// Show the view that an address describes. What it leaves out, or gets wrong, is as when the page opens.
+async function showAddress(parts) {
+  const run = RUNS.includes(parts.get("run")) ? parts.get("run") : RUNS[0];
+  [D, O] = await unpack(run);
+  V.run = run;
+  for (const part of document.querySelectorAll("[data-run]")) part.hidden = part.dataset.run !== run;
+  V.key = parts.get("key");
+  V.nodes = parts.get("nodes")?.split(",").filter(Boolean) ?? [];
+  V.lane = D.rows[D.processes.indexOf(parts.get("client"))] ?? null;
+  const number = legalOrder()?.anomaly ?? numberIn(parts, "anomaly");
+  V.anomaly = D.anomalies[number - 1] ? number - 1 : Math.min(0, D.anomalies.length - 1);
+  V.item = itemAt(parts);
+  applyFilters();
+  const usual = home();
+  const from = timeIn(parts, "from");
+  const to = timeIn(parts, "to");
+  look(from ?? usual.from, to ?? usual.to);
+  if (from === null && V.item && !isInView(V.item)) Object.assign(V, around([V.from, V.to, V.item.start], 0));
+  savedAddress = String(address());
+  changed("layout", "details");
+}
+
+let savedAddress = "";
+let addressTimer = 0;
+function saveAddress() {
+  clearTimeout(addressTimer);
+  if (String(address()) === savedAddress) return;
+  savedAddress = String(address());
+  history.replaceState(null, "", `#${savedAddress}`);
+}
+
+// Browsers limit how often an address may change, so it follows when the view rests.
+function saveAddressSoon() {
+  clearTimeout(addressTimer);
+  addressTimer = setTimeout(saveAddress, 40);
+}
+
+const SELECTING = ["op", "fault", "event", "entry", "at", "node"];
+
+// Change the present view by `changes`, in which null removes a part. The browser's Back button undoes it.
+async function follow(changes, { isFresh = false } = {}) {
+  saveAddress();
+  const parts = isFresh ? new URLSearchParams() : address();
+  const has = (name) => changes[name] !== undefined && changes[name] !== null;
+  const isMoving = has("anomaly") || D.orders.some((order) => order.key === changes.key);
+  const dropped = [...SELECTING, ...(isMoving ? ["from", "to"] : []), ...(has("anomaly") ? ["key", "nodes", "client"] : [])];
+  for (const name of dropped) parts.delete(name);
+  for (const [name, value] of Object.entries(changes)) {
+    if (value === null) parts.delete(name);
+    else parts.set(name, value);
+  }
+  await showAddress(parts);
+  if (V.item) reveal(V.item);
+  savedAddress = String(address());
+  history.pushState(null, "", `#${savedAddress}`);
+}
+
+function reveal(item) {
+  if (!isInView(item)) pan(item.start - middle());
+}
+
+// Open the folded section that a plain fragment such as #faults names.
+function unfold(name) {
+  const section = name && document.getElementById(name)?.closest(".folded");
+  if (!section) return;
+  section.firstElementChild.open = true;
+  section.scrollIntoView();
+}
+
+async function followClick(event) {
+  const anchor = event.target.closest?.('a[href^="#"]');
+  if (!anchor || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  const fragment = anchor.hash.slice(1);
+  event.preventDefault();
+  if (fragment.includes("=")) {
+    await follow(Object.fromEntries(new URLSearchParams(fragment)), { isFresh: Boolean(anchor.closest("header")) });
+    if ($("timeline").contains(anchor)) return;
+  } else if (fragment !== "timeline") {
+    if ($(fragment)?.closest("[data-run][hidden]")) await follow({}, { isFresh: true });
+    return unfold(fragment);
+  }
+  $("timeline").scrollIntoView();
+  $("tracks").focus({ preventScroll: true });
+}
+
+async function followAddress() {
+  await showAddress(new URLSearchParams(location.hash.slice(1)));
+  unfold(location.hash.slice(1));
+}
