@@ -64,6 +64,8 @@ if TYPE_CHECKING:
 StrPath = str | os.PathLike[str]
 Function = Callable[[Any, Any], object] | str
 """a driver or a check (docs/drivers.md), or its ``FILE.py:NAME``"""
+Setup = Callable[[Any], object] | str
+"""a function that prepares the stack for them, or its ``FILE.py:NAME``"""
 
 RUNS = 1_000
 """runs of a hunt for which no limit is given"""
@@ -193,6 +195,7 @@ def run(
     *,
     seed: int | None = None,
     invariants: Iterable[Invariant | str] = (),
+    setup: Setup | Iterable[Setup] = (),
     drivers: Iterable[Function] = (),
     always: Iterable[Function] = (),
     eventually: Iterable[Function] = (),
@@ -201,7 +204,7 @@ def run(
 ) -> Outcome:
     """Execute one run and check it. ``fields`` are those of a campaign's run. Raises UsageError."""
     with own_packages():
-        fields |= {"drivers": drivers, "always": always, "eventually": eventually}
+        fields |= {"setup": setup, "drivers": drivers, "always": always, "eventually": eventually}
         planned = plan_of(spec_of(system, invariants, {**fields, "seed": _seed(seed)}))
         warn_of_unused([planned.spec])
         folder = _store(store).new(planned.spec.name, planned.spec.seed, latest=_test() is None)
@@ -219,6 +222,7 @@ def hunt(
     minutes: float | None = None,
     seed: int | None = None,
     invariants: Iterable[Invariant | str] = (),
+    setup: Setup | Iterable[Setup] = (),
     drivers: Iterable[Function] = (),
     always: Iterable[Function] = (),
     eventually: Iterable[Function] = (),
@@ -246,7 +250,7 @@ def hunt(
         raise UsageError(
             f"hunt: unknown argument {name!r}{nearest(name, (*HUNT_FIELDS, 'workload', 'nemesis'))}"
         )
-    fields |= {"drivers": drivers, "always": always, "eventually": eventually}
+    fields |= {"setup": setup, "drivers": drivers, "always": always, "eventually": eventually}
     with own_packages():
         from harness.hunting import orchestration  # noqa: PLC0415 (only hunts need it)
 
@@ -409,6 +413,8 @@ def _plain(fields: dict[str, Any], command: str) -> dict[str, Any]:
 
 
 def _references(field: str, functions: object) -> list[str]:
+    if field == "setup" and (callable(functions) or isinstance(functions, str)):
+        return [_reference(field, functions)]
     if isinstance(functions, str) or not isinstance(functions, Iterable):
         raise UsageError(f"{field}: expected a list of functions, got {functions!r}")
     return [_reference(field, function) for function in functions]

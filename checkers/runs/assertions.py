@@ -21,6 +21,9 @@ CHECK = "check"
 """the ``f`` of a conclusion"""
 SUFFIX, NAME_MAX = "-failed", 60
 ANY_FAILED = f"NAME{SUFFIX}"
+SLOW_S = 10.0
+SLOW_RECOVERY = "slow-recovery"
+"""the ``reason`` of a valid result if the run waited at least ``SLOW_S`` for a driver or a check"""
 
 
 class Failure(msgspec.Struct, omit_defaults=True):
@@ -40,7 +43,10 @@ class Failure(msgspec.Struct, omit_defaults=True):
 
 
 class Conclusion(msgspec.Struct, omit_defaults=True):
-    """What became of one function. ``why`` says how it failed, or why its outcome is unknown."""
+    """What became of one function. ``why`` says how it failed, or why its outcome is unknown.
+
+    ``waited_s`` is how long the run waited for it to pass. ``since_ns`` is when a lasting failure was first seen.
+    """
 
     kind: Literal["driver", "always", "eventually"]
     name: str
@@ -48,6 +54,8 @@ class Conclusion(msgspec.Struct, omit_defaults=True):
     passes: int = 0
     why: str = ""
     failure: Failure | None = None
+    waited_s: float = 0.0
+    since_ns: int | None = None
 
 
 def anomaly_type(name: str) -> str:
@@ -73,6 +81,15 @@ def failed(name: str, lead: str, failure: Failure, ops: Sequence[int] = (), **da
     )
 
 
+def _recovery(slowest: Conclusion) -> str:
+    what = (
+        f"the driver {slowest.name} returned"
+        if slowest.kind == "driver"
+        else f"the check {slowest.name} passed"
+    )
+    return f"recovery was slow: {what} after {slowest.waited_s:.0f} s (the option eventually_s sets the deadline)"
+
+
 class Assertions(Stepwise):
     name = "assertions"
     summary = "Did the assertions in your drivers and checks hold?"
@@ -85,6 +102,7 @@ class Assertions(Stepwise):
         self._expected = self.option("checks")
         self._concluded: dict[str, Conclusion] = {}
         self._failed: list[Anomaly] = []
+        self._waits: list[Conclusion] = []
         self._has_calls = False
 
     def observe(self, op: Op) -> None:
@@ -95,17 +113,31 @@ class Assertions(Stepwise):
             found = msgspec.convert(op.value, Conclusion)
         except msgspec.ValidationError as e:
             raise MalformedHistoryError(f"op {op.index}: not the conclusion of a check: {e}") from e
-        self._concluded[f"{found.kind} {found.name}"] = found
+        if found.outcome == "passed" and found.waited_s:
+            self._waits.append(found)
+        if (found.kind, found.outcome) != ("driver", "passed"):  # which only says that it works again
+            self._concluded[f"{found.kind} {found.name}"] = found
         if found.outcome == "failed":
             failure, role = found.failure or Failure(), "driver" if found.kind == "driver" else "check"
             lead = f"the {role} {found.name} {found.why or 'failed'}"
             times = {"seen_ns": op.time, "undated": found.kind == "eventually"}
+            if found.since_ns is not None:
+                times |= dict.fromkeys(("seen_ns", "since_ns", "until_ns"), found.since_ns)
             self._failed.append(failed(found.name, lead, failure, [*failure.ops, op.index], **times))
 
     def violated(self) -> bool:
         return bool(self._failed)
 
     def result(self) -> Result:
+        result = self._result()
+        if slowest := max(self._waits, key=lambda one: one.waited_s, default=None):
+            result.coverage["waited_s"] = slowest.waited_s
+            if result.verdict == "valid" and slowest.waited_s >= SLOW_S:
+                result.why = _recovery(slowest)
+                result.reason = SLOW_RECOVERY
+        return result
+
+    def _result(self) -> Result:
         coverage = {"passes": {name: one.passes for name, one in self._concluded.items()}}
         unknown = [f"{one.name} {one.why}" for one in self._concluded.values() if one.outcome == "unknown"]
         unknown += [f"{name} did not finish" for name in self._expected if name not in self._concluded]

@@ -15,6 +15,8 @@ from checkers.record import Record
 from checkers.result import Result
 
 MIN_OK_FRACTION = 0.1
+DRIVERS = "drivers"
+"""the workload whose operations are calls of the user's functions, which name no node"""
 
 NO_SUCH_KEY = 20
 ANSWERS = frozenset({NO_SUCH_KEY, 21, 22})
@@ -89,6 +91,8 @@ class Stats:
         least = record.options.get("min_ok_fraction", MIN_OK_FRACTION)
         silent = [o for f, row in rows.items() if not row["ok"] for o in by_f[f]]
         served = _served(_at_running_nodes(found, record.history))
+        if record.options.get("workload") == DRIVERS:
+            served = _outside_outages(served, record.history)
         done = sum(1 for operation in served if answered(operation))
         why = self._complaint(rows, done, len(served), int(least * PPM), _reason(silent))
         if not why:
@@ -142,6 +146,22 @@ def _at_running_nodes(found: list[Operation], history: Sequence[Op]) -> list[Ope
         for o in found
         if not (_found_no_node(o) and any(a <= o.invoke.time <= b for a, b in down.get(o.invoke.node, ())))
     ]
+
+
+def _outside_outages(found: list[Operation], history: Sequence[Op]) -> list[Operation]:
+    """Drop the calls that failed during a fault, and those after it until one succeeds. ``progress`` checks them."""
+    spans = [
+        (fault.since, fault.stop.time if fault.stop else math.inf) for fault in faults(history) if fault.start
+    ]
+    kept = []
+    is_outage = False
+    for call in found:
+        end = call.completion.time if call.completion else math.inf
+        is_disturbed = any(since <= end and call.invoke.time <= until for since, until in spans)
+        is_outage = call.type != "ok" and (is_outage or is_disturbed)
+        if not is_outage:
+            kept.append(call)
+    return kept
 
 
 def _found_no_node(operation: Operation) -> bool:

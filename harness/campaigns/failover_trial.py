@@ -145,7 +145,9 @@ class FailoverTrial:
         await requests.set_up(
             planned.workload, cluster, setup_call, absent=set(cluster.nodes) - set(planned.served)
         )
-        workload, served = Functions(planned, cluster, self._service).clients(planned)
+        functions = Functions(planned, cluster, self._service)
+        await functions.set_up()
+        workload, served = functions.clients(planned)
         clients = Interpreter(
             workload,
             cluster,

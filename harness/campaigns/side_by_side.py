@@ -57,12 +57,15 @@ def saturates(spec: RunSpec) -> bool:
 def is_doubtful(entry: Entry, spec: RunSpec) -> bool:
     """Return whether a lack of CPU may explain all anomalies of a run.
 
-    An ``eventually`` check has a long time to pass, so it is doubted only if the machine was busy throughout.
+    An ``eventually`` check and an application's drivers have a long time to pass, so they are doubted only if the
+    machine was busy throughout.
     A node that does not come back in a sweep is not doubted: a second sweep would crash it at other points.
     """
     if entry.verdict != "invalid" or entry.use is None or entry.use.starved < STARVED:
         return False
     if "startup:panic" in entry.anomalies and any(name in SWEEPS for name in spec.nemesis):
+        return False
+    if spec.drivers and under_test(spec).is_application and not is_overloaded(entry.use):
         return False
     return all(
         is_timing(sign, spec.eventually if is_overloaded(entry.use) else ()) for sign in entry.anomalies

@@ -290,14 +290,18 @@ def _scheduled_faults(path: Path, heal: str, *, has_nemesis: bool) -> object:
 
 
 @contextmanager
-def progress_reporter(spec: RunSpec, quiet_s: float = 0.0) -> Iterator[Callable[[int, int], None] | None]:
+def progress_reporter(
+    spec: RunSpec, quiet_s: float = 0.0
+) -> Iterator[Callable[[int, int, str], None] | None]:
     """Yield a callback that shows progress, live or in periodic lines; None for simulated runs, which are quick."""
     if spec.simulated:
         yield None
         return
     planned_s = round(spec.time_limit + max(spec.quiet, quiet_s))
     with status_line("starting the nodes") as show:
-        yield lambda now_ns, lines: show(progress_text(now_ns // SECOND, planned_s, lines // 2))
+        yield lambda now_ns, lines, awaited: show(
+            progress_text(now_ns // SECOND, planned_s, lines // 2, awaited)
+        )
 
 
 def progress_text(elapsed_s: int, planned_s: int, operations: int, awaited: str = "") -> str:

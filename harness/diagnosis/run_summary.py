@@ -8,6 +8,7 @@ from typing import Any
 
 from checkers.liveness.availability import MOSTLY_DOWN
 from checkers.result import Result, Verdict
+from checkers.runs.assertions import SLOW_RECOVERY
 from harness.diagnosis import declared
 from harness.diagnosis.severity import worst_first
 
@@ -33,11 +34,11 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
 
 
 def warned(results: Sequence[Result]) -> list[Result]:
-    """Return the results that warn that the run did not test a change of leaders, or hardly had service."""
+    """Return the results that warn of an untested change of leaders, of little service, or of a slow recovery."""
     return [
         result
         for result in results
-        if (result.checker == "takeover" or result.reason == MOSTLY_DOWN)
+        if (result.checker == "takeover" or result.reason in (MOSTLY_DOWN, SLOW_RECOVERY))
         and result.why
         and result.verdict != "invalid"
     ]

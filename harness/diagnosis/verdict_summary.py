@@ -56,7 +56,11 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     checkers = prose.listing([name for name in names if name not in _RUN_QUALITY_CHECKERS] or names)
     operations_ = prose.count(len(case.operations), "operation")
     head = f"{operations_} ({ok:,} ok) checked by {checkers}; no anomalies found"
-    if checkers == "health":
+    if checkers == "health" and len(case.operations):
+        head = (
+            f"{operations_} ({ok:,} ok). With no checks, this run tested only that calls and services recover"
+        )
+    elif checkers == "health":
         head = "No requests were sent. This run checked only that every service became healthy again"
     proofs = next((r.coverage.get("guilty") for r in case.results if r.checker == "accountability"), None)
     if proofs:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import inspect
 import re
 from collections.abc import Callable, Container
-from functools import partial
+from functools import cache, partial
+from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
@@ -13,12 +14,14 @@ from msgspec.structs import replace
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
-from splitbrain_loader import UserFileError
+from splitbrain_io.console import say_error
+from splitbrain_loader import DECLARATIONS, UserFileError, instructions
 from splitbrain_loader.references import module_of, resolve, split
 from workloads import drivers
 from workloads.port import Workload
 
-PARAMETERS = {"drivers": "stack, n", "always": "stack, calls", "eventually": "stack, calls"}
+SETUP = "setup"
+PARAMETERS = {SETUP: "stack", "drivers": "stack, n", "always": "stack, calls", "eventually": "stack, calls"}
 """the fields of a specification that list functions -> the parameters of those functions"""
 DEFAULTS = {"rate": 10.0, "concurrency": 10, "op_timeout": 5.0, "time_limit": 20.0}
 """for a run with drivers. An application is slower than a database, and so are its timeouts"""
@@ -27,7 +30,7 @@ DEFAULTS = {"rate": 10.0, "concurrency": 10, "op_timeout": 5.0, "time_limit": 20
 def with_functions(spec: RunSpec, stated: Container[str], sut: SystemUnderTest) -> RunSpec:
     """Return ``spec`` with the functions of its ``checks`` file, and with defaults for the fields not ``stated``."""
     if spec.checks is not None:
-        listed = _listed_in(spec.checks)
+        listed = _listed_in(spec.checks, is_client=_is_client_file(spec.checks, spec))
         spec = replace(spec, checks=None, **{kind: [*getattr(spec, kind), *listed[kind]] for kind in listed})
     is_driven = spec.drivers or (spec.functions and not sut.requests)
     defaults = {**({"workload": drivers.NAME, **DEFAULTS} if is_driven else {}), **sut.run_defaults}
@@ -35,13 +38,42 @@ def with_functions(spec: RunSpec, stated: Container[str], sut: SystemUnderTest) 
     return replace(spec, **unstated) if unstated else spec
 
 
-def _listed_in(file: str) -> dict[str, list[str]]:
-    """Return references to the functions in the file's top-level lists. Raises UsageError."""
+def _is_client_file(file: str, spec: RunSpec) -> bool:
+    compose = spec.options.get("compose")
+    client = compose.get("client") if isinstance(compose, dict) else None
+    return Path(file).resolve() == Path(str(client or split(spec.system)[0])).resolve()
+
+
+def _declared_setup(file: str, defined: dict[str, Any]) -> object:
+    """Return the file's setup functions. A top-level ``setup`` is the file's own, as older files may have one."""
+    declared = defined.get(DECLARATIONS)
+    if isinstance(declared, dict) and SETUP in declared:
+        return [declared[SETUP]] if callable(declared[SETUP]) else declared[SETUP] or []
+    if inspect.isfunction(own := defined.get(SETUP)) and list(inspect.signature(own).parameters) == ["stack"]:
+        _warn_if_setup_is_unused(file)
+    return []
+
+
+@cache
+def _warn_if_setup_is_unused(file: str) -> None:
+    read = {one.argval for one in instructions(Path(file)) if one.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
+    if SETUP not in read:
+        say_error(
+            f'warning: {file}: setup is ignored; to run it first, add {DECLARATIONS} = {{"setup": setup}}'
+        )
+
+
+def _listed_in(file: str, *, is_client: bool) -> dict[str, list[str]]:
+    """Return references to the functions that the file lists. Raises UsageError.
+
+    In a client file, ``setup`` is the hook of that name.
+    """
     with as_usage_error(UserFileError, "checks: "):
         defined = vars(module_of(file))
     listed: dict[str, list[str]] = {}
+    setup = [] if is_client else _declared_setup(file, defined)
     for kind in PARAMETERS:
-        given = defined.get(kind, [])
+        given = setup if kind == SETUP else defined.get(kind, [])
         functions = given if isinstance(given, list | tuple) else [None]
         names = [
             next((name for name in defined if defined[name] is f and callable(f)), "") for f in functions
@@ -50,7 +82,7 @@ def _listed_in(file: str) -> dict[str, list[str]]:
             expected = "expected a list of functions that have top-level names in this file"
             raise UsageError(one_line(f"checks: {file}: {kind}: {expected}, got {given!r}"))
         listed[kind] = [f"{file}:{name}" for name in names]
-    if not any(listed.values()):
+    if not any(listed[kind] for kind in listed if kind != SETUP):
         raise UsageError(f"checks: {file}: expected a list named `drivers`, `always` or `eventually`")
     return listed
 
@@ -67,7 +99,7 @@ def functions_of(spec: RunSpec, kind: str) -> dict[str, Callable[..., Any]]:
         with as_usage_error(UserFileError, f"{kind}: "):
             function = resolve(reference)
         name = name_of(reference)
-        if not _is_plain(function):
+        if not _is_plain(function, PARAMETERS[kind].split(", ")):
             expected = f"expected a plain function {name}({PARAMETERS[kind]}), without `async` or `yield`"
             raise UsageError(f"{kind}: {reference}: {expected}")
         if found.setdefault(name, function) is not function:
@@ -75,11 +107,11 @@ def functions_of(spec: RunSpec, kind: str) -> dict[str, Callable[..., Any]]:
     return found
 
 
-def _is_plain(function: Any) -> bool:
-    """Return whether a call with two arguments would run the function's body."""
+def _is_plain(function: Any, parameters: list[str]) -> bool:
+    """Return whether a call with an argument for each of ``parameters`` would run the function's body."""
     lazy = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
     try:
-        inspect.signature(function).bind(None, None)
+        inspect.signature(function).bind(*parameters)
     except (TypeError, ValueError):
         return False
     return not any(test(function) for test in lazy)
@@ -92,6 +124,8 @@ def check_functions(spec: RunSpec, sut: SystemUnderTest) -> None:
             raise UsageError(
                 f"{kind}: functions need a client file or a Compose file that runs on this machine"
             )
+    if spec.setup and spec.setup == spec.functions:
+        raise UsageError("setup: it prepares drivers and checks, but the run has none")
     if spec.drivers and spec.workload != drivers.NAME:
         raise UsageError(f"workload: drivers take the place of a workload; leave out {spec.workload!r}")
     if spec.workload == drivers.NAME and not (spec.functions or sut.is_application):

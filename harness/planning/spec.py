@@ -55,6 +55,8 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """checkers in addition to those of the workload: names, or paths of files"""
     invariants: list[str] = []
     """functions of the nodes' state, as ``FILE.py:NAME``, in addition to the protocol's own invariants"""
+    setup: list[str] = []
+    """functions that prepare the system for the drivers and checks, such as a login"""
     drivers: list[str] = []
     """functions that use the system, as ``FILE.py:NAME``, in place of a workload (docs/drivers.md)"""
     always: list[str] = []
@@ -62,7 +64,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     eventually: list[str] = []
     """functions that must pass after the last fault, and keep passing"""
     checks: str | None = None
-    """a Python file that lists such functions; planning moves them to the three fields above"""
+    """a Python file that lists such functions; planning moves them to the four fields above"""
     histories: dict[str, str] = {}
     """file that a client writes itself -> its checker"""
     nemesis: list[str] = []
@@ -135,8 +137,8 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
 
     @property
     def functions(self) -> list[str]:
-        """The references of all drivers and checks."""
-        return [*self.drivers, *self.always, *self.eventually]
+        """The references of all drivers and checks, and of their setup."""
+        return [*self.setup, *self.drivers, *self.always, *self.eventually]
 
     @property
     def short_ns(self) -> int:
@@ -145,10 +147,10 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         return int((self.recovery_s or INTERVAL_S) * SECOND) if is_short else 0
 
     def stored(self) -> dict[str, Any]:
-        """Return the content of ``run.yaml``. It omits unset versions, which releases before 0.6.0 would reject."""
+        """Return the content of ``run.yaml``. It omits unset fields that releases before 0.6.0 would reject."""
         fields = msgspec.to_builtins(self)
         return {
-            name: value for name, value in fields.items() if value is not None or name not in VERSION_FIELDS
+            name: value for name, value in fields.items() if value or name not in (*VERSION_FIELDS, "setup")
         }
 
     def clients(self) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from checkers.liveness import quorums
 from checkers.liveness.elections import SETTLE_S
 from harness.planning import run_options
-from harness.planning.spec import SECOND
+from harness.planning.spec import SECOND, RunSpec
 from harness.planning.subject import Subject
 
 PATIENCE = quorums.RECOVERIES
@@ -41,6 +41,10 @@ FAILOVER_S = 90.0
 """A third-party system's failover is taken for normal up to this length, unless its recovery time is known."""
 CATCH_UP_S, PROTOCOL_CATCH_UP_S = 10.0, 2.0
 """seconds that a node may make no progress in real time before it is reported as lagging"""
+APPLICATION_S = 120.0
+"""How long an application may show no progress, unless the user states ``eventually_s``. The defaults of job queues
+and connection pools take up to about 90 s to notice a dead peer and to repeat its work.
+"""
 
 
 def checker_timeouts(subject: Subject) -> dict[str, float]:
@@ -62,7 +66,8 @@ def allowance_s(subject: Subject) -> float:
     """Return the seconds for which a quorum may be healthy without serving requests or catching up.
 
     That is a few times the recovery time that the run or the system states, plus the delay of slow links. A long
-    ``quiet`` period or a checker option can also say that the system is slow.
+    ``quiet`` period or a checker option can also say that the system is slow. An application's drivers get as long as
+    its checks.
     """
     spec, sut = subject.spec, subject.sut
     recovery_s = spec.recovery_s or subject.stated_recovery_s
@@ -72,7 +77,14 @@ def allowance_s(subject: Subject) -> float:
     quiet_s = 0.0 if spec.simulated and recovery_s else spec.quiet + AFTER_QUIET_S
     given = spec.options.get("checker", {})
     stated_s: float = max(given.get("max_recovery_s") or 0.0, given.get("patience_s", 0.0))
+    if sut.is_application:
+        usual_s = max(usual_s, run_options.EVENTUALLY_S.of(spec) or APPLICATION_S)
     return float(given.get("allowance_s", max(usual_s, quiet_s, stated_s, client_start_s(subject))))
+
+
+def check_patience_s(spec: RunSpec) -> float:
+    """Return how long an ``eventually`` check is watched while its failure does not change, beyond any deadline."""
+    return min(APPLICATION_S, run_options.EVENTUALLY_S.of(spec) or APPLICATION_S)
 
 
 def client_start_s(subject: Subject) -> float:

@@ -20,6 +20,7 @@ from harness.planning.timeouts import set_up_s, settle_s, setup_timeout_s
 from harness.running import requests
 from harness.running.caller import PAUSE_NS, Caller, Wire
 from harness.running.client_threads import POLL_NS, Interpreter
+from harness.running.driver_calls import DriverCalls
 from harness.running.endings import ending_of
 from harness.running.functions import Functions
 from harness.running.leader_routing import LeaderRouting
@@ -40,8 +41,8 @@ SHORT_PAUSES = 8
 """in a short run, clients that must wait pause for the recovery time divided by this"""
 PROGRESS_NS = SECOND // 5
 
-OnProgress = Callable[[int, int], None]
-"""called now and then with the run's time in ns and the number of ops so far"""
+OnProgress = Callable[[int, int, str], None]
+"""called now and then with the run's time in ns, the number of ops so far, and the driver or check that it awaits"""
 
 
 async def take(
@@ -60,10 +61,13 @@ async def take(
     """
     run = _Run(planned, ledger, guard, triggers, cluster, needs)
     is_set_up = await run.start(start_nodes=start)
+    if on_progress is not None:
+        cluster.spawn(run.report_progress(on_progress))
+    is_set_up = is_set_up and await run.try_functions()
     ledger.nemesis(cluster.now(), "phase", {"name": "main"})
     if not is_set_up:  # operations need the setup; the checkers report why it failed
         return
-    unsent = await run.main_phase(on_progress)
+    unsent = await run.main_phase()
     gone = await run.recover(unsent)
     ledger.nemesis(cluster.now(), "phase", {"name": "final"})
     await run.final_reads(gone)
@@ -110,6 +114,10 @@ class _Run:
         )
         cluster.on_prompt(self._interpreter.prompt)
         self._interpreter.on_write = cluster.wrote
+        is_driven = (
+            spec.drivers and not spec.operations
+        )  # written operations have their own numbers and times
+        self._calls = DriverCalls(planned, cluster, self._functions, self._interpreter) if is_driven else None
         assert planned.families is not None
         groups = {node: group.name for group in planned.sut.groups for node in group.nodes}
         self._driver = NemesisDriver(
@@ -147,7 +155,12 @@ class _Run:
             await requests.await_set_up(planned, cluster, call, present)
         return True
 
-    async def main_phase(self, on_progress: OnProgress | None) -> Gen:
+    async def try_functions(self) -> bool:
+        """Run the user's setup, and show that the drivers work. Return False if one fails an assertion."""
+        await self._functions.set_up()
+        return self._calls is None or await self._calls.first()
+
+    async def main_phase(self) -> Gen:
         """Run the clients under faults until the last one has healed. Return the operations that were not sent."""
         cluster = self._cluster
         healed = cluster.mailbox()
@@ -158,9 +171,8 @@ class _Run:
 
         cluster.spawn(inject())
         self._functions.begin()
-        if on_progress is not None:
-            cluster.spawn(self._report_progress(on_progress))
-        main = self._ending.limited(requests.main(self._planned, cluster))
+        main = requests.main(self._planned, cluster)
+        main = self._ending.limited(main if self._calls is None else self._calls.continued(main))
         rest = cast("Until", await self._interpreter.run(Until(self._guard.over, main)))
         await cluster.receive(healed, None)
         return rest.gen
@@ -174,9 +186,10 @@ class _Run:
         limit_ns = began_ns + int(self._planned.spec.time_limit * SECOND)
         await self._ending.after_faults(self._interpreter, limit_ns)
 
-    async def _report_progress(self, on_progress: OnProgress) -> None:
+    async def report_progress(self, on_progress: OnProgress) -> None:
         while not self._is_over:
-            on_progress(self._cluster.now(), len(self._ledger))
+            awaited = (self._calls and self._calls.awaited) or self._functions.awaited
+            on_progress(self._cluster.now(), len(self._ledger), awaited)
             await self._cluster.sleep_until(self._cluster.now() + PROGRESS_NS)
 
     async def recover(self, unsent: Gen) -> frozenset[str]:
@@ -193,7 +206,8 @@ class _Run:
             await retry_writes(planned, cluster, self._ledger, self._interpreter, writes)
         await self._ending.rest()
         await _await_detection(planned, cluster, away(recorded_faults(self._ledger.faults)))
-        await self._ending.await_recovery(gone)
+        if self._calls is None:  # the final calls of drivers are repeated for the allowance
+            await self._ending.await_recovery(gone)
         if self._is_polled and not spec.operations:
             await requests.settle(planned, cluster, self._interpreter, gone)
         return gone
@@ -207,13 +221,11 @@ class _Run:
         links_before = cluster.links()
         if spec.operations or self._workload.final is not None:
             await self._interpreter.run(requests.final(planned, cluster, gone))
-        elif spec.drivers:
-            await self._interpreter.run(self._functions.final_calls())
         if not (spec.operations or spec.drivers):
             unready = self._triggers.unready
             await repeat_failed_reads(planned, cluster, self._ledger, self._interpreter, gone, unready)
             await repeat_lagging_reads(planned, cluster, self._ledger, self._interpreter, gone)
-        await self._functions.finish()
+        await self._functions.finish(None if self._calls is None else self._calls.final)
         self._is_over = True
         await cluster.refresh()
         raise_on(unhealed(self._ledger.faults, await cluster.observe(), links_before, cluster.links()))

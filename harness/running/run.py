@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 
 from checkers.byzantine import evidence
+from checkers.faults import PHASE
 from checkers.formatting import seconds
 from checkers.history import NEMESIS, Op
 from checkers.honest_trace import HonestTrace
@@ -301,8 +302,9 @@ def late_s(schedule: Schedule, ops: Sequence[Op]) -> float:
         for op in ops
         if op.process == NEMESIS and isinstance(op.value, dict) and op.value.get("phase") == "start"
     }
+    origin = next((op.time for op in ops if op.process == NEMESIS and op.f == PHASE), 0)
     late = (
-        (began[number] - fault.start_ms * MS) / SECOND
+        (began[number] - origin - fault.start_ms * MS) / SECOND
         for number, fault in enumerate(schedule.faults)
         if number in began and fault.trigger is None and not is_at_points(fault)
     )

@@ -101,3 +101,20 @@ def test_requests_to_a_killed_node_do_not_count(killed: str, verdict: str) -> No
         h.invoke(2, "write", i, node="n0")
         h.op(2, "fail", "write", i, error=[1, "n0 is down"])
     assert h.judge(Stats()).verdict == verdict
+
+
+@pytest.mark.parametrize(("recovers", "verdict"), [(False, "valid"), (True, "unknown")])
+def test_calls_of_drivers_do_not_count_from_a_fault_until_one_succeeds(recovers: bool, verdict: str) -> None:
+    h = history(2)
+
+    def calls(*outcomes: Any) -> None:
+        for outcome in outcomes:
+            h.op(0, "invoke", "write")
+            h.op(0, outcome, "write")
+
+    h.nemesis("kill", {"fault": 0, "phase": "start", "targets": ["db"]})
+    calls(*["info"] * 50)
+    h.nemesis("kill", {"fault": 0, "phase": "stop", "targets": ["db"]})
+    calls("ok" if recovers else "info", *["info"] * 50, "ok")
+    assert h.judge(Stats(), workload="drivers").verdict == verdict
+    assert h.judge(Stats()).verdict == "unknown"

@@ -22,6 +22,7 @@ from splitbrain_loader.names import ROOT
 from tests.command_line import Call, refused
 
 CHECKS = """
+def login(stack): ...
 def order(stack, n): ...
 def sound(stack, calls): ...
 def holds(cores): ...
@@ -39,6 +40,7 @@ SAMPLES: dict[str, dict[str, object]] = {
     "workload": {"workload": "bank"},
     "checkers": {"checkers": ["a,b.py", "growth"]},
     "invariants": {"invariants": ["my checks.py:holds"]},
+    "setup": {"setup": ["my checks.py:login"], "drivers": ["my checks.py:order"]},
     "drivers": {"drivers": ["my checks.py:order"]},
     "always": {"always": ["my checks.py:sound"]},
     "eventually": {"eventually": ["my checks.py:sound"]},

@@ -215,6 +215,8 @@ async def asynchronous(_stack, _n):
         (SHOP, {"drivers": [asynchronous]}, "async"),
         (SHOP, {"drivers": [lambda _: None]}, "stack, n"),
         (SHOP, {"drivers": asynchronous}, "list"),
+        (SHOP, {"checks": SHOP, "setup": lambda _stack, _n: None}, r"\(stack\)"),
+        (SHOP, {"setup": lambda _: None}, "has none"),
         (SHOP, {"checks": SHOP, "workload": "bank"}, "workload"),
         (SHOP, {"checks": __file__}, "expected a list"),
         (SHOP, {"checks": SHOP, "options": {"settling_s": 0}}, "settling_s"),
@@ -236,6 +238,43 @@ def test_a_campaign_reads_a_file_of_checks():
     assert run.spec.eventually == [f"{SHOP}:charged_once"]
 
 
+SETUP = "def setup(stack): ...\ndef order(stack, n): {body}\ndrivers = [order]\n{declared}"
+
+
+@pytest.mark.parametrize(
+    ("body", "declared", "runs", "warns"),
+    [
+        ("...", "__splitbrain__ = {'setup': setup}", True, False),
+        ("...", "", False, True),
+        ("setup(stack)", "", False, False),
+        ("...", "__splitbrain__ = {'setup': None}", False, False),
+    ],
+)
+def test_a_file_must_declare_its_setup(tmp_path, capsys, body, declared, runs, warns):
+    (file := tmp_path / "checks.py").write_text(SETUP.format(body=body, declared=declared))
+    assert spec_of(SHOP, (), {"checks": file}).setup == ([f"{file}:setup"] if runs else [])
+    assert ("__splitbrain__" in capsys.readouterr().err) == warns
+
+
+def test_the_setup_of_a_client_file_stays_its_hook(tmp_path):
+    hook = "def create(members): ...\n__splitbrain__['setup'] = create\n"
+    (file := tmp_path / "client.py").write_text(Path(SHOP).read_text() + hook)
+    assert spec_of(file, (), {"checks": file}).setup == []
+
+
+def test_a_failed_setup_ends_the_run_with_its_error():
+    def login(_stack):
+        raise PermissionError("401")
+
+    planned = make_plan(spec_of(SHOP, (), {"checks": SHOP, "setup": login}))
+
+    async def main():
+        await Functions(planned, Nodes(None), None).set_up()
+
+    with pytest.raises(UserCodeError, match=r"login.*401.*test_functions\.py"):
+        asyncio.run(main())
+
+
 def reaches_nodes(stack, _calls):
     assert stack["worker"].exec("sh", "-c", "echo $SPLITBRAIN_NODE") == "worker\n"
     with pytest.raises(CalledProcessError):
@@ -243,8 +282,16 @@ def reaches_nodes(stack, _calls):
 
 
 def test_a_correct_shop_is_valid(tmp_path):
-    found = splitbrain.run(SHOP, checks=SHOP, eventually=[reaches_nodes], store=tmp_path, **BRIEF)
+    prepared = []
+
+    def prepare(stack):
+        prepared.append(stack["api"].exec("sh", "-c", "cat $SPLITBRAIN_DATA/orders"))
+
+    found = splitbrain.run(
+        SHOP, checks=SHOP, setup=prepare, eventually=[reaches_nodes], store=tmp_path, **BRIEF
+    )
     found.assert_valid()
+    assert prepared == [""], "once, and before the first call"
     ops = list(map(json.loads, (found.directory / "history.jsonl").read_text().splitlines()))
     numbers = [op["value"] for op in ops if op["type"] == "invoke"]
     assert numbers == list(range(len(numbers)))
@@ -261,6 +308,17 @@ def test_a_double_charge_is_the_headline_and_a_hunt_finds_it(tmp_path, monkeypat
     assert "rows.count(str(call.n)) = 2" in found.diagnosis
     assert "charged_once" in found.report.read_text().partition("<h1>")[2].partition("</h1>")[0]
     assert splitbrain.hunt(SHOP, checks=SHOP, runs=6, shrink=False, store=tmp_path).signs[:1] == found.signs
+
+
+@pytest.mark.nightly
+def test_a_test_that_never_worked_gets_no_fault(tmp_path):
+    def order(_stack, _n):
+        raise PermissionError("401")
+
+    with pytest.raises(UsageError, match="401"):
+        splitbrain.run(SHOP, drivers=[order], faults=[KILL], store=tmp_path, options={"init_timeout_s": 5})
+    (history,) = {path.resolve() for path in tmp_path.glob("*/*/history.jsonl")}
+    assert b'"kill"' not in history.read_bytes()
 
 
 @pytest.mark.nightly
