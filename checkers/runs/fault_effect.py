@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from checkers.declarations import TEXTS, Anomalies, AnomalyType, Option
+from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option
 from checkers.faults import Fault, faults
 from checkers.formatting import listing, plural, seconds
 from checkers.record import Record
@@ -88,6 +88,7 @@ class FaultEffect:
             TEXTS,
             "the planned faults, such as `kill` or `partition:halves`; by default, those in the history",
         ),
+        Option("any_fault", BOOLEAN, "whether it is enough that one fault of any type had an effect", False),
     )
     anomalies = Anomalies(
         AnomalyType("did-not-bite", "a fault was injected but had no observable effect on its targets")
@@ -121,6 +122,8 @@ class FaultEffect:
             for family in sorted(counts)
             for reason in _complaints(family, counts[family], families, last.get(family))
         ]
+        if coverage["bit"] and record.options.get("any_fault"):
+            reasons = []
         verdict: Verdict = "unknown" if reasons else "valid"
         return Result(verdict, self.name, missed, "; ".join(reasons), coverage)
 

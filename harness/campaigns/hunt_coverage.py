@@ -142,6 +142,21 @@ class CrashPoints(msgspec.Struct):
         return f"tried {self.tried:,} of the {count(self.seen, 'crash point')} seen, in {crashes}"
 
 
+class FirstPass(msgspec.Struct):
+    """How far the hunt of an application got with its likeliest faults, and how long a hunt needs for all of them."""
+
+    tried: int
+    faults: int
+    needed_minutes: int
+
+    @property
+    def summary(self) -> str:
+        return (
+            f"the first pass is unfinished: {self.tried} of its {self.faults} faults were tried, "
+            f"and all need about --minutes {self.needed_minutes}"
+        )
+
+
 class Tried(msgspec.Struct, kw_only=True):
     """The coverage that ``splitbrain hunt`` achieved, with long and short runs together.
 
@@ -152,6 +167,7 @@ class Tried(msgspec.Struct, kw_only=True):
     ``skipped`` has the reason for each workload that was left out because it could not be checked.
     ``unconfirmed`` describes the failures during preparation that no run confirmed or cleared.
     ``by_workload`` has each workload's operations, the guarantees that held, and what was tolerated.
+    ``first_pass`` is set if the hunt of an application ended before it had tried its likeliest faults.
     """
 
     workloads: dict[str, int]
@@ -165,6 +181,7 @@ class Tried(msgspec.Struct, kw_only=True):
     skipped: dict[str, str] = {}
     unconfirmed: list[str] = []
     by_workload: dict[str, WorkloadTotals] = {}
+    first_pass: FirstPass | None = None
 
 
 def ranges(lines: list[int]) -> str:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
+from msgspec.structs import replace
 
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.journal_entry import Entry
@@ -126,10 +127,13 @@ def _say_result(result: HuntResult) -> None:
     hunter = result.hunter
     runs = hunter.state.runs
     page = campaign_report(hunter.folder)
-    for line in display.lines(runs, hunter.tried()):
+    tried = hunter.tried()
+    for line in display.lines(runs, replace(tried, first_pass=None)):  # the last line has that
         say(line)
     say_known(hunter.state, hunter.folder)
-    outcome = outcome_line(result.judgement.code, runs, unconfirmed=bool(hunter.tried().unconfirmed))
+    outcome = outcome_line(result.judgement.code, runs, unconfirmed=bool(tried.unconfirmed))
+    if tried.first_pass is not None:
+        outcome = f"{outcome}, but {tried.first_pass.summary}"
     if hunter.interrupted:
         outcome = f"interrupted after {count(len(runs), 'run')}; {outcome}"
     say(f"{outcome}; report: {page}", STYLES[result.judgement.conclusion.verdict])

@@ -75,7 +75,8 @@ def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -
         counts = [both]
     skipped = (f"skipped the workload {name}: {why}" for name, why in reached.skipped.items())
     unconfirmed = (f"unconfirmed failure: {line}" for line in reached.unconfirmed)
-    return [*counts, *_kinds(long, short), *unconfirmed, *skipped]
+    unfinished = [reached.first_pass.summary] if reached.first_pass else []
+    return [*counts, *_kinds(long, short), *unconfirmed, *skipped, *unfinished]
 
 
 def _kinds(long: Sequence[Entry], short: ShortRuns) -> list[str]:

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from checkers.replicas.growth import ENTRIES_SLACK, INTERVALS
 from harness.hunting.first_runs import choices, first_runs
 from harness.hunting.generate_upgrades import upgrading
-from harness.hunting.services import service_run
 from harness.hunting.space import LIVE_NODES, SearchSpace, runnable
 from harness.planning.maintenance import without_maintenance
 from harness.planning.random_settings import RECOVERIES, varied
@@ -62,8 +61,6 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
 
     ``number`` is the run's index, from 0. On real clusters, where runs are slow, the most telling runs come first.
     """
-    if space.turns:
-        return service_run(space, seed, number)
     return upgrading(space, _random_run(space, seed, stated, number))
 
 

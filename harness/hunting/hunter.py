@@ -20,6 +20,7 @@ from harness.campaigns.known_failures import Failure as KnownFailure
 from harness.campaigns.known_failures import families, settings
 from harness.campaigns.runner import CampaignRunner
 from harness.errors import HarnessError
+from harness.hunting.application_scheduler import ApplicationScheduler
 from harness.hunting.display import HuntProgress, lines
 from harness.hunting.preparation import OVERTIME_S, Prepared
 from harness.hunting.real_scheduler import RealScheduler
@@ -61,6 +62,8 @@ class Hunter(CampaignRunner):
         self.scheduler: Scheduler
         if space.base.simulated:
             self.scheduler = SimulatedScheduler(space, seed, stated, bounds, progress, self.is_wanted, base)
+        elif space.turns:
+            self.scheduler = ApplicationScheduler(space, seed, stated, bounds, progress, prepared)
         else:
             self.scheduler = RealScheduler(space, seed, stated, bounds, progress, prepared)
         first = self.scheduler.first
@@ -95,10 +98,12 @@ class Hunter(CampaignRunner):
     def _search_s(self) -> float:
         """Return the time left for new runs. Confirming a timing anomaly and shrinking a failure need some too."""
         expected_s = self.scheduler.expected_s
-        reserved_s = max((expected_s(job.spec) for job, _ in self._doubtful.values()), default=0.0)
+        repeats_s = (self.scheduler.repeating_s(job.spec, entry) for job, entry in self._doubtful.values())
+        reserved_s = max(repeats_s, default=0.0)
         # Shrinking gets nowhere without time for a few runs.
-        if self.scheduler.has_failed and self._bounds.shrink_s > 2 * expected_s(self.scheduler.first.spec):
-            reserved_s += self._bounds.shrink_s
+        shrink_s = self.scheduler.shrinking_s() if self._bounds.shrink_s else 0.0
+        if self.scheduler.has_failed and shrink_s > 2 * expected_s(self.scheduler.first.spec):
+            reserved_s += shrink_s
         return self._until - time.monotonic() - reserved_s
 
     def simulated(self) -> int:

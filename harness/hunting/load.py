@@ -47,7 +47,7 @@ HEAVY_READ_PERCENT = 2
 
 def is_possible(space: SearchSpace, stated: Container[str]) -> bool:
     """Return whether the hunt chooses the load. An application's drivers keep their own pace."""
-    return "rate" not in stated and not space.turns and drivers.NAME not in space.workloads
+    return "rate" not in stated and drivers.NAME not in space.workloads
 
 
 def load_run(space: SearchSpace, seed: int, stated: Container[str], workload: str, seconds: float) -> RunSpec:

@@ -155,7 +155,7 @@ def _failures(
     runs = first_of_each_kind(hunter.state.runs)
     if request.failures == "first":
         runs = runs[:1]
-    wanted_s = max(CAMPAIGN_S, request.bounds.shrink_s, SHRINK_SHARE * searched_s)
+    wanted_s = max(CAMPAIGN_S, hunter.scheduler.shrinking_s(), SHRINK_SHARE * searched_s)
     time_s = min(wanted_s, max(0.0, request.left_s()))
     has_time = request.base.simulated or any(run.elapsed_s <= time_s for run in hunter.state.runs if run.sign)
     if not (runs and request.shrink and has_time) or hunter.interrupted:

@@ -31,7 +31,6 @@ from harness.hunting.maintenance import MaintenanceTurns
 from harness.hunting.preparation import Prepared, trial_lines
 from harness.hunting.run_length import Expiry, needed_s, with_granted_ttl
 from harness.hunting.scheduler import Bounds, Scheduler
-from harness.hunting.services import without_idle
 from harness.hunting.space import SearchSpace, runnable, tried
 from harness.hunting.trials import Trials, try_pending
 from harness.planning.spec import RunSpec
@@ -327,10 +326,6 @@ class RealScheduler(Scheduler):
         if family not in self._risky.dropped:
             return f"the cluster did not start with {family} faults enabled; the next try has more time"
         return f"stopped injecting {family} faults because {self._risky.dropped[family]}"
-
-    def long_run_ended(self, entry: Entry) -> None:
-        super().long_run_ended(entry)
-        self.space = without_idle(self.space, entry)
 
     def batch_ended(self, batch: Batch, result: object) -> None:
         """Add the workloads that later trials have found to the search space."""

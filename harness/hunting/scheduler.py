@@ -144,6 +144,15 @@ class Scheduler(ABC):
         del spec
         return 0.0
 
+    def repeating_s(self, spec: RunSpec, failed: Entry) -> float:
+        """Estimate the real time that the repetition of a failed run takes."""
+        del failed
+        return self.expected_s(spec)
+
+    def shrinking_s(self) -> float:
+        """Return the time that shrinking should get for the failures so far."""
+        return self._bounds.shrink_s
+
     def simulated_jobs(self) -> int:
         """Return the greatest number of simulated jobs that the hunt can have."""
         return 0

@@ -62,9 +62,11 @@ class SearchSpace(msgspec.Struct, frozen=True):
     faults: dict[str, list[str]]
     may_lose: int | None = None
     turns: list[str] = []
-    """for an application: the faults on its services and connections, in the order of the first runs"""
-    idle: frozenset[str] = frozenset()
-    """those of ``turns`` that had no effect, and that later runs leave out"""
+    """for an application: the faults on its services and connections, the likeliest first"""
+    first_pass: int = 0
+    """how many of ``turns`` a hunt should try at least"""
+    connections: list[tuple[str, str]] = []
+    """the application's (client, server) pairs"""
     nemesis: list[str] = []
     """the faults to which the user has limited the hunt, as named for ``splitbrain test``; empty: all"""
     places: dict[str, tuple[str, ...]] = {}
@@ -214,7 +216,7 @@ def never_generated(space: SearchSpace) -> list[str]:
     """Name the faults that exist but do not apply to the system, in one line for each reason."""
     named = {*space.faults, *(shape for shapes in space.faults.values() for shape in shapes)}
     reasons: dict[str, list[str]] = {}
-    for name, why in (({} if space.turns else space.unfit) | _left_out(space)).items():
+    for name, why in (space.unfit | _left_out(space)).items():
         if name not in named:
             reasons.setdefault(why, []).append(name)
     return [f"{_some(names)}: never generated, because {why}" for why, names in reasons.items()]
@@ -226,7 +228,7 @@ def _left_out(space: SearchSpace) -> dict[str, str]:
     if space.nemesis:
         usual = "--nemesis does not name them"
     elif space.turns:
-        usual = "the hunt of an application does not choose them"
+        usual = "the hunt does not choose them for this application"
     left_out = {}
     for name in (name for name in nemeses.names() if name not in space.faults):
         variants = [f"{name}:{shape.name}" for shape in nemeses.get(name).shapes if shape.weight]

@@ -5,7 +5,7 @@ Only planning and the environments know which of these a run has. The rest of th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NoReturn
 
 from msgspec.structs import asdict, replace
@@ -67,6 +67,8 @@ class SystemUnderTest(System, frozen=True, kw_only=True):
     """whether it runs in the simulator"""
     is_application: bool = False
     """whether its groups are services with different jobs, which are disturbed one at a time"""
+    ordered_starts: frozenset[tuple[str, str]] = frozenset()
+    """the (client, server) pairs of groups in which the client is only ever started while the server is healthy"""
     clients_start_servers: bool = False
     """whether each client starts a server of its own, and gets no service until that has started"""
     run_defaults: Mapping[str, Any] = {}
@@ -171,7 +173,18 @@ def of_compose(adapter: ComposeAdapter) -> SystemUnderTest:
         defaults={"workload": drivers.NAME},
         run_defaults={"env": "docker", "workload": drivers.NAME, "interval": adapter.recovery_s},
         is_application=True,
+        ordered_starts=frozenset(_ordered_starts(adapter)),
     )
+
+
+def _ordered_starts(adapter: ComposeAdapter) -> Iterator[tuple[str, str]]:
+    """Yield each service that waits for the health of another, unless a restart policy starts it without waiting."""
+    for name, service in adapter.project.services.items():
+        if service.get("restart", "no") == "no" and not service.get("deploy", {}).get("restart_policy"):
+            needed = service.get("depends_on", {})
+            yield from (
+                (name, other) for other in needed if needed[other].get("condition") == "service_healthy"
+            )
 
 
 def _of_groups(groups: Sequence[Group], may_fail: Callable[[int], int]) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The schedule of an application, and the order of its hunt."""
+"""The schedule of an application."""
 
 from __future__ import annotations
 
@@ -6,10 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from harness.hunting.services import aimed, service_run
-from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Streams
-from harness.planning.spec import RunSpec
 from nemeses.aiming import aim
 from nemeses.schedule import check_faults, plan
 
@@ -35,14 +32,3 @@ def test_every_name_gets_a_turn_and_no_faults_overlap(limit_ms: int) -> None:
         assert all(any(map(aim(name, PLACES).covers, faults)) for name in names)
         assert all(one.end_ms <= after.start_ms for one, after in pairwise(faults))
         assert faults[-1].end_ms <= limit_ms
-
-
-def test_a_hunt_disturbs_each_service_and_connection_before_it_combines_faults() -> None:
-    space = SearchSpace(RunSpec(groups=GROUPS), ["drivers"], {})
-    space = aimed(space, [("worker", "db"), ("clients", "api")])
-    runs = [service_run(space, number, number).nemesis for number in range(len(space.turns) + 5)]
-    alone = {name for nemesis in runs if len(nemesis) == 1 for name in nemesis}
-    assert {f"{family}:{name}" for family in ("kill", "restart", "pause") for name in GROUPS} < alone
-    assert {"partition:db/worker", "link:db/worker", "lose-reply:db/worker", "lose-reply:api/clients"} < alone
-    assert all(len(nemesis) > 1 for nemesis in runs[-5:])
-    assert all(aim(name, PLACES) for name in alone)

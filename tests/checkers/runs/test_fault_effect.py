@@ -256,3 +256,15 @@ def test_a_family_of_which_all_was_hidden_has_shown_nothing() -> None:
     result = h.judge(FaultEffect(), nemesis=["clock", "kill"])
     assert result.verdict == "unknown"
     assert "no clock fault" in result.why
+
+
+@pytest.mark.parametrize(
+    ("killed", "any_fault", "verdict"),
+    [(True, True, "valid"), (True, False, "unknown"), (False, True, "unknown")],
+)
+def test_one_effective_fault_can_be_enough(killed: bool, any_fault: bool, verdict: str) -> None:
+    h = History()
+    for number, (family, bit) in enumerate([("kill", killed), ("pause", False)]):
+        h.nemesis(family, {"fault": number, "phase": "start", "targets": ["n1"]})
+        h.nemesis(family, {"fault": number, "phase": "stop", "targets": ["n1"], "evidence": {"bit": bit}})
+    assert h.judge(FaultEffect(), any_fault=any_fault).verdict == verdict
