@@ -56,7 +56,7 @@ def of_entry(entry: Entry, campaign: str, when: str) -> Row:
         when=when,
         number=entry.number,
         verdict=entry.verdict,
-        expected=entry.verdict == entry.expect and not entry.failed,
+        expected=entry.standing in ("valid", "expected") and not entry.failed,
         sound=entry.expect == "valid",
         system=f"{entry.system}, bug {entry.bug}" if entry.bug else entry.system,
         workload=entry.task,

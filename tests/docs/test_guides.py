@@ -16,7 +16,6 @@ def test_concepts(tmp_path):
     assert pages.follow("concepts.md", tmp_path) == 1
 
 
-@pytest.mark.nightly
 def test_campaigns(tmp_path):
     assert pages.follow("campaigns.md", tmp_path) == 1
 
