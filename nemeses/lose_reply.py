@@ -44,6 +44,12 @@ IDLE = "no reply was dropped: the server must be named first, and it must get re
 
 _WORD = re.compile(rb"[A-Za-z_]{4,}")
 _COMMAND = re.compile(rb"\b[A-Z]{3,}\b")
+_ANY_CASE = re.compile(
+    rb"\A\*\d+\r\n\$\d+\r\n[a-z]+\r\n"
+    rb"|(?<![^\0\3])\s*(?:select|insert into|update|delete from|begin|commit|rollback)(?![^\s\0;])",
+    re.IGNORECASE,
+)
+"""Redis commands and SQL statements, which some clients send in lower case"""
 
 
 class Exchange:
@@ -101,7 +107,8 @@ class ReplyLoss:
             return False
         self._dropped[kind] += 1
         self.lost[">".join(exchange.link)] += 1
-        if command := b" ".join(_COMMAND.findall(exchange.head)[:2]):
+        head = _ANY_CASE.sub(lambda found: found[0].upper(), exchange.head, count=1)
+        if command := b" ".join(_COMMAND.findall(head)[:2]):
             self.commands[command.decode().removesuffix(" HTTP")] += 1
         return True
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections import Counter
 
+import pytest
+
 from harness.planning.random_streams import Streams
 from nemeses.lose_reply import Exchange, ReplyLoss
 
@@ -58,3 +60,15 @@ def test_the_opposite_direction_is_spared() -> None:
 def test_the_record_has_commands_but_not_their_arguments() -> None:
     _, loss = dropped([b"*2\r\n$4\r\nAUTH\r\n$8\r\npassword\r\n"] * 50)
     assert set(loss.commands) == {"AUTH"}
+
+
+@pytest.mark.parametrize(
+    ("request_", "command"),
+    [
+        (b"*3\r\n$7\r\nevalsha\r\n$6\r\nsecret\r\n", "EVALSHA"),
+        (b"P\0\0\0\x41s1\0insert into users values ($1)\0", "INSERT INTO"),
+        (b"Q\0\0\0\x0bcommit\0", "COMMIT"),
+    ],
+)
+def test_a_command_in_lower_case_is_named(request_: bytes, command: str) -> None:
+    assert set(dropped([request_] * 50)[1].commands) == {command}
