@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from nemeses import crash
 from nemeses.draws import Draws, weighted
 from nemeses.family import BRIEF, LIFE, PAIR, Effect, Family, Shape, Words, each, linger
-from nemeses.fault import Fault, Target
+from nemeses.fault import Fault
 from nemeses.phrases import Phrase, listing, of_nodes, were
 from nemeses.port import ProcessPort
 from nemeses.targets import resolve
@@ -39,6 +39,13 @@ class UpgradePort(ProcessPort, Protocol):
     async def install(self, node: str, version: str) -> None:
         """Make the node run ``OLD`` or ``NEW`` from its next start on."""
         ...
+
+
+class Step(NamedTuple):
+    """Nodes that change their version together, by the variant ``shape``."""
+
+    shape: str
+    nodes: Sequence[str]
 
 
 def destination(fault: Fault) -> str:
@@ -105,15 +112,21 @@ def rollout(
     if shape == ROLLBACK:
         back = stream.shuffle(waves)[: max(stream.between(1, len(waves)) for _ in range(2))]
         steps += [(ROLLBACK, wave) for wave in (back if stream.below(4) else [everybody])]
+    ordered = [Step(name, [node for node in (*nodes, *spares) if node in wave]) for name, wave in steps]
+    return spread(ordered, limit_ms, recovery_ms, stream)
+
+
+def spread(steps: Sequence[Step], limit_ms: int, recovery_ms: int, stream: Draws) -> list[Fault]:
+    """Make a fault of each step, within the first ``limit_ms`` of a run. A canary is left half of that time."""
     first_ms = limit_ms * FIRST_PERCENT // 100
-    last_ms = limit_ms // 2 if shape == CANARY else limit_ms * LAST_PERCENT // 100
+    last_ms = limit_ms // 2 if steps[-1].shape == CANARY else limit_ms * LAST_PERCENT // 100
     gap_ms = max(2, (last_ms - first_ms) // len(steps))
     faults = []
     for number, (name, wave) in enumerate(steps):
         start = first_ms + number * gap_ms + stream.below(gap_ms // 2)
         # Some nodes are back before the others have noticed, and some only after a failover.
         down_ms = stream.between(1, max(1, min(gap_ms // 2, 2 * recovery_ms) >> stream.below(4)))
-        target: Target = tuple(node for node in (*nodes, *spares) if node in wave)
+        target = tuple(wave)
         faults.append(Fault(start_ms=start, stop_ms=start + down_ms, family=NAME, shape=name, target=target))
     return faults
 
@@ -160,5 +173,6 @@ FAMILY = Family(
     details="Needs `upgrade_from` (`--upgrade-from REF`), the version on which the nodes start. A node is killed "
     "(a third-party one is stopped gracefully), "
     "and starts on the other version when the fault ends. It keeps that version until the next `upgrade` fault. In a "
-    "schedule, `rollback` moves its targets to the old version, and every other variant to the new one.",
+    "schedule, `rollback` moves its targets to the old version, and every other variant to the new one. In a "
+    "[Compose stack](upgrades.md#compose-stacks), the services that differ get new containers.",
 )

@@ -42,7 +42,7 @@ SETTINGS = (
     BARE_NAMES
     | {"summary", "guarantee", "severity", "accepts", "anomalies"}
     | {"max_clusters", "unknown_errors", "groups", "needs", "promises", "may_fail", "recovery_s", "tolerates"}
-    | {"workloads", "version", "membership", "maintenance"}
+    | {"workloads", "version", "membership", "maintenance", "compose"}
 )
 """All settings. Add new ones here."""
 

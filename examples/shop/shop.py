@@ -2,7 +2,8 @@
 
 The planted bug: each attempt at a charge has its own idempotency key, so a retry can charge again. FIXED=1 fixes it.
 
-Celery can lose a job, so the API queues an order again if it stays uncharged. REQUEUE=0 turns that off.
+Celery can lose a job, so the API queues an order again if it stays uncharged. REQUEUE=0 turns that off. A malformed
+job is not queued again, but set aside in the table `dead_jobs`.
 """
 
 import os
@@ -15,6 +16,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import psycopg2
 from celery import Celery
+from celery.signals import task_failure
 from kombu.exceptions import OperationalError
 
 FIXED = os.environ["FIXED"] == "1"
@@ -48,15 +50,26 @@ def charge(task, order):
     sql("INSERT INTO charges VALUES (%s, %s) ON CONFLICT DO NOTHING", key, order)
 
 
+@task_failure.connect
+def set_aside(task_id, exception, **_):
+    if isinstance(exception, TypeError):  # the job's fields do not fit the task
+        sql("INSERT INTO dead_jobs VALUES (%s, %s) ON CONFLICT DO NOTHING", task_id, str(exception))
+
+
+def enqueue(order):
+    charge.apply_async(kwargs={"order": order}, task_id=f"charge-{order}")
+
+
 def requeue():
     while True:
         time.sleep(2)
         try:
             for (order,) in sql(
                 "UPDATE orders SET queued = now() WHERE queued < now() - interval '8 seconds' "
-                "AND id NOT IN (SELECT order_id FROM charges) RETURNING id"
+                "AND id NOT IN (SELECT order_id FROM charges) "
+                "AND 'charge-' || id NOT IN (SELECT id FROM dead_jobs) RETURNING id"
             ):
-                charge.delay(order)
+                enqueue(order)
         except (psycopg2.Error, OperationalError) as e:
             print("cannot requeue:", e, file=sys.stderr)
 
@@ -66,7 +79,7 @@ class Orders(BaseHTTPRequestHandler):
         order = int(self.path.rpartition("/")[2])
         try:
             if sql("INSERT INTO orders VALUES (%s) ON CONFLICT DO NOTHING RETURNING id", order):
-                charge.delay(order)
+                enqueue(order)
         except (psycopg2.Error, OperationalError):
             self.send_response(503)
         else:

@@ -38,9 +38,10 @@ def init(
     if workload and protocol:
         raise UsageError("init: --workload and --protocol are mutually exclusive")
     files = OWN_WORKLOAD if workload else OWN_PROTOCOL if protocol else FILES
-    compose, obstacle = None if workload or protocol or example else init_compose.compose_file(folder), ""
+    compose = None if workload or protocol or example else init_compose.compose_file(folder)
+    remarks: list[str] = []
     if compose is not None:
-        files, obstacle = init_compose.starter(compose)
+        files, remarks = init_compose.starter(compose)
     there = [path for path in files if (folder / path).exists()]
     if there:
         raise UsageError(f"init: {folder / there[0]} already exists; nothing was written")
@@ -54,9 +55,10 @@ def init(
         say(f"wrote {folder / path}")
     inside = "" if folder == Path() else f"cd {folder}; "
     if compose is not None:
-        if obstacle:
-            say(obstacle.removeprefix("system: "))
+        for remark in remarks:
+            say(remark)
         say(f"next: {inside}pytest {init_compose.FILE}")
+        say(f"then: splitbrain hunt --system {compose.name} --checks {init_compose.FILE}")
         return 0
     once = "test --system splitbrain/client.py --env process --nodes 2 --workload splitbrain/workload.py"
     if protocol:

@@ -41,6 +41,7 @@ from harness.planning.timeouts import quiet_s
 from harness.running.run import execute
 from harness.storage import node_data
 from harness.storage.store import slug
+from harness.systems.compose import jobs
 from harness.user_input import in_words, read_text
 from nemeses.schedule import parse_yaml
 
@@ -259,6 +260,10 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
         say(f"stopped at op {stop['op']}: {stop['checker']} detected a violation")
     if late := outcome.summary.get("late_s"):
         say(f"faults were injected up to {late:.0f} s late because nodes or hosts were slow to respond")
+    if finished := outcome.summary["world"].get("one_shot"):
+        say(
+            f"{', '.join(finished)} finished with status 0; to plan no faults there, use {jobs.option(finished)}"
+        )
     if skipped := outcome.summary.get("skipped"):
         say(f"not checked, because the system does not promise it: {', '.join(skipped)}")
     say_results(outcome.verdict, outcome.results, run_headline(folder), verbose=verbose)

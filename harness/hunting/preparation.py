@@ -31,7 +31,7 @@ from harness.live.leftovers import scratch_prefix
 from harness.planning.plan import Plan, make_plan
 from harness.planning.promises import with_fresh_reads
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
+from harness.planning.system_registry import under_test, with_groups
 from harness.running.resource_use import Meter, Use
 from harness.running.run import Recording
 from nemeses import registry as nemeses
@@ -289,6 +289,9 @@ def _tried(
     if not trials.served:
         tested, reason = base.bin or base.system, next(iter(trials.left_out.values()))
         raise UsageError(one_line(f"hunt: no workload succeeds on {tested}, even without faults: {reason}"))
+    if trials.one_shot and len(trials.one_shot) < len(base.groups):
+        say(f"one-shot jobs, which get no faults: {', '.join(trials.one_shot)}")
+        space = _without_jobs(space, trials)
     if under_test(base).is_application:
         say(f"connections: {', '.join(map(' to '.join, trials.connections)) or 'none'}")
         return aimed(space, trials.connections), trials
@@ -302,6 +305,15 @@ def _tried(
     served = [name for name in space.workloads if name in trials.served]
     faults = {family: shapes if trials.led else _unled(shapes) for family, shapes in space.faults.items()}
     return replace(space, workloads=served, faults=faults), trials
+
+
+def _without_jobs(space: SearchSpace, trials: Trials) -> SearchSpace:
+    """Declare the jobs that the trials found, so that they are no nodes, and forget their connections."""
+    base = space.base
+    settings = base.options.get("compose", {})
+    declared = settings | {"one_shot": [*settings.get("one_shot", ()), *trials.one_shot]}
+    trials.connections = [pair for pair in trials.connections if set(pair).isdisjoint(trials.one_shot)]
+    return replace(space, base=with_groups(replace(base, options=base.options | {"compose": declared})))
 
 
 def _unled(shapes: list[str]) -> list[str]:

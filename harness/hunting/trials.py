@@ -37,6 +37,7 @@ from harness.planning.checker_options import options_of
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan, make_plan
 from harness.planning.spec import SECOND, RunSpec
+from harness.planning.versions import is_stack
 from harness.running import phases
 from harness.running.checking import judge
 from harness.running.history_recorder import Recorder
@@ -69,6 +70,8 @@ class Trials(msgspec.Struct, kw_only=True):
     start_s: float = 0.0
     connections: list[tuple[str, str]] = []
     """the (client, server) pairs of groups that connected, if the environment can tell"""
+    one_shot: list[str] = []
+    """the services of a Compose file that turned out to be one-shot jobs"""
     expiries: dict[str, Expiry] = {}
     """for each workload, what its trial showed of locks and leases"""
     latency_s: float = 0.0
@@ -140,6 +143,7 @@ def try_on_one_cluster(
                 for lead in leads:
                     lead.logs = trials.logs
         trials.connections = figures.get("connections", [])
+        trials.one_shot = figures.get("one_shot", [])
     except UsageError as e:
         # The start may depend on the workload, but a system that has never started gets no second long wait.
         if not trials.served and time.monotonic() - began > SLOW_START_S:
@@ -176,6 +180,7 @@ def _trial(base: RunSpec, workload: str) -> RunSpec:
         base,
         workload=workload,
         nemesis=[],
+        upgrade_from=None if is_stack(base) else base.upgrade_from,  # its services may be others
         nodes=min(base.nodes, LIVE_NODES),
         time_limit=TRIAL_S,
         quiet=0.5,

@@ -211,6 +211,8 @@ class LiveCluster(LiveRuntime):
                 if rules.retry_s is None or not has_crashed or time.monotonic() + rules.retry_s > deadline:
                     raise
                 await asyncio.sleep(rules.retry_s)
+                if self.is_kept_down(member.name):  # it was a job, and has finished
+                    return None
 
     async def tend(self) -> None:
         """Wait until the system has recovered from the last fault, and have the operators repair it."""
@@ -262,6 +264,8 @@ class LiveCluster(LiveRuntime):
 
     async def _spawn(self, member: Member) -> None:
         """Start a new process for the node. Raises StartError if that fails."""
+        for operator in self._operators:
+            await operator.starting(member)
         await member.spawn()
         if self.traced:
             self._follower.started(member.name, member.folder / f"trace-{member.incarnation}.jsonl")
@@ -576,6 +580,18 @@ class LiveCluster(LiveRuntime):
         if self._members[node].incarnation:
             await self.kill(node)
 
+    async def hold_back(self, node: str) -> None:
+        """Stop a node that the deployed version of the system lacks, and let no fault start it."""
+        self._roster.kept_down.add(node)
+        self._roster.asleep.add(node)
+        if self._members[node].incarnation:
+            await self.stop(node)
+
+    def let_start(self, node: str) -> None:
+        """Undo ``hold_back``."""
+        self._roster.kept_down.discard(node)
+        self._roster.asleep.discard(node)
+
     def is_kept_down(self, node: str) -> bool:
         return node in self._roster.kept_down
 
@@ -695,6 +711,8 @@ class LiveCluster(LiveRuntime):
 
     async def install(self, node: str, version: str) -> None:
         """Set the node's next version. A third-party node is stopped gracefully, as many upgrades require."""
+        for operator in self._operators:
+            await operator.installing(node, version)
         if not self.own:
             await self.stop(node)
         self._members[node].runner.program.install(version)

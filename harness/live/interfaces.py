@@ -167,6 +167,7 @@ COMPOSE = Support(
         **_EVERYWHERE,
         CablePort: ALWAYS,
         ContainerPort: ALWAYS,
+        UpgradePort: IF_UPGRADED,
         ClientPort: ALWAYS,
         MaintenancePort: IF_MAINTAINED,
     },

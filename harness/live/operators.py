@@ -37,6 +37,12 @@ class Operator:
         del node, members
         return nullcontext()
 
+    async def installing(self, node: str, version: str) -> None:
+        """Act before a node is stopped in order to change its version."""
+
+    async def starting(self, member: Member) -> None:
+        """Act before each start of a node, while no other fault can change that node. Raises StartError."""
+
     def check_address(self, node: str, port: int) -> None:
         """Raise UsageError if a user's code must not be given the address of this port. Any thread may call this."""
 

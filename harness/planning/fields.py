@@ -79,7 +79,7 @@ def resolve(fields: Fields, entry: EntryPoint, command: str = "") -> RunSpec:
 
     With a ``command``, errors begin with it and name a field by its flag.
     """
-    spec = pinned(_decoded(fields, command))
+    spec = functions.with_compose_settings(pinned(_decoded(fields, command)))
     sut = under_test(spec)
     stated = set(fields)
     if entry.system_defaults:

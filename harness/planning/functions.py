@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Mapping
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
+import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
+from harness.planning.versions import is_stack
+from harness.systems.compose.project import settings_of
 from splitbrain_io.console import say_error
 from splitbrain_loader import DECLARATIONS, UserFileError, instructions
 from splitbrain_loader.references import module_of, resolve, split
@@ -36,6 +39,21 @@ def with_functions(spec: RunSpec, stated: Container[str], sut: SystemUnderTest) 
     defaults = {**({"workload": drivers.NAME, **DEFAULTS} if is_driven else {}), **sut.run_defaults}
     unstated = {field: value for field, value in defaults.items() if field not in stated}
     return replace(spec, **unstated) if unstated else spec
+
+
+def with_compose_settings(spec: RunSpec) -> RunSpec:
+    """Add the keys of the option ``compose`` that only the ``checks`` file declares. Raises UsageError."""
+    given = spec.options.get("compose", {})
+    if spec.checks is None or not is_stack(spec) or not isinstance(given, dict):
+        return spec
+    with as_usage_error(UserFileError, "checks: "):
+        declared = getattr(module_of(spec.checks), DECLARATIONS, {})
+    if not isinstance(declared, Mapping) or "compose" not in declared:
+        return spec
+    with as_usage_error(UsageError, f"checks: {spec.checks}: {DECLARATIONS}: "):
+        settings = msgspec.to_builtins(settings_of(declared["compose"]))
+    stated = {key: settings[key] for key in declared["compose"]}
+    return replace(spec, options={**spec.options, "compose": stated | given})
 
 
 def _is_client_file(file: str, spec: RunSpec) -> bool:

@@ -12,7 +12,13 @@ import msgspec
 from checkers import registry as checkers
 from harness.errors import UsageError, as_usage_error, nearest
 from harness.planning.environment import Environment, environment_of
-from harness.planning.functions import check_functions, with_functions, without_requests, workload_for
+from harness.planning.functions import (
+    check_functions,
+    with_compose_settings,
+    with_functions,
+    without_requests,
+    workload_for,
+)
 from harness.planning.long_fault import long_fault
 from harness.planning.maintenance import is_maintenance, maintenance_faults, without_maintenance
 from harness.planning.options import check_options
@@ -36,7 +42,6 @@ from nemeses.permanent import permanent_faults
 from nemeses.port import Interface, MembershipPort
 from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
-from nemeses.upgrade import UpgradePort
 from splitbrain_loader.references import is_local
 from workloads import drivers
 from workloads import registry as workloads
@@ -126,7 +131,7 @@ def checked(spec: RunSpec) -> Plan:
 
 def looked_up(spec: RunSpec) -> Plan:
     """Resolve the workload, system and environment named in ``spec``. Raises UsageError for an unknown name."""
-    spec = pinned(spec)
+    spec = with_compose_settings(pinned(spec))
     sut = under_test(spec)
     spec = with_functions(spec, (), sut) if spec.checks else spec
     with as_usage_error(ValueError, "workload: "):
@@ -246,8 +251,6 @@ def _check_versions(planned: Plan) -> None:
         if getattr(spec, field) is None:
             continue
         if field == "upgrade_from" and planned.adapter is not None:
-            if planned.environment.support(planned).missing(planned, [UpgradePort]):
-                raise UsageError(f"{field}: the services of {spec.system} cannot change versions")
             continue  # the environment looks for the version
         if planned.system is None:
             raise UsageError(f"{field}: {spec.bin or spec.system} is not a protocol written in Python")

@@ -9,10 +9,11 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.errors import UsageError
+from harness.planning import compose_upgrades
 from harness.planning.random_streams import Streams
 from harness.planning.spec import INTERVAL_S, RunSpec
 from harness.planning.system_under_test import SystemUnderTest
-from harness.planning.versions import is_third_party, label
+from harness.planning.versions import is_stack, is_third_party, label
 from nemeses import registry as nemeses
 from nemeses import upgrade
 from nemeses.aiming import Aim
@@ -47,12 +48,16 @@ def upgrade_faults(
     draws = streams.stream(upgrade.NAME)
     one = draws.choice(aims)
     alike = [other.shape for other in aims if other.nodes == one.nodes]
+    recovery_ms = int(1000 * (spec.recovery_s or INTERVAL_S))
+    if is_stack(spec):  # only a rolling deployment is sure to make the two versions work together
+        variant = draws.choice([shape.name if shape else upgrade.ROLLING for shape in alike])
+        steps = compose_upgrades.steps(spec, variant, one.nodes, draws)
+        return upgrade.spread(steps, limit_ms, recovery_ms, draws)
     nodes = one.nodes or spec.member_names()
     fitting = [shape for shape in upgrade.FAMILY.shapes if shape.nodes_min <= len(nodes)]
     usual = [shape for shape in fitting if None in alike and (rolls_back or shape.name != upgrade.ROLLBACK)]
     shapes = [shape.name for shape in fitting if shape in usual or shape in alike] or [upgrade.ROLLING]
     spares = () if one.nodes else spec.node_names()[spec.nodes :]
-    recovery_ms = int(1000 * (spec.recovery_s or INTERVAL_S))
     return upgrade.rollout(shapes, nodes, limit_ms, recovery_ms, draws, spares=spares)
 
 

@@ -1,4 +1,4 @@
-"""Finds other versions of a protocol: a git ref, or a directory that mirrors the root of its repository.
+"""Finds other versions of a protocol or a stack: a git ref, or a directory that mirrors the root of its repository.
 
 Nothing here changes the working tree, the index or a ref. ``version_loader`` imports the code of a version.
 """
@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.planning.spec import VERSION_FIELDS, RunSpec
+from harness.systems.compose.project import is_compose
 from nodes.system_file import system_in
 from nodes.systems import FLEET_BFT, GROUP, HYBRID, OWN, SYSTEMS
 from splitbrain_loader import UserFileError, package_of
@@ -201,8 +202,18 @@ def root_of(source: Path) -> Path:
         return package_of(source)[0]
 
 
+def compose_root(file: Path) -> Path:
+    """Return the directory that a version of a Compose file mirrors: its repository, or else its own directory."""
+    try:
+        return repository_of(file.absolute().parent)
+    except UsageError:
+        return file.absolute().parent.resolve()
+
+
 def located(spec: RunSpec, version: str) -> str:
     """Return ``resolved`` for a version of the run's protocol. Raises UsageError."""
+    if is_stack(spec):
+        return resolved(compose_root(Path(spec.system)), version)
     source = source_of(spec)
     if is_installed(source) and not os.path.isdir(version):  # noqa: PTH112 (never raises)
         raise UsageError(
@@ -212,8 +223,15 @@ def located(spec: RunSpec, version: str) -> str:
     return resolved(root_of(source), version)
 
 
+def is_stack(spec: RunSpec) -> bool:
+    """Return whether the run's system is a Compose file. Its versions are refs or directories."""
+    return spec.bin is None and is_compose(spec.system)
+
+
 def is_third_party(spec: RunSpec) -> bool:
-    """Return whether the run's system is neither a protocol nor a ``bin``. Its versions are directories or images."""
+    """Return whether the run's system is a client file or an adapter. Its versions are directories or images."""
+    if is_stack(spec):
+        return False
     with as_usage_error(UserFileError, "system: "):
         return spec.bin is None and spec.system not in SYSTEMS and system_in(spec.system) is None
 

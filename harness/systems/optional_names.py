@@ -207,7 +207,8 @@ def _warn_of_typos(file: UserFile, uses: Uses) -> None:
     for name, value in vars(file.module).items():
         if name in uses.names or name in BARE_NAMES or name in file.declared or name.startswith("_"):
             continue
-        if name in SETTINGS and name != "version" and (name not in COMMON_WORDS or FORMS[name].fits(value)):
+        is_setting = name in SETTINGS and name not in ("version", "compose")
+        if is_setting and (name not in COMMON_WORDS or FORMS[name].fits(value)):
             _warn(file, f'{name} is ignored; to make it a setting, add {DECLARATIONS} = {{"{name}": {name}}}')
         else:
             for close in get_close_matches(name, missing, n=1, cutoff=0.8):

@@ -7,7 +7,7 @@ import errno
 import socket
 import sys
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -15,6 +15,7 @@ from typing import Any
 from harness.errors import UsageError, one_line
 from harness.live import settings
 from harness.live.cluster import Hear, LiveCluster
+from harness.live.compose.deployment import Deployment
 from harness.live.compose.observations import Observations
 from harness.live.compose.replacement import Replacements
 from harness.live.compose.service import Service
@@ -31,7 +32,7 @@ from harness.live.third_party.cluster import Backend, adapter_cluster
 from harness.live.third_party.pod import PodPackets, firewall_of
 from harness.live.third_party.program import AdapterProgram
 from harness.planning.subject import Subject
-from harness.systems.compose import advertised
+from harness.systems.compose import advertised, jobs
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.port import group_of
 from nemeses.lose_reply import CLIENTS
@@ -39,6 +40,9 @@ from nemeses.lose_reply import CLIENTS
 START_S = 180.0
 RECOVER_S = 60.0
 """how long the stack may take to start, and to be healthy again after the last fault, without ``init_timeout_s``"""
+JOB_S = 30.0
+UNLIKELY_JOB_S = 1.0
+"""how long a run waits for a job that nothing awaits, and for any other service that could be one"""
 POLL_S = 0.2
 
 
@@ -92,8 +96,18 @@ def compose_cluster(
     services = _services(subject, stack)
     operator = StackOperator(subject, folder, stack, services, stated_s or START_S)
     backend = _backend(subject, stack, services, watch)._replace(dial=operator.dial)
+    deployment = None
+    if stack.versions is not None:
+        deployment = Deployment(subject, stack.versions.upgrade, stack, services, stated_s or START_S)
     cluster = adapter_cluster(
-        subject, folder, able, backend, hear, supervisor=operator, timeout_s=stated_s or RECOVER_S
+        subject,
+        folder,
+        able,
+        backend,
+        hear,
+        supervisor=operator,
+        deployment=deployment,
+        timeout_s=stated_s or RECOVER_S,
     )
     assert backend.firewall is not None
     assert isinstance(backend.packets, PodPackets)
@@ -114,8 +128,10 @@ class StackOperator(Operator):
         self._stack = stack
         self._services = services
         self._start_s = start_s
-        self._finished: set[str] = set()
-        """nodes that exited with status 0 while the stack started, and turned out to be one-shot services"""
+        self._likely_jobs = jobs.likely_jobs(stack.project)
+        self._is_undisturbed = True
+        """whether no fault can have begun"""
+        self._has_faults = subject.families is None or bool(subject.families)
         self._reached: set[str] = set()
         """the services to which clients have connected"""
         self._traffic: dict[str, Any] = {}
@@ -147,14 +163,40 @@ class StackOperator(Operator):
         try:
             async with asyncio.timeout(self._start_s):
                 await self._stack.start()
-                await asyncio.gather(*map(self._await_first_start, self._services))
+                await asyncio.gather(*map(self._await_first_start, self._present(self._services)))
+            await asyncio.gather(*map(self._await_job, self._present(self._stack.replicas)))
         except TimeoutError:
             raise StartError(await self._overdue()) from None
         except TROUBLE as e:
             raise StartError(one_line(f"docker: {e}")) from e
-        for node in self._finished:
+        for node in self._stack.finished:
             await self.cluster.keep_down(node)
             self.cluster.note(node, "started", {})
+
+    async def set_up(self) -> None:
+        self._is_undisturbed = not self._has_faults
+
+    def _present(self, nodes: Iterable[str]) -> list[str]:
+        """Return the nodes that Compose starts: all but those that an upgrade adds."""
+        later = self._stack.versions.added if self._stack.versions else []
+        return [node for node in nodes if self._stack.replicas[node].name not in later]
+
+    async def _await_job(self, node: str) -> None:
+        """Give a job that nothing awaits some time to finish. A node that then has is recognized as a job."""
+        project = self._stack.project
+        name = self._stack.replicas[node].service
+        is_expected = name in project.one_shot or name in self._likely_jobs
+        if node in self._stack.finished or not (is_expected or jobs.may_be_job(project.services[name])):
+            return
+        container = self._stack.containers[node]
+        deadline = time.monotonic() + (JOB_S if is_expected else UNLIKELY_JOB_S)
+        while time.monotonic() < deadline:
+            state = (await asyncio.to_thread(container.client.api.inspect_container, container.id))["State"]
+            if not state["Running"]:
+                if node in self._services:
+                    await self._await_first_start(node)
+                return
+            await asyncio.sleep(POLL_S)
 
     async def _await_first_start(self, node: str) -> None:
         service = self._services[node]
@@ -164,7 +206,7 @@ class StackOperator(Operator):
                 clues = await asyncio.to_thread(self._stack.clues, node)
                 raise StartError(one_line(f"{node} {why} while the stack started; {clues}"))
             if state["Status"] == "exited":
-                self._finished.add(node)
+                self._stack.finished.add(node)
                 return
             await asyncio.sleep(POLL_S)
 
@@ -179,7 +221,18 @@ class StackOperator(Operator):
         return f"docker compose has not started all services {waited}; see {self._folder / LOG}"
 
     def restart_delay_s(self, member: Member) -> float | None:
+        if self._has_done_its_job(member):
+            self._stack.finished.add(member.name)
+            self.cluster.spawn(self.cluster.keep_down(member.name))
+            return None
         return self._services[member.name].note_crash(member.runner.exit_status)
+
+    def _has_done_its_job(self, member: Member) -> bool:
+        """Return whether a node that has exited is a slow job. A worker that gives up after a fault is none."""
+        name = self._stack.replicas[member.name].service
+        if member.runner.exit_status != 0 or not jobs.may_be_job(self._stack.project.services[name]):
+            return False
+        return self._is_undisturbed or name in self._likely_jobs
 
     async def await_recovery(self) -> None:
         """Wait until every service is healthy again, and record in the trace whether it is."""
@@ -194,13 +247,21 @@ class StackOperator(Operator):
         service = self._services[node]
         checked = await service.last_check()
         while (why := await service.trouble(checked)) and time.monotonic() < deadline:
+            if node in self._stack.finished:
+                return
             if not self.cluster.up(node) and service.policy["Name"] in ("", "no"):
                 break
             await asyncio.sleep(POLL_S)
+        name = self._stack.replicas[node].service
+        if why and self.cluster.member(node).runner.exit_status == 0:
+            is_possible = jobs.may_be_job(self._stack.project.services[name]) and not self.cluster.up(node)
+            why += f"; if it is a one-shot job, use {jobs.option([name])}" if is_possible else ""
         self.cluster.note(node, "health", {"healthy": not why, **({"why": why} if why else {})})
 
     def figures(self) -> dict[str, Any]:
-        return self._traffic
+        finished = self._stack.finished
+        one_shot = [group.name for group in self._adapter.groups if finished.issuperset(group.nodes)]
+        return self._traffic | ({"one_shot": one_shot} if one_shot else {})
 
     async def close(self) -> None:
         with suppress(RemoteError):

@@ -16,13 +16,14 @@ def real_source(mount: dict[str, Any]) -> Path:
     return Path(os.path.realpath(host_path(mount["source"])))
 
 
-def copied(project: Project) -> dict[Path, str]:
+def copied(project: Project, *other_versions: Project) -> dict[Path, str]:
     """Map directories, none of which contains another, to the volumes that replace them.
 
     They are the directories that do not exist, which Docker would create, and those that ``isolate`` copies.
     The copy of a socket leads nowhere.
     """
-    mounts = [(real_source(mount), mount) for mount in _guarded_mounts(project)]
+    guarded = (mount for version in (project, *other_versions) for mount in _guarded_mounts(version))
+    mounts = [(real_source(mount), mount) for mount in guarded]
     paths = [
         path
         for path, mount in mounts

@@ -18,6 +18,7 @@ from harness.live.drive import drive
 from harness.live.interfaces import COMPOSE
 from harness.live.settings import latency
 from harness.live.third_party.pod import needs_tun
+from harness.planning.compose_upgrades import compared, upgrade_of
 from harness.planning.environment import Environment
 from harness.planning.subject import Subject
 from harness.systems.compose import project, safety
@@ -29,6 +30,8 @@ def check(subject: Subject) -> None:
     spec, adapter = subject.spec, subject.adapter
     assert isinstance(adapter, ComposeAdapter)
     safety.check(adapter.project)
+    if spec.upgrade_from is not None:
+        upgrade_of(spec)
     if spec.env != "docker":
         raise UsageError(f"env: a Compose file runs in `docker`, not in `{spec.env}`")
     if spec.options.get("image"):
@@ -48,7 +51,11 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     current = await asyncio.to_thread(project.read, adapter.project.files, adapter.project.settings)
     safety.check(current)
     base, folder = spec.options.get("base_image"), await asyncio.to_thread(folder.absolute)
-    async with created(current, spec.groups, folder, base, needs_tun=needs_tun(subject)) as (stack, client):
+    upgrade = None
+    if spec.upgrade_from is not None:
+        upgrade = await asyncio.to_thread(compared, current, spec.upgrade_from)
+    creating = created(current, spec.groups, folder, base, needs_tun=needs_tun(subject), upgrade=upgrade)
+    async with creating as (stack, client):
         with closing(Exits(client, asyncio.get_running_loop())) as exits:
             yield compose_cluster(subject, folder, COMPOSE.prepared(subject), stack, exits.watch, hear)
 

@@ -14,7 +14,7 @@ import msgspec
 from harness.systems.compose import builds, safety
 from harness.systems.compose.project import Project
 
-NAME = "splitbrain-build"
+NAME = builds.BUILT_IMAGES
 """The repository of the images. It also names the project that builds them, which Compose records in each image."""
 POLL_S = 0.1
 

@@ -96,13 +96,19 @@ def assertions_file(nodes: Path, node: str) -> Path:
     return nodes / node / sdk_output.FILE
 
 
-def rewrite(project: Project, containers: Sequence[Replica], run: Private) -> dict[str, Any]:
-    """Return the model of the run's own project. Its images must have been built, as ``Images`` describes."""
+def rewrite(
+    project: Project, containers: Sequence[Replica], run: Private, copies: Mapping[Path, str] | None = None
+) -> dict[str, Any]:
+    """Return the model of the run's own project. Its images must have been built, as ``Images`` describes.
+
+    ``copies`` is what ``copied`` returns, if the project shares these with another version.
+    """
     model = deepcopy({key: project.model.get(key, {}) for key in ("volumes", "secrets", "configs", "models")})
     model = {"name": run.name, "services": {}, "networks": _networks(project, run), **model}
     for name, volume in model["volumes"].items():
         model["volumes"][name] = _volume(project, name, volume or {}, run)
-    images, copies = Images(project), copied(project)
+    images = Images(project)
+    copies = copied(project) if copies is None else copies
     model["volumes"] |= {name: {"labels": dict(run.labels)} for name in copies.values()}
     for replica in containers:
         service = deepcopy(project.services[replica.service])
@@ -116,9 +122,19 @@ def rewrite(project: Project, containers: Sequence[Replica], run: Private) -> di
         needs = service.get("depends_on", {})
         service["depends_on"] = {r.name: needs[r.service] for r in containers if r.service in needs}
         model["services"][replica.name] = service
+    _join_pods(model["services"])
     for pod in [service for service in model["services"].values() if service["image"] == run.pod_image][:1]:
         pod["volumes"] = _copy_mounts(copies)
     return {key: value for key, value in model.items() if value}
+
+
+def _join_pods(services: dict[str, Any]) -> None:
+    """Make a service that shares another's network join that one's pod, which outlasts a replaced container."""
+    for service in services.values():
+        mode = service.get("network_mode", "")
+        while mode.startswith("service:"):
+            service["network_mode"] = mode
+            mode = services.get(mode.removeprefix("service:"), {}).get("network_mode", "")
 
 
 def _networks(project: Project, run: Private) -> dict[str, Any]:

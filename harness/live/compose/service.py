@@ -44,7 +44,7 @@ class Service(Slot):
         """the restart policy that Compose gave the container"""
         self.variables = variables(stack.project.files, stack.project.settings)
         self._pod = stack.pod_for(node)
-        self._ports = ports
+        self.ports = ports
         self._segments: int | None = None
         """how many TCP segments the pod had received when the present pause was last observed"""
         self._stalled = 0
@@ -82,7 +82,7 @@ class Service(Slot):
 
     async def starting(self) -> None:
         check = (self.container.attrs["Config"].get("Healthcheck") or {}).get("Test") or ["NONE"]
-        if self._started_at is not None and not self._ports and check[0] == "NONE":
+        if self._started_at is not None and not self.ports and check[0] == "NONE":
             self._connections = await self._count_connections()
         self._started_at = time.monotonic()
 
@@ -147,14 +147,14 @@ class Service(Slot):
                 return f"fails its health check: {one_line(last['Output']) or 'no output'}"
             if health["Status"] != "healthy" or last.get("Start", "") <= checked_after:
                 return "has not passed its health check yet"
-        if self._pod is None or not self._ports:
+        if self._pod is None or not self.ports:
             return ""
-        for port in self._ports:
+        for port in self.ports:
             with suppress(OSError):
                 _, writer = await asyncio.wait_for(self._pod.dial(port), DIAL_S)
                 writer.close()
                 return ""
-        return f"does not listen on port {' or '.join(map(str, self._ports))}"
+        return f"does not listen on port {' or '.join(map(str, self.ports))}"
 
     async def last_check(self) -> str:
         """Return when the latest health check began; "" if none has."""

@@ -12,11 +12,13 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+import docker.errors
 import msgspec
 
 from harness.live.compose import cleanup, rewrite, sharing
 from harness.live.compose.images import Images
 from harness.live.compose.rewrite import Private, Replica, pod_of
+from harness.live.compose.two_versions import TwoVersions
 from harness.live.containers import engine
 from harness.live.containers.engine import TROUBLE
 from harness.live.errors import StartError
@@ -25,6 +27,8 @@ from harness.live.members.last_words import last_error
 from harness.live.reaper import Reaper, kill_group
 from harness.live.third_party.pod import Pod, pod_image
 from harness.systems.compose.project import Project, complaint, program
+from harness.systems.compose.upgrade import Upgrade
+from nemeses.upgrade import NEW
 
 SERVICE = "com.docker.compose.service"
 LOG = "compose.log"
@@ -32,13 +36,25 @@ LOG = "compose.log"
 
 
 class Stack:
-    """The containers of one run. ``containers`` and ``pods`` are keyed by node, and include one-shot services."""
+    """The containers of one run. ``containers`` and ``pods`` are keyed by node, and include one-shot services.
+
+    With an ``upgrade``, the stack starts on the old version, and also has the services that only this version has.
+    """
 
     def __init__(
-        self, project: Project, nodes: Mapping[str, Sequence[str]], run: Private, client: Any, reaper: Reaper
+        self,
+        project: Project,
+        nodes: Mapping[str, Sequence[str]],
+        run: Private,
+        client: Any,
+        reaper: Reaper,
+        upgrade: Upgrade | None = None,
     ) -> None:
-        self.project = project
-        self.replicas = {replica.node: replica for replica in rewrite.replicas_of(project, nodes)}
+        self.versions = None if upgrade is None else TwoVersions(upgrade, nodes, run)
+        self.project = self.versions.project if self.versions else project
+        self.replicas = {replica.node: replica for replica in rewrite.replicas_of(self.project, nodes)}
+        self.finished: set[str] = set()
+        """the nodes that have turned out to be one-shot jobs"""
         self.containers: dict[str, Any] = {}
         self.pods: dict[str, Pod] = {}
         self.was_cut_short = False
@@ -46,15 +62,24 @@ class Stack:
         self._run = run
         self._client = client
         self._reaper = reaper
-        self._model = rewrite.rewrite(project, list(self.replicas.values()), run)
+        self._model = (
+            self.versions.model
+            if self.versions
+            else rewrite.rewrite(project, list(self.replicas.values()), run)
+        )
+        self._earlier_output: dict[str, bytes] = {}
+        """node -> the output of the containers that ``deploy`` has replaced"""
 
     async def create(self) -> None:
         """Build or pull the images, create all containers, and start the pods. No service runs yet."""
         for node in self.replicas:
             self._create_assertions_file(node)
-        images = Images(self.project)
-        async with images.locked():
-            await self._build(images)
+        projects = [self.versions.upgrade.new, self.versions.old_builds] if self.versions else [self.project]
+        images = [Images(project) for project in projects]
+        async with images[0].locked():
+            for of_version in images:
+                await self._build(of_version)
+            await self._pull_new_images()
             found = await self._create_containers()
             if self._hasten_health_checks():
                 found = await self._create_containers()
@@ -83,6 +108,21 @@ class Stack:
             for services in images.rounds():
                 await self._compose(model, "build", *services)
 
+    async def _pull_new_images(self) -> None:
+        """Pull the images that only the new version runs, unless the engine has them. Raises StartError."""
+        for name, service in self.versions.definitions[NEW].items() if self.versions else ():
+            image = service["image"]
+            try:
+                await asyncio.to_thread(self._client.api.inspect_image, image)
+            except docker.errors.ImageNotFound:
+                if service["pull_policy"] == "never":
+                    raise StartError(
+                        f"docker: no image {image}, which {name} needs after the upgrade"
+                    ) from None
+                await self._compose(
+                    {"name": self._run.name, "services": {name: _only_image(service)}}, "pull"
+                )
+
     async def _create_containers(self) -> dict[str, Any]:
         """Create the containers that are missing or have changed. Return all, by their service in the model."""
         self.containers = {}
@@ -101,6 +141,18 @@ class Stack:
             changed |= rewrite.hasten_inherited(self._model["services"][replica.name], actual)
         return changed
 
+    async def deploy(self, node: str, version: str) -> None:
+        """Give a node that is down a new container of this version, without starting it. Raises StartError."""
+        assert self.versions is not None
+        name = self.replicas[node].name
+        services = self._model["services"]
+        service = services[name] = self.versions.definitions[version].get(name, services[name])
+        output = await asyncio.to_thread(self.containers[node].logs)
+        self._earlier_output[node] = self._earlier_output.get(node, b"") + output
+        await self.replace(node)
+        if rewrite.hasten_inherited(service, self.containers[node].attrs["Config"].get("Healthcheck") or {}):
+            await self.replace(node)
+
     def _prepare(self, replica: Replica) -> None:
         pod = self.pods[replica.node]
         peers = [
@@ -110,7 +162,9 @@ class Stack:
 
     async def start(self) -> None:
         """Start the services in the order of their dependencies. Raises StartError."""
-        await self._compose(self._model, "up", "--detach", "--no-recreate", "--no-build")
+        later = self.versions.added if self.versions else []
+        names = [name for name in self._model["services"] if later and name not in later]
+        await self._compose(self._model, "up", "--detach", "--no-recreate", "--no-build", *names)
 
     async def replace(self, node: str) -> None:
         """Give a node that is down a new container, with the same volumes. It does not start. Raises StartError."""
@@ -157,7 +211,7 @@ class Stack:
 
     def save_log(self, node: str) -> Path:
         log = self._run.nodes / node / "stderr.log"
-        log.write_bytes(self.containers[node].logs())
+        log.write_bytes(self._earlier_output.get(node, b"") + self.containers[node].logs())
         return log
 
     def clues(self, node: str) -> str:
@@ -211,7 +265,13 @@ class Stack:
 
 @asynccontextmanager
 async def created(
-    project: Project, nodes: Mapping[str, Sequence[str]], folder: Path, base: str | None, *, needs_tun: bool
+    project: Project,
+    nodes: Mapping[str, Sequence[str]],
+    folder: Path,
+    base: str | None,
+    *,
+    needs_tun: bool,
+    upgrade: Upgrade | None = None,
 ) -> AsyncIterator[tuple[Stack, Any]]:
     """Yield a stack whose pods run, and the engine's client. ``folder`` is absolute. Raises UsageError.
 
@@ -233,10 +293,14 @@ async def created(
                 sharing.shared(client, image, labels | {cleanup.PROJECT: name}, logs)
             )
             run = Private(name, labels, image, token, logs, needs_tun, platform, root, shared)
-            stack = Stack(project, nodes, run, client, reaper)
+            stack = Stack(project, nodes, run, client, reaper, upgrade)
             leaving.callback(_remove, stack, client, name, reaper)
             await stack.create()
         yield stack, client
+
+
+def _only_image(service: dict[str, Any]) -> dict[str, Any]:
+    return {key: service[key] for key in ("image", "platform") if key in service}
 
 
 def _platform_and_root(client: Any, image: str) -> tuple[str, str]:

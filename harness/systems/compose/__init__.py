@@ -8,5 +8,7 @@
 | `advertised` | finds brokers that send their clients out of the run |
 | `inputs` | finds the files and variables that a project reads |
 | `safety` | refuses what could reach the user's own data or machine |
+| `jobs` | tells which services may be one-shot jobs that nothing awaits |
 | `adapter` | describes the services to planning |
+| `old_version`, `changes`, `upgrade` | read another version, find what differs, and order its deployment |
 """

@@ -14,6 +14,8 @@ from harness.systems.compose.project import Project, host_path
 
 SERVICE, IMAGE = "service:", "docker-image://"
 """the prefixes of additional contexts"""
+BUILT_IMAGES = "splitbrain-build"
+"""the repository of the images that runs build"""
 
 
 class Build(NamedTuple):
@@ -64,6 +66,22 @@ def uses(project: Project, name: str, service: dict[str, Any]) -> Iterator[tuple
             yield mount, "source", builder
 
 
+def other_images(project: Project) -> list[str]:
+    """Return the images that the project runs or builds on, but does not build. Raises UsageError."""
+    found = [one["image"] for one in project.services.values() if "image" in one and "build" not in one]
+    found = [image for image in found if not _builder(project, image)]
+    for build in needed(project).values():
+        contexts = build.section.get("additional_contexts", {})
+        used = dockerfile.images(build.text, arguments_of(build.section), build.section.get("target", ""))
+        found += [one.name for one in used if one not in build.references and one.name not in contexts]
+    return [image for image in dict.fromkeys(found) if image != "scratch" and dockerfile.UNKNOWN not in image]
+
+
+def arguments_of(section: dict[str, Any]) -> dict[str, str]:
+    """Return the build arguments that have a value."""
+    return {key: value for key, value in section.get("args", {}).items() if value is not None}
+
+
 def dockerfile_path(section: dict[str, Any]) -> Path:
     return host_path(section.get("context", ".")) / host_path(section.get("dockerfile", "Dockerfile"))
 
@@ -83,10 +101,9 @@ def _build(project: Project, name: str) -> Build:
         key: other_builder(at.removeprefix(IMAGE)) for key, at in given.items() if at.startswith(IMAGE)
     }
     text = _text(section)
-    arguments = {key: value for key, value in section.get("args", {}).items() if value is not None}
     references = {
         used: builder
-        for used in dockerfile.images(text, arguments, section.get("target", ""))
+        for used in dockerfile.images(text, arguments_of(section), section.get("target", ""))
         if _canonical(used.name) not in map(_canonical, given) and (builder := other_builder(used.name))
     }
     built = {key: builder for key, builder in contexts.items() if "build" in services.get(builder, ())}

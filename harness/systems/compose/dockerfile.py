@@ -1,7 +1,8 @@
-"""Finds the images that a Dockerfile uses."""
+"""Finds the images that a Dockerfile uses, and the files of its context."""
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -14,6 +15,10 @@ BACKTICK = re.compile(r"(?:#.*\n)*?#\s*escape\s*=\s*`", re.IGNORECASE)
 INSTRUCTION = re.compile(
     r"^[ \t]*(FROM|ARG|COPY|RUN)((?:[ \t]+--\S+)*)[ \t]+(\S+)(.*)", re.MULTILINE | re.IGNORECASE
 )
+READING = re.compile(
+    r"^[ \t]*(?:ONBUILD[ \t]+)?(COPY|ADD|RUN)((?:[ \t]+--\S+)*)[ \t]+(.*)", re.MULTILINE | re.IGNORECASE
+)
+EVERYTHING = "**"
 SOURCE = re.compile(r"""(?:--|[=,])from=["']?([^\s,"']+)""")
 ASSIGNMENT = re.compile(r"""(\w+)(?:=("[^"]*"|'[^']*'|\S*))?""")
 VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)(?::?([-+?])([^${}]*))?\})")
@@ -34,15 +39,45 @@ class _Stage(NamedTuple):
     name: str
     base: Reference
     sources: list[Reference]
+    start: int
 
 
 def images(text: str, arguments: Mapping[str, str], target: str = "") -> list[Reference]:
     """Return the images that the stage ``target``, or else the last stage, starts from, copies from or mounts."""
+    _, found = _needed(_stages(text, arguments), target)
+    return sorted(found, key=lambda used: used.start)
+
+
+def used_text(text: str, arguments: Mapping[str, str], target: str = "") -> str:
+    """Return a Dockerfile without the stages that ``target`` does not need."""
     stages = _stages(text, arguments)
+    needed, _ = _needed(stages, target)
+    starts = [*(stage.start for stage in stages), len(text)]
+    return text[: starts[0]] + "".join(text[starts[n] : starts[n + 1]] for n in sorted(needed))
+
+
+def context_paths(text: str) -> list[str]:
+    """Return patterns for the paths that a Dockerfile copies or mounts from its context. They may match too much."""
+    found = []
+    for keyword, flags, rest in READING.findall(_instructions_only(text)):
+        if keyword.upper() == "RUN":
+            mounts = (dict(re.findall(r"(\w+)=([^,]*)", one)) for one in re.findall(r"--mount=(\S+)", flags))
+            binds = (mount for mount in mounts if mount.get("type", "bind") == "bind" and "from" not in mount)
+            found += [mount.get("source", mount.get("src", ".")) for mount in binds]
+        elif not SOURCE.search(flags):
+            found += (re.findall(r'"([^"]*)"', rest) if rest.startswith("[") else rest.split())[:-1]
+    paths = (posixpath.normpath(f"/{path}").strip("/") for path in found)
+    return [path if path and not re.search(r"""[$"'\\]""", path) else EVERYTHING for path in paths]
+
+
+def _needed(stages: list[_Stage], target: str) -> tuple[list[int], list[Reference]]:
+    """Return the numbers of the stages that ``target`` needs, and the images that these use."""
+    if not stages:
+        return [], []
     names = [stage.name for stage in stages]
     needed = [names.index(target.lower()) if target and target.lower() in names else len(stages) - 1]
     found = []
-    for number in needed if stages else ():  # grows while it is read
+    for number in needed:  # grows while it is read
         stage = stages[number]
         for used in (stage.base, *stage.sources):
             visible, name = names[:number] if used is stage.base else names, used.name.lower()
@@ -50,7 +85,7 @@ def images(text: str, arguments: Mapping[str, str], target: str = "") -> list[Re
             needed += [other for other in others if other not in needed]
             if not others:
                 found.append(used)
-    return sorted(found, key=lambda used: used.start)
+    return needed, found
 
 
 def _stages(text: str, arguments: Mapping[str, str]) -> list[_Stage]:
@@ -60,7 +95,7 @@ def _stages(text: str, arguments: Mapping[str, str]) -> list[_Stage]:
         keyword, _, first, rest = line.groups()
         if keyword.upper() == "FROM":
             base = Reference(_expanded(first, variables), *line.span(3))
-            stages.append(_Stage("".join(rest.lower().split()[1:2]), base, []))
+            stages.append(_Stage("".join(rest.lower().split()[1:2]), base, [], line.start()))
         elif stages:
             sources = SOURCE.finditer(line.string, *line.span(2))
             stages[-1].sources.extend(

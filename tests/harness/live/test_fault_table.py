@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 from contextlib import closing
 from inspect import getmembers, isfunction
@@ -101,8 +102,14 @@ def place(cell: Cell, tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict
             yield {"hosts": str(hosts)}
     elif cell.env == "docker":
         with held_engine(tmp_path_factory):
-            is_upgraded = UpgradePort in cell.row.uses and cell.column.system == "Client file"
-            yield {"upgrade_from": toy_image()} if is_upgraded else {}
+            if UpgradePort not in cell.row.uses or cell.column.system == "Protocol":
+                yield {}
+            elif cell.column.system == "Client file":
+                yield {"upgrade_from": toy_image()}
+            else:
+                old = shutil.copytree(TOY, tmp_path_factory.mktemp("version") / "old")
+                (old / "server.py").write_text((TOY / "server.py").read_text() + "# the old version\n")
+                yield {"upgrade_from": str(old)}
     else:
         yield {}
 
