@@ -11,7 +11,8 @@ import re
 import shlex
 import shutil
 import sys
-from collections.abc import Collection, Generator
+from collections.abc import Callable, Collection, Generator
+from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -48,6 +49,11 @@ class RunningTest:
         """those that no fixture has made; they are deleted if the test passes"""
         self.hunts: list[list[str]] = []
         """for each hunt that found no failure, the lines that count its verdicts and say what it tolerated"""
+        self.link_last_run: Callable[[], None] | None = None
+        self.link_last_failure: Callable[[], None] | None = None
+        """These make ``latest`` name the test's last run, and its last one that was not valid."""
+        self.arguments: list[str] = []
+        """the arguments with which pytest repeats the test. The first one begins with an absolute path"""
 
 
 current: RunningTest | None = None
@@ -178,10 +184,17 @@ def _running(item: pytest.Item) -> RunningTest:
     return RunningTest(*(config.cache.get(_cache_key(item), given) if repeated else given))
 
 
+def _arguments(item: pytest.Item, test: RunningTest, file: str) -> list[str]:
+    """Return the arguments with which pytest repeats a test, given a path of its file."""
+    effort = [] if test.effort == 1 else [f"--splitbrain-effort={test.effort:g}"]
+    return [file + "".join(item.nodeid.partition("::")[1:]), f"--splitbrain-seed={test.seed}", *effort]
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, Any, None]:
     global current  # noqa: PLW0603
     outer, current = current, _running(item)
+    current.arguments = _arguments(item, current, str(item.path))
     item.stash[_TEST] = current
     yield
     current = outer
@@ -205,19 +218,22 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         for directory in test.own:
             shutil.rmtree(directory, ignore_errors=True)
     if report.failed:
-        if _seed_of(item) is None and hasattr(item.config, "cache"):
-            item.config.cache.set(_cache_key(item), [test.seed, test.effort])
-        words = [
-            "pytest",
-            os.path.relpath(item.path, item.config.invocation_params.dir)
-            + "".join(item.nodeid.partition("::")[1:]),
-            f"--splitbrain-seed={test.seed}",
-        ]
-        again = shlex.join(words + ([] if test.effort == 1 else [f"--splitbrain-effort={test.effort:g}"]))
-        if hasattr(report.longrepr, "addsection"):
-            report.longrepr.addsection("splitbrain", f"again: {again}")
-        else:
-            report.sections.append(("splitbrain", f"again: {again}"))
+        _follow_up(item, test, report)
+
+
+def _follow_up(item: pytest.Item, test: RunningTest, report: pytest.TestReport) -> None:
+    """Make a failed test's run ``latest``, remember its seed for ``--lf``, and say how to repeat it."""
+    if link := test.link_last_failure or test.link_last_run:
+        with suppress(OSError):  # the test may have removed its store
+            link()
+    if _seed_of(item) is None and hasattr(item.config, "cache"):
+        item.config.cache.set(_cache_key(item), [test.seed, test.effort])
+    file = os.path.relpath(item.path, item.config.invocation_params.dir)
+    again = f"again: {shlex.join(['pytest', *_arguments(item, test, file)])}"
+    if add_section := getattr(report.longrepr, "addsection", None):
+        add_section("splitbrain", again)
+    else:
+        report.sections.append(("splitbrain", again))
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:

@@ -8,7 +8,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -25,7 +25,7 @@ from splitbrain._arguments import (
     expect,
 )
 from splitbrain_loader.names import own_packages
-from splitbrain_loader.references import is_local, reference_of
+from splitbrain_loader.references import reference_of
 
 with own_packages():
     from checkers import scope
@@ -52,6 +52,7 @@ with own_packages():
     from harness.storage import node_data, run_reader
     from harness.storage.messages_file import MESSAGE, MESSAGES_FILE, Activity
     from harness.storage.opening import open_store
+    from harness.storage.provenance import local_objects
     from harness.storage.store import DEFAULT_STORE, Store, slug
     from nodes.description import Invariant, System
     from nodes.systems import SYSTEMS
@@ -211,6 +212,8 @@ def run(
         _note(folder, store)
         with node_data.bounded(_store(store), folder):
             outcome = execute(planned, folder, report=False)
+        if outcome.verdict != "valid":
+            _note_failure(folder)
         return _of_run(folder, outcome.verdict, outcome.results, [])
 
 
@@ -278,7 +281,10 @@ def hunt(
             def searching(self, hunter: Hunter) -> None:
                 _note(hunter.folder, store)
 
-        return _of_hunt(orchestration.hunt(request, _store(store), Observer()))
+        result = orchestration.hunt(request, _store(store), Observer())
+        if result.judgement.code != OK:
+            _note_failure(result.hunter.folder)
+        return _of_hunt(result)
 
 
 def _bounds(base: RunSpec, runs: int | None, minutes: float | None, clusters: int | None) -> Bounds:
@@ -430,7 +436,7 @@ def _reference(field: str, function: object) -> str:
 
 def _is_named(spec: RunSpec) -> bool:
     """Return whether another process can load what the run refers to."""
-    return not any(map(is_local, (spec.system, *spec.invariants, *spec.functions)))
+    return not local_objects(spec)
 
 
 def _has_messages(folder: Path) -> bool:
@@ -462,7 +468,9 @@ def _of_run(folder: Path, verdict: Verdict, results: list[Result], first: Sequen
 
 def _store(given: StrPath | None) -> Store:
     expect("--store", given, PATH, optional=True)
-    return open_store(Path(given or os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE).absolute())
+    store = open_store(Path(given or os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE).absolute())
+    store.links_new = bool(given) or _test() is None  # the runs of a passing test are deleted
+    return store
 
 
 def _test() -> Any:
@@ -478,3 +486,9 @@ def _note(folder: Path, store: StrPath | None) -> None:
     if (test := _test()) is not None:
         test.used = True
         test.directories += [] if store else [folder]
+        test.link_last_run = partial(Store(folder.parents[1]).make_latest, folder)
+
+
+def _note_failure(folder: Path) -> None:
+    if (test := _test()) is not None:
+        test.link_last_failure = partial(Store(folder.parents[1]).make_latest, folder)

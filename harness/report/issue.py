@@ -60,13 +60,26 @@ class _Writer:
 
     def line(self, start: str, text: str) -> None:
         """Add our own ``start`` and any ``text``, unless that is empty."""
-        if words := printable(prose.shorten(self.redactor.text(text), TEXT_MAX)).split():
+        if words := _with_whole_lists(printable(prose.shorten(self.redactor.text(text), TEXT_MAX)).split()):
             self.parts.append(" ".join([start, *(w if PLAIN.fullmatch(w) else _code(w) for w in words)]))
 
     def block(self, title: str, lines: Iterable[str]) -> None:
         if text := "\n".join(printable(prose.shorten(self.redactor.text(one), TEXT_MAX)) for one in lines):
             fence = _fence(text, 3)
             self.parts += [title, f"{fence}text\n{text}\n{fence}"]
+
+
+def _with_whole_lists(words: list[str]) -> list[str]:
+    """Join the words of each list or mapping into one, for one code span. One that was cut off takes the rest."""
+    joined: list[str] = []
+    depth = 0
+    for word in words:
+        if depth:
+            joined[-1] += f" {word}"
+        else:
+            joined.append(word)
+        depth = max(0, depth + sum(map(word.count, "[{")) - sum(map(word.count, "]}")))
+    return joined
 
 
 def _fence(text: str, least: int) -> str:
@@ -151,9 +164,18 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
             f'mkdir -p {quote(str(Path(place).parent))} && ln -s "$(command -v {quote(path.name)})" {quote(place)}'
             for path, place in archive.links.items()
         ),
+        *(
+            f"mkdir -p {quote(str(Path(place).parent))} && touch {quote(place)}"
+            for place in archive.files_to_fill
+        ),
         *["pip install -r requirements.txt"] * bool(archive.requirements),
-        f"splitbrain replay run{times}",
     ]
+    if not archive.local_objects:
+        steps.append(f"splitbrain replay run{times}")
+    elif archive.test_command:
+        steps.append(archive.test_command)
+    else:
+        steps[1:] = ["splitbrain report run"]
     out.block("## To reproduce", steps)
     versions = f"Splitbrain {run.made_by.get('splitbrain', '')} and Python {run.made_by.get('python', '')}"
     out.line("The run was recorded with", f"{versions}.")
@@ -166,6 +188,9 @@ def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:
     programs += [Path(name).name for name in archive.programs]
     own = {path.name for path in archive.files.found}
     out.line("- Install on the PATH:", ", ".join(name for name in dict.fromkeys(programs) if name not in own))
+    out.line("- Pull these images, or build them first if they are local:", ", ".join(archive.files.images))
+    for place, variables in archive.files_to_fill.items():
+        out.line("- Fill in", f"{place}: {', '.join(variables) or 'its content is not included'}")
     used = {name for launch in archive.launches.values() for name in launch.variables}
     names = sorted({*used, *archive.files.variables, *archive.files.read_variables()})
     out.line("- Set these variables as needed; their values are not included:", ", ".join(names))

@@ -22,14 +22,13 @@ from harness.planning.spec import RunSpec, known
 from harness.report import assets, render
 from harness.report.tested import tested
 from harness.storage import run_reader
-from harness.storage.provenance import CHECKER_OPTIONS, recorded_system
+from harness.storage.provenance import CHECKER_OPTIONS, local_objects, recorded_system, recorded_test
 from harness.storage.redaction import Redactor
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER
 from harness.storage.store import CAMPAIGN_FILE, RUN_FILE
 from harness.user_input import decode
 from nemeses.phrases import mapping
-from splitbrain_loader.references import is_local
 
 _STAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)\d\dZ")
 COMMAND_MAX = 4_000
@@ -55,7 +54,7 @@ def run_report(folder_: Path) -> Path:
         tested=tested(run, redactor),
         redactor=redactor,
         smallest_page=f"{FOLDER}/report.html",
-        smallest_command=f"splitbrain replay {shlex.quote(shown_path(run.folder / FOLDER))}",
+        smallest_command=_replay_command(run, run.folder / FOLDER),
     )
     return assets.write(folder_ / "report.html", render.draw(case, about))
 
@@ -100,16 +99,34 @@ def shown_path(folder: Path) -> str:
         return resolved.as_posix()
 
 
+def _spec_of(run: Run) -> RunSpec | None:
+    """Return the run's specification; None if ``run.yaml`` is damaged."""
+    fields = {key: value for key, value in run.spec.items() if key != "made_by"}
+    try:
+        return decode(fields, RunSpec, "", known) if run.spec else None
+    except UsageError:
+        return None
+
+
+def _replay_command(run: Run, folder: Path) -> str:
+    """Return the command that repeats the run in ``folder``, which is ``run`` or its minimized one; "" if none can.
+
+    ``replay`` cannot load objects that only one process had, but the pytest test that made them can make them again.
+    """
+    spec = _spec_of(run)
+    if spec is None or not local_objects(spec):
+        return f"splitbrain replay {shlex.quote(shown_path(folder))}"
+    test = recorded_test(run.made_by)
+    return "" if test is None else test.command(shown_path(test.file))
+
+
 def _repeating_command(run: Run) -> str | None:
     """Return the ``splitbrain test`` command that makes the same run; None if no command can.
 
     That is so if ``run.yaml`` is damaged, or if it refers to objects that only one process had.
     """
-    try:
-        spec = decode({key: value for key, value in run.spec.items() if key != "made_by"}, RunSpec, "", known)
-    except UsageError:
-        return None
-    if not run.spec or any(map(is_local, (spec.system, *spec.invariants, *spec.functions))):
+    spec = _spec_of(run)
+    if spec is None or local_objects(spec):
         return None
     command = command_of(spec, f"{shown_path(run.folder)}/schedule.yaml")
     return command if len(command) <= COMMAND_MAX else None
@@ -119,7 +136,10 @@ def commands(run: Run) -> list[tuple[str, str]]:
     """Return (description, shell command) pairs that reproduce or recheck the run."""
     path = shlex.quote(shown_path(run.folder))
     workload = shlex.quote(str(run.spec.get("workload", "register")))
-    found = [("Replay the run and compare the results", f"splitbrain replay {path}")]
+    found = []
+    if replay := _replay_command(run, run.folder):
+        what = "Repeat the test" if recorded_test(run.made_by) else "Replay the run and compare the results"
+        found.append((what, replay))
     if repeating := _repeating_command(run):
         found.append(("Repeat the run from the command line", repeating))
     found.append(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -17,6 +17,8 @@ from harness.storage.launch import Launch, read_launches
 from harness.storage.logs import log_files
 from harness.storage.redaction import Redactor
 from harness.storage.run_reader import Run
+from harness.systems.compose.builds import BUILT_IMAGES
+from harness.systems.compose.project import is_compose
 from nemeses.phrases import mapping
 from nodes.systems import SYSTEMS
 
@@ -72,7 +74,10 @@ def _versions(run: Run) -> Iterator[str]:
     """Yield the run's commits or the declared version, or else what the logs and the file's hash show."""
     system = str(run.spec.get("system", "raft"))
     version, old = (run.spec.get(field) for field in VERSION_FIELDS)
-    if old and system not in SYSTEMS and not run.made_by.get("roles"):  # a third-party system
+    if is_compose(system) and "system_version" not in run.made_by:
+        yield from _services(run)
+        yield from [f"upgraded from {label(str(old))} to the working tree"] if old else []
+    elif old and system not in SYSTEMS and not run.made_by.get("roles"):  # a third-party system
         yield f"{run.made_by.get('system_version', 'the version under test')}, upgraded from {old}"
     elif version or old:
         yield label(str(version) if version else None) + (f", upgraded from {label(str(old))}" if old else "")
@@ -80,15 +85,30 @@ def _versions(run: Run) -> Iterator[str]:
         yield declared
     elif system in SYSTEMS and not run.spec.get("bin") and not system.endswith(".py"):
         yield f"as in Splitbrain {run.made_by.get('splitbrain', '(version not recorded)')}"
-    elif banners := list(dict.fromkeys(_banners(run.folder)))[:VERSIONS_MAX]:
+    elif banners := list(dict.fromkeys(_banners(log_files(run.folder).values())))[:VERSIONS_MAX]:
         yield f"{', '.join(banners)} (from the logs)"
     elif digest := run.made_by.get("program") or mapping(run.made_by.get("files")).get(system):
         yield f"SHA-256 {str(digest)[:12]} of {Path(str(run.spec.get('bin') or system)).name}"
 
 
-def _banners(folder: Path) -> Iterator[str]:
+def _services(run: Run) -> Iterator[str]:
+    """Yield what each service of a Compose file began with: its image, and the version that its own log announces."""
+    launches = read_launches(run.folder)
+    logs = log_files(run.folder)
+    alike: dict[str, list[str]] = {}
+    for service, nodes in mapping(run.spec.get("groups")).items():
+        node = str(nodes[0]) if isinstance(nodes, list) and nodes else ""
+        image = launches[node].image.partition(" ")[0] if node in launches else ""
+        origin = "built from source" if image.startswith(f"{BUILT_IMAGES}:") else image and f"image {image}"
+        banner = next(_banners([logs[node]] if node in logs else []), "")
+        if text := ", ".join(filter(None, (origin, banner and f"logs {banner}"))):
+            alike.setdefault(text, []).append(str(service))
+    yield from (f"{prose.listing(services, 8)}: {text}" for text, services in alike.items())
+
+
+def _banners(logs: Iterable[Path]) -> Iterator[str]:
     """Yield the first name and version of each form at the start of each log."""
-    for path in log_files(folder).values():
+    for path in logs:
         with suppress(OSError), path.open("rb") as file:
             start = file.read(BANNER_BYTES).decode(errors="replace")
             for banner in BANNERS:

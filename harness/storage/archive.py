@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import os
 import re
+import shlex
 import sys
 import tarfile
 from collections import Counter
@@ -22,6 +23,7 @@ from harness.planning.spec import RunSpec
 from harness.storage import logs, secret_scan
 from harness.storage.credentials import Credential, credentials
 from harness.storage.launch import read_launches
+from harness.storage.provenance import local_objects, recorded_test
 from harness.storage.redaction import COMMON, RANDOM, Redactor, recorded_secrets, secrets_among
 from harness.storage.replacer import Replacer
 from harness.storage.run_reader import Run
@@ -34,6 +36,8 @@ from splitbrain_io.text_files import as_text
 from splitbrain_loader import instructions
 
 ARCHIVE, MARKDOWN, TOP = "reproduction.tar.gz", "issue.md", "reproduction"
+OLD_VERSION = "old"
+"""the directory beside ``project`` with the version from which a Compose stack is upgraded"""
 CONFIG_SUFFIXES = ("", *SUFFIXES, ".conf", ".cnf", ".cfg", ".ini", ".properties", ".sh")
 """files in which a value without quotes is a literal"""
 MARGIN = 8192
@@ -51,7 +55,10 @@ class Archive:
 
     def __init__(self, run: Run, spec: RunSpec, failed_at: int | None = None) -> None:
         self._failed_at = failed_at
-        self.files = files = UserFiles(spec)
+        self._test = recorded_test(run.made_by)
+        self.files = files = UserFiles(spec, self._test.file if self._test else None)
+        self.local_objects = local_objects(spec)
+        """what ``replay`` cannot load. Only ``test_command``, if there is one, then repeats the run"""
         self.requirements = files.requirements()
         self.notes: list[str] = []
         self.warnings: list[str] = []
@@ -63,7 +70,10 @@ class Archive:
         is_used = any(path.is_relative_to(here) for path in files.found) and len(here.parts) > 1
         names = (*mapping(run.made_by.get("files")), spec.bin or "/")
         is_needed = any(not Path(name).is_absolute() for name in names)
-        places = [*(path.parent for path in files.found), *([here] if is_used or is_needed else [])]
+        places = [
+            files.in_working_tree(path).parent for path in (*files.found, *self._nearby(files.required))
+        ]
+        places += [here] if is_used or is_needed else []
         self._root = Path(os.path.commonpath(places or [here]))
         self._start = here if is_used or is_needed else self._root
         """the directory in which the replay runs"""
@@ -86,6 +96,32 @@ class Archive:
             self._add_file(path, data, texts.get(path))
         self._add_run(run, records)
         self.notes += [f"Left out {self._name(path)}: {why}." for path, why in files.left_out.items()]
+        if self.local_objects and self._test is None:
+            self.notes.append(
+                f"The archive cannot repeat the run, because it lacks {', '.join(self.local_objects)}. "
+                "Define them at the top level of an importable file, and run again."
+            )
+
+    @property
+    def test_command(self) -> str:
+        """The command that runs the pytest test which made the run, in the unpacked archive; "" if there is none."""
+        if self._test is None:
+            return ""
+        start = self._member(self._start)
+        command = self._test.command(os.path.relpath(self._member(self._test.file), start))
+        return f"cd {shlex.quote(start)} && {command}"
+
+    @property
+    def files_to_fill(self) -> dict[str, list[str]]:
+        """The places of the files that Compose reads but the archive lacks, each with the names of its variables."""
+        required = self.files.required
+        return {self._member(path): required[path] for path in self._nearby(required)}
+
+    def _nearby(self, paths: Iterable[Path]) -> list[Path]:
+        """Return the paths that lie near the project, as opposed to those of the machine or the user."""
+        homes = [self.files.in_working_tree(path).parent for path in self.files.found]
+        tops = {top for home in homes for top in (home, home.parent) if not Path.home().is_relative_to(top)}
+        return [path for path in paths if not tops.isdisjoint(self.files.in_working_tree(path).parents)]
 
     def listing(self) -> list[str]:
         names = [self._name(path) for path in self.files.found if path not in self.files.left_out]
@@ -111,6 +147,8 @@ class Archive:
 
     def _name(self, path: Path) -> str:
         """Return a file's name in the archive's project. Files that are far apart may have a home directory in it."""
+        if self.files.is_old(path):
+            return f"../{OLD_VERSION}/{self._name(self.files.in_working_tree(path))}"
         home = Path.home()
         if self._root in home.parents and path.is_relative_to(home):
             path = home.with_name("user") / path.relative_to(home)
@@ -214,7 +252,7 @@ class Archive:
         if not is_same:  # so that ``replay`` expects differences
             made_by.pop("sources", None)
         # A run's name may be derived from the path of its system.
-        described = self._setting({**run.spec, "name": TOP, "made_by": made_by})
+        described = self._setting({**run.spec, "name": TOP, **self._old_version(run), "made_by": made_by})
         self.members[f"run/{RUN_FILE}"] = data = msgspec.yaml.encode(described)
         kept = (one for one in credentials(data.decode()) if not secret_scan.REMOVED.fullmatch(one.value))
         self._note_kept(f"run/{RUN_FILE}", data.decode(), kept)
@@ -225,6 +263,13 @@ class Archive:
             ).encode()
         for node, path in logs.log_files(run.folder).items():
             self.members[f"run/nodes/{node}/{logs.LOG_FILE}"] = self._log(node, path).encode()
+
+    def _old_version(self, run: Run) -> dict[str, str]:
+        """Return the field that names the archive's copy of a stack's old version, in place of the commit."""
+        if self.files.trees is None:
+            return {}
+        directory = self.files.trees.in_old(absolute(str(run.spec["system"])).parent)
+        return {"upgrade_from": os.path.relpath(self._member(directory), self._member(self._start))}
 
     def _log(self, node: str, path: Path) -> str:
         """Return a redacted log, or its part around the failure without the lines that the limit has cut."""

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import platform
 import re
+import shlex
 import shutil
+import sys
 from collections.abc import Mapping
 from functools import cache
 from hashlib import blake2b
 from importlib.metadata import version
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
@@ -20,6 +22,7 @@ from harness.planning.spec import RunSpec
 from harness.storage.store import file_sha256
 from nodes.description import LED, Roles
 from splitbrain_loader import instructions, modules_beside, names
+from splitbrain_loader.references import is_local
 
 if TYPE_CHECKING:
     from harness.planning.system_under_test import SystemUnderTest
@@ -27,6 +30,7 @@ if TYPE_CHECKING:
 PACKAGES = tuple(sorted((*names.PACKAGES, "splitbrain", "splitbrain_io", "splitbrain_loader")))
 """the packages whose code can affect a run"""
 CHECKER_OPTIONS = "checker_options"
+PYTEST = "pytest"
 RELATIVE_FILE = re.compile(r"\w[\w.-]{0,99}(/\w[\w.-]{0,99}){0,9}")
 
 
@@ -87,7 +91,40 @@ def named_files(spec: RunSpec) -> dict[str, Any]:
 
     files = {name: file_sha256(Path(name)) for name in (*files_to_record(spec), *own_files(spec))}
     roles = {"roles": msgspec.to_builtins(found)} if (found := roles_to_record(spec)) else {}
-    return {"folder": str(Path.cwd()), "files": files, **roles} if files or spec.bin or roles else {}
+    entries = roles | _test_entry(spec)
+    return {"folder": str(Path.cwd()), "files": files, **entries} if files or spec.bin or entries else {}
+
+
+def local_objects(spec: RunSpec) -> list[str]:
+    """Return the references to objects that only the process which began a run had, such as closures."""
+    return [name for name in (spec.system, *spec.invariants, *spec.functions) if is_local(name)]
+
+
+def _test_entry(spec: RunSpec) -> dict[str, list[str]]:
+    """Return the entry that names the running pytest test, if nothing but that test can repeat the run."""
+    test = getattr(sys.modules.get("pytest_splitbrain"), "current", None)
+    return {PYTEST: test.arguments} if test is not None and local_objects(spec) else {}
+
+
+class RecordedTest(NamedTuple):
+    """A pytest test: its file, the rest of its id, and the flags that give it the same seed."""
+
+    file: Path
+    name: str
+    flags: list[str]
+
+    def command(self, path: str) -> str:
+        """Return the command that runs the test, given a path of its file."""
+        return shlex.join([PYTEST, path + self.name, *self.flags])
+
+
+def recorded_test(made_by: Mapping[str, Any]) -> RecordedTest | None:
+    """Return the test that ``named_files`` recorded, if there is one."""
+    arguments = made_by.get(PYTEST)
+    if not isinstance(arguments, list) or not arguments:
+        return None
+    file, colons, name = str(arguments[0]).partition("::")
+    return RecordedTest(Path(file), colons + name, [str(flag) for flag in arguments[1:]])
 
 
 def system_identity(spec: RunSpec, sut: SystemUnderTest) -> dict[str, str]:

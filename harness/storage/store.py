@@ -94,6 +94,8 @@ class Store:
 
     def __init__(self, root: Path) -> None:
         self.root = root
+        self.links_new = True
+        """whether a new folder becomes ``latest``. It should not if it may be deleted again"""
 
     def new(self, name: str, seed: int, *, latest: bool = True) -> Path:
         """Create an empty folder for a run or campaign. If ``latest`` is true, update the ``latest`` symlinks."""
@@ -112,10 +114,14 @@ class Store:
             raise UsageError(
                 f"{parent}: cannot be used as the store: {(e.strerror or str(e)).lower()}"
             ) from e
-        if latest:
-            self._link(parent / "latest", folder.name)
-            self._link(self.root / "latest", f"{parent.name}/{folder.name}")
+        if latest and self.links_new:
+            self.make_latest(folder)
         return folder
+
+    def make_latest(self, folder: Path) -> None:
+        """Point the ``latest`` links at a folder that ``new`` has returned."""
+        self._link(folder.parent / "latest", folder.name)
+        self._link(self.root / "latest", f"{folder.parent.name}/{folder.name}")
 
     def _link(self, link: Path, target: str) -> None:
         scratch = link.with_name(f".latest.{os.getpid()}")

@@ -11,11 +11,13 @@ from pathlib import Path
 from typing import Any
 
 from harness.errors import UsageError
+from harness.planning.compose_upgrades import compared
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import files_to_record, sources
 from harness.storage.provenance import PACKAGES, own_files, program_files
 from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, followed
-from harness.systems.compose import inputs
+from harness.systems.compose import builds, inputs
+from harness.systems.compose.old_version import Trees
 from harness.systems.compose.project import Project, host_path
 from splitbrain_loader import instructions, modules_beside, package_of
 
@@ -34,15 +36,22 @@ class UserFiles:
     """The files of a run that began in the current directory. Raises UsageError if one is missing.
 
     ``found`` and the keys of ``left_out``, which gives reasons, are absolute paths. ``variables`` are private.
+    ``test`` is the file of a pytest test that is needed to repeat the run.
     """
 
-    def __init__(self, spec: RunSpec) -> None:
+    def __init__(self, spec: RunSpec, test: Path | None = None) -> None:
+        self.images: list[str] = []
+        """the images that a Compose project needs, but does not build"""
+        self.required: dict[Path, list[str]] = {}
+        """the files in ``left_out`` that a Compose project reads, each with the names of its variables"""
+        self.trees: Trees | None = None
+        """where the files of a Compose project's old version are, in a run with ``upgrade_from``"""
         self.found: dict[Path, bytes] = {}
         self.left_out: dict[Path, str] = {}
         self.variables: dict[str, str] = {}
         self._size = 0
         self._imported: set[str] = set()
-        named = [*files_to_record(spec), *own_files(spec)]
+        named = [*files_to_record(spec), *own_files(spec), *_test_files(test)]
         self._above = {
             Path.cwd(),
             *Path.cwd().parents,
@@ -54,7 +63,10 @@ class UserFiles:
         project, self.programs, files = sources(spec)
         named += files
         if project is not None:
+            self.programs.append("Docker Compose")
             self._add_project(project)
+            if spec.upgrade_from is not None:
+                self._add_old_version(project, spec.upgrade_from)
             if client := project.settings.client:
                 named += program_files(RunSpec(system=client))
         if spec.hosts:
@@ -62,6 +74,15 @@ class UserFiles:
         arguments = (word.rpartition("=")[2] for word in (*spec.args, spec.bin or ""))
         for name in (*named, *program_files(spec), *filter(os.path.isfile, arguments)):
             self._add(absolute(name))
+        self._imported.update(["pytest"] if test else [])
+
+    def is_old(self, path: Path) -> bool:
+        """Return whether a path belongs to the old version of a Compose project."""
+        return self.trees is not None and path.is_relative_to(self.trees.old)
+
+    def in_working_tree(self, path: Path) -> Path:
+        """Return a path, or its counterpart if it belongs to the old version."""
+        return path if self.trees is None else self.trees.in_new(path)
 
     def requirements(self) -> list[str]:
         """Return the installed distributions that the Python files import, with their versions."""
@@ -125,15 +146,25 @@ class UserFiles:
             yield from sorted((root / name).rglob("*.py"))  # also a package without __init__.py
             yield from filter(Path.is_file, [root / f"{name}.py"])
 
+    def _add_old_version(self, project: Project, version: str) -> None:
+        upgrade = compared(project, version)
+        self.trees = trees = upgrade.trees
+        self._above.update((trees.old, *trees.old.parents))
+        self._add_project(upgrade.old)
+        for path in [path for path in self.found if path.is_relative_to(trees.new)]:
+            if (old := trees.in_old(path)).is_file():  # or the recipient's versions would differ in it
+                self._add_within(old, trees.old)
+
     def _add_project(self, project: Project) -> None:
         """Add the Compose files, the build contexts, and what services mount from the project's directories."""
         from docker.utils.build import exclude_paths  # noqa: PLC0415 (loads the engine's client)
 
         files, env_files = inputs.sources(project.files, project.settings)
         self.variables |= inputs.variables(project.files, project.settings)
-        self.programs.append("Docker Compose")
+        self.images += [image for image in builds.other_images(project) if image not in self.images]
         for path in (*env_files, *_named(project.model.get("secrets", {}).values(), "file")):
             self.left_out[absolute(path)] = "it may hold secrets"
+            self.required[absolute(path)] = [*inputs.assignments(path)] if path in env_files else []
         for path in (*files, *_named(project.model.get("configs", {}).values(), "file")):
             self._add(absolute(path))
         services = project.services.values()
@@ -148,10 +179,13 @@ class UserFiles:
                     self._add_from_context(context / name, context)
                 for path in filter(Path.is_file, (ignored, absolute(context / dockerfile))):
                     self._add(path)
-        top = Path(os.path.commonpath([path.parent for path in self.found]))
+        own = [path.parent for path in self.found if not self.is_old(path)]
+        top = Path(os.path.commonpath(own))
         mounts = (one for service in services for one in service.get("volumes", ()) if one["type"] == "bind")
         for path in filter(Path.exists, _named(mounts, "source")):
-            if path.is_relative_to(top):
+            if self.trees is not None and self.is_old(path):
+                self._add_within(path, self.trees.old)
+            elif path.is_relative_to(top):
                 self._add_within(path, top)
             else:
                 self.left_out[path] = "it is mounted from outside the project"
@@ -167,6 +201,15 @@ class UserFiles:
 
 def absolute(name: str | Path) -> Path:
     return Path(os.path.normpath(Path(name).absolute()))
+
+
+def _test_files(test: Path | None) -> list[str]:
+    """Return a test's file, and the files with fixtures that apply to it within the current directory."""
+    if test is None:
+        return []
+    directories = (one for one in test.parents if one == test.parent or one.is_relative_to(Path.cwd()))
+    fixtures = (directory / "conftest.py" for directory in directories)
+    return [str(path) for path in (test, *filter(Path.is_file, fixtures))]
 
 
 def _named(entries: Any, key: str) -> list[Path]:

@@ -3,12 +3,14 @@
 import os
 import re
 import shlex
+import tarfile
 
 import coverage
 import pytest
 
 from harness.cli.init_templates import PROTOCOL
 from tests.api.projects import pytest_in
+from tests.harness.report.test_issue import write
 
 GATE = """
 import pytest
@@ -46,7 +48,7 @@ def test_workers_share_a_random_seed_and_lf_repeats_what_failed_with_it(project)
     out = pytest_in(project, "-p", "xdist.plugin", "-n2", "--splitbrain-seed=random", "--splitbrain-effort=2")
     assert "3 failed, 2 passed" in out, out
     assert re.search(r"(?s)failed after a step.*an odd seed.*report: \S+report.html", out)
-    assert len(list(project.glob("store/*/*/run.yaml"))) == 4 + 3, "those of fixtures and of failed tests"
+    assert len(list(project.glob("store/*/2*/run.yaml"))) == 4 + 3, "those of fixtures and of failed tests"
     again = pytest_in(project, "--lf")
     assert "3 failed" in again
     assert commands(again) == commands(out)
@@ -156,3 +158,37 @@ def test_too_many_seeds_are_refused(tmp_path, seeds, effort):
         f"import pytest\n@pytest.mark.splitbrain(seeds={seeds})\ndef test(seed): pass"
     )
     assert "<= 100000" in pytest_in(tmp_path, f"--splitbrain-effort={effort}")
+
+
+CLOSURE = """
+import splitbrain
+
+def run(*invariants):
+    return splitbrain.run(invariants=invariants, nodes=1, time_limit=0.3, rate=30, quiet=0)
+
+def test_fails(limit):
+    failed = run(lambda _: limit > 1 or "LOW_LIMIT")
+    run()
+    failed.assert_valid()
+
+def test_passes():
+    assert run(lambda _: "expected").verdict == "invalid"
+"""
+
+
+def test_a_failed_test_is_latest_and_its_report_and_issue_repeat_it_with_pytest(call, tmp_path):
+    (tmp_path / "conftest.py").write_text("import pytest\n@pytest.fixture\ndef limit(): return 1")
+    (tmp_path / "test_closure.py").write_text(CLOSURE)
+    assert "1 failed, 1 passed" in pytest_in(tmp_path, "--splitbrain-seed=5")
+    report = (tmp_path / "store/latest/report.html").read_text()
+    assert "pytest test_closure.py::test_fails --splitbrain-seed=5" in report
+    assert not re.search(r"splitbrain (replay|shrink) store", report)
+    assert call("export", "latest", "--issue", "-o", "out").code == 0
+    steps = (tmp_path / "out/issue.md").read_text().partition("## To reproduce")[2].split("```")[1]
+    directory, command = re.search(r"cd (\S+) && pytest (.*)", steps).groups()
+    with tarfile.open(tmp_path / "out/reproduction.tar.gz") as tar:
+        files = {one.name: tar.extractfile(one).read().decode() for one in tar if one.isfile()}
+    write(tmp_path / "out", files)
+    again = pytest_in(tmp_path / "out/reproduction" / directory, *shlex.split(command))
+    assert "LOW_LIMIT" in again
+    assert "1 failed" in again

@@ -12,19 +12,23 @@ from pathlib import Path
 import pytest
 import yaml
 
+import splitbrain
 from harness.cli.export import export
 from harness.errors import UsageError
 from harness.planning import system_registry
 from harness.planning.spec import RunSpec
+from harness.report import tested as report_tested
 from harness.report.issue import _Writer
 from harness.running.replay import replay
 from harness.running.run import execute
+from harness.storage import run_reader
 from harness.storage.launch import record_launch
 from harness.storage.redaction import Redactor
 from harness.storage.store import Store
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.compose.project import Project, Settings
 from tests.harness.report import synthetic
+from tests.text import mentions
 
 
 def write(root, files):
@@ -72,7 +76,7 @@ def test_a_compose_project_is_packed_without_its_secrets(tmp_path, monkeypatch):
         project,
         {
             "compose.yaml": compose,
-            "Dockerfile": "FROM scratch\n",
+            "Dockerfile": "FROM our-base\n",
             "app.py": 'URL = "postgres://app:pw4Tq9zz@db"\npassword = read2(x)\nAUTH = "sk_live_77aa"\n',
             ".env": "STRIPE_KEY='sk_live_77aa' # live\n",
             "settings": "UPSTREAM=billing.corp.example\n",
@@ -113,6 +117,7 @@ def test_a_compose_project_is_packed_without_its_secrets(tmp_path, monkeypatch):
     assert all(
         word in files["issue.md"] for word in ("STRIPE_KEY", "REGION", ".env", "certs/server", "ERROR")
     )
+    assert mentions(files["issue.md"], "touch project/settings", "UPSTREAM", "local: our-base")
 
 
 @pytest.mark.parametrize(
@@ -205,3 +210,38 @@ def test_the_instructions_provide_a_program_that_a_file_names_by_path(tmp_path, 
         subprocess.run(["sh", "-ec", f"{steps}cd project; '{program}'"], cwd=out, check=False).returncode == 0
     )
     assert "PATH: kv" in files["issue.md"]
+
+
+def test_a_list_stays_in_one_code_span():
+    out = _Writer(Redactor([]))
+    out.line("Saw", "lost [1, 2, {3: [4, 5]}, ...], and then [6, 7")
+    assert out.parts == ["Saw lost `[1, 2, {3: [4, 5]}, ...]`, and then `[6, 7`"]
+
+
+def test_an_issue_offers_no_replay_of_functions_that_it_lacks(tmp_path):
+    outcome = splitbrain.run(invariants=[lambda _: "no"], nodes=1, time_limit=0.3, quiet=0, store=tmp_path)
+    described = yaml.safe_load((outcome.directory / "run.yaml").read_text())
+    del described["made_by"]["pytest"]  # as if a script had made the run
+    (outcome.directory / "run.yaml").write_text(yaml.safe_dump(described))
+    issue = exported(outcome.directory, tmp_path / "out")["issue.md"]
+    assert "splitbrain replay" not in issue
+    assert mentions(issue, "cannot repeat", "<lambda>")
+
+
+def test_each_service_has_its_own_version(tmp_path):
+    synthetic.make(tmp_path, "linearizability", 1000)
+    groups = {"api": ["api"], "queue": ["queue"], "worker": ["worker0", "worker1"]}
+    (tmp_path / "run.yaml").write_text(
+        json.dumps({"system": "compose.yaml", "env": "docker", "groups": groups})
+    )
+    write(tmp_path, {f"nodes/{node}/stderr.log": "" for node in ("api", "worker0")})
+    write(tmp_path, {"nodes/queue/stderr.log": "# Redis version=7.0.15, bits=64\n"})
+    for node, image in {
+        "api": "splitbrain-build:1",
+        "worker0": "splitbrain-build:1",
+        "queue": "redis:7",
+    }.items():
+        record_launch(tmp_path / "nodes" / node, ["run"], f"{image} (0123456789ab)")
+    own, queue = report_tested.tested(run_reader.read(tmp_path), Redactor([])).version.split("; ")
+    assert mentions(own, "api and worker", "built")
+    assert mentions(queue, "queue", "redis:7", "Redis 7.0.15")
