@@ -2,15 +2,16 @@
 
     python -m benchmarks.report_page [--commit 4181557] [--operations 100000] [--rounds 5]
 
-Both versions report the same generated run, and take turns in one headless Chromium. The median of the rounds counts.
+Both versions report the same generated run, and take turns in one headless Chromium. The fastest round of each counts.
 A ratio below 1 means that the present version is faster.
 
 | measure | what is timed |
 |---|---|
 | open | from the start of navigation until the first picture is drawn |
-| zoom | the work of the page's main thread for 20 changes of the range, from the whole run down to 50 ms and back |
+| open, CPU | the CPU time of the page's main thread until it rests |
+| zoom, CPU | that thread's CPU time for 20 changes of the range, from the whole run down to 50 ms and back |
 
-Zooming includes what a page draws only after a pause, and excludes that pause.
+The CPU times include what a page draws only after a pause. The first measure needs an idle machine.
 """
 
 from __future__ import annotations
@@ -20,7 +21,6 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
-from statistics import median
 
 from benchmarks.earlier import ROOT, checkout
 from tests.harness.report import chromium, synthetic
@@ -58,7 +58,7 @@ def measure(page: chromium.Page, report: Path, length_s: float) -> dict[str, flo
     zooming = busy_ms(page) - before
     if page.errors:
         sys.exit(f"{report.name}: {page.errors[0]}")
-    return {"open": opening, "zoom": zooming}
+    return {"open": opening, "open, CPU": before, "zoom, CPU": zooming}
 
 
 def main() -> None:
@@ -73,15 +73,15 @@ def main() -> None:
         before = write_report(earlier, run, Path(name, "before.html"))
         now = write_report(ROOT, run, Path(name, "now.html"))
         with chromium.browser() as page:
-            page.call("Performance.enable")
+            page.call("Performance.enable", timeDomain="threadTicks")
             page.call("Page.addScriptToEvaluateOnNewDocument", source=NOTE_FIRST_PICTURE)
             rounds = [
                 [measure(page, one, length_s) for one in (before, now)] for _ in range(arguments.rounds)
             ]
-    print(f"{'':5} {arguments.commit:>10} {'now':>10} {'ratio':>6}")
-    for what in ("open", "zoom"):
-        old, new = (median(times[what] for times in version) for version in zip(*rounds, strict=True))
-        print(f"{what:5} {old:>7.0f} ms {new:>7.0f} ms {new / old:>6.2f}")
+    print(f"{'':9} {arguments.commit:>10} {'now':>10} {'ratio':>6}")
+    for what in rounds[0][0]:
+        old, new = (min(times[what] for times in version) for version in zip(*rounds, strict=True))
+        print(f"{what:9} {old:>7.0f} ms {new:>7.0f} ms {new / old:>6.2f}")
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ from harness.diagnosis.case import Case
 from harness.diagnosis.damage import ADDS, Damage
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings
-from harness.diagnosis.incidents import Incident
+from harness.diagnosis.incidents import Incident, is_assertion
 from harness.diagnosis.operations import Operation, responding_node, steps_on
 from harness.diagnosis.outages import SILENCES
 from harness.diagnosis.roles import Span
@@ -24,8 +24,8 @@ from nemeses.family import HONESTY, MESSAGES
 
 MS = 1_000_000
 LABELS_MAX, MARKS_MAX, WRITES_MAX, LABEL_CHARS = 10, 8, 2_000, 110
-LABELLED_WRITES = 3
-"""so many of the affected writes get a label"""
+LABELLED_WRITES, OUTAGE_LABELS = 3, 2
+"""so many of the affected writes, and of the requests that failed in an outage, get a label"""
 
 
 class FaultBar(msgspec.Struct):
@@ -122,13 +122,13 @@ def tracks(case: Case, found: Findings, orders: list[KeyOrder], records: Entries
         looks=found.labels,
         roles=list((lanes | found.roles.lanes).items()),
         spreading=_spreading(case.results),
-        anomalies=list(map(_evidence, found.incidents)),
+        anomalies=[_evidence(incident, case.end) for incident in found.incidents],
         orders=orders,
         records=records,
     )
 
 
-def period_of(incident: Incident) -> tuple[int, int]:
+def _period(incident: Incident) -> tuple[int, int]:
     """Return the range that holds an anomaly's evidence and its damage."""
     damage = incident.damage
     return min(incident.start, damage.start), max(incident.stop, damage.stop, incident.seen)
@@ -163,10 +163,11 @@ def _cut_off(fault: Fault) -> list[str]:
     return [str(node) for node in min(groups[:2], key=len)]
 
 
-def _evidence(incident: Incident) -> Evidence:
+def _evidence(incident: Incident, end: int) -> Evidence:
     is_outage = incident.type in SILENCES
     damage = incident.damage
-    start, stop = period_of(incident)
+    start, stop = _period(incident)
+    writes = [] if is_assertion(incident.anomaly) else damage.writes
     wrong = incident.wrong if damage.read is None else damage.read.invoke.index
     labelled = _labelled(incident, wrong)
     told = {responding_node(one) for one in labelled if _lacking(one, damage)}
@@ -176,9 +177,9 @@ def _evidence(incident: Incident) -> Evidence:
         start=start,
         stop=stop,
         moment=incident.damaged if is_outage else incident.seen,
-        outage=(incident.damaged, incident.seen) if is_outage else None,
+        outage=(incident.damaged, _outage_end(incident, end)) if is_outage else None,
         ops=incident.ops,
-        writes=[write.invoke.index for write in damage.writes[:WRITES_MAX]],
+        writes=[write.invoke.index for write in writes[:WRITES_MAX]],
         labels=[
             (one.invoke.index, names.get(one.invoke.index, "") + _label(one, incident)) for one in labelled
         ],
@@ -195,13 +196,18 @@ def _evidence(incident: Incident) -> Evidence:
     )
 
 
+def _outage_end(incident: Incident, end: int) -> int:
+    """Return when service resumed, or the ``end`` of the run; if that was not traced, the end of the evidence."""
+    return incident.seen if incident.silence is None else incident.silence.again or end
+
+
 def _labelled(incident: Incident, wrong_index: int | None) -> list[Operation]:
     """Return the wrong operation, the first affected writes, and the first and last of the other cited operations."""
     cited = incident.operations
     wrong = [one for one in cited if one.invoke.index == wrong_index]
     ends = [cited[at] for at in sorted(range(len(cited)), key=lambda at: min(at, len(cited) - 1 - at))]
     distinct = {one.invoke.index: one for one in (*wrong, *incident.damage.writes[:LABELLED_WRITES], *ends)}
-    return list(distinct.values())[:LABELS_MAX]
+    return list(distinct.values())[: OUTAGE_LABELS if incident.type in SILENCES else LABELS_MAX]
 
 
 def _label(operation: Operation, incident: Incident) -> str:

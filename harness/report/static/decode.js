@@ -15,38 +15,43 @@ async function unpack(run) {
   return unpacked.get(run);
 }
 
-async function inflate(text) {
-  const raw = atob(text.trim());
+function fromBase64(text) {
+  if (Uint8Array.fromBase64) return Uint8Array.fromBase64(text);
+  const raw = atob(text);
   const bytes = new Uint8Array(raw.length);
   for (let i = 0; i < raw.length; i++) bytes[i] = raw.charCodeAt(i);
-  const stream = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("deflate"));
+  return bytes;
+}
+
+async function inflate(text) {
+  const stream = new Response(fromBase64(text)).body.pipeThrough(new DecompressionStream("deflate"));
   return new Uint8Array(await new Response(stream).arrayBuffer());
 }
 
-function varints(bytes, count) {
-  const out = new Float64Array(count);
-  let at = 0;
-  for (let i = 0; i < count; i++) {
-    let n = 0, unit = 1, byte;
-    do {
-      byte = bytes[at++];
-      n += (byte & 127) * unit; // no shifts: times do not fit into 32 bits
-      unit *= 128;
-    } while (byte > 127);
-    out[i] = n;
+// A column of small numbers. Most have one byte for each, and are then used as they are.
+function codes(bytes, count) {
+  if (bytes.length === count) return bytes;
+  const out = new Int32Array(count);
+  for (let i = 0, at = 0, shift = 0; i < count; at++) {
+    out[i] |= (bytes[at] & 127) << shift;
+    shift = bytes[at] > 127 ? shift + 7 : 0;
+    if (!shift) i++;
   }
   return out;
 }
 
-// Replace zigzag-encoded differences by their running sum.
-function summed(deltas) {
+// The running sum of a column of zigzag-encoded differences. It uses no shifts, as times exceed 32 bits.
+function sums(bytes, count) {
+  const out = new Float64Array(count);
   let sum = 0;
-  for (let i = 0; i < deltas.length; i++) {
-    const z = deltas[i];
-    sum += z % 2 ? -(z + 1) / 2 : z / 2;
-    deltas[i] = sum;
+  for (let i = 0, at = 0; i < count; i++) {
+    const isNegative = bytes[at] & 1;
+    let size = (bytes[at] & 127) >> 1;
+    for (let unit = 64; bytes[at++] > 127; unit *= 128) size += (bytes[at] & 127) * unit;
+    sum += isNegative ? -size - 1 : size;
+    out[i] = sum;
   }
-  return deltas;
+  return out;
 }
 
 function parse(bytes) {
@@ -54,13 +59,11 @@ function parse(bytes) {
   const data = JSON.parse(new TextDecoder().decode(bytes.subarray(4, 4 + size)));
   let at = 4 + size;
   for (const [name, length] of data.columns) {
-    const column = varints(bytes.subarray(at, at + length), data.count);
-    data[name] = name === "index" || name === "time" ? summed(column) : new Int32Array(column);
+    const decode = name === "index" || name === "time" ? sums : codes;
+    data[name] = decode(bytes.subarray(at, at + length), data.count);
     at += length;
   }
-  let end = Math.max(data.end, data.begin + 1000);
-  for (let i = 0; i < data.count; i++) end = Math.max(end, data.time[i]);
-  data.end = end;
+  data.end = Math.max(data.end, data.begin + 1000);
   return data;
 }
 

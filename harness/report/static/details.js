@@ -157,7 +157,7 @@ function surroundings(item) {
   const ids = [...entries.keys()].filter((id) => involves(entries[id], node ? (name) => name === node : hasNode));
   const at = item.kind === "entry" ? ids.indexOf(item.id) : bisect(ids.length, (n) => entries[ids[n]].time >= item.start);
   const past = bisect(ids.length, (n) => entries[ids[n]].time > item.stop);
-  let first = Math.max(0, at - (item.start === item.stop ? 8 : 3));
+  let first = Math.max(0, at - (item.start === item.stop ? 5 : 3));
   let last = Math.min(ids.length, Math.max(at, Math.min(past, at + 20)) + 5);
   const list = element("ol", "entries");
   const earlier = button("Earlier", () => show(Math.max(0, first - 40), last));
@@ -188,7 +188,7 @@ function entryRow(id, item) {
   const entry = D.records.entries[id];
   const isAt = item.kind === "entry" ? item.id === id : entry.time >= item.start && entry.time <= item.stop;
   const when = element("span", "meta", entry.time < 0 ? "startup" : seconds(entry.time));
-  const text = isLogged(entry) ? element("code", "", entry.text) : entry.text;
+  const text = isLogged(entry) ? element("code", "", entry.text.length > 160 ? `${entry.text.slice(0, 160)}…` : entry.text) : entry.text;
   const detail = !isLogged(entry) && entry.detail && element("span", "note", ` ${entry.detail}`);
   const trace = entry.more && element("span", "note", " (stack trace)");
   const what = element("span", "", element("b", "", entryWho(entry)), " ", text, detail, trace);

@@ -144,11 +144,12 @@ function roundStep(length, count) {
   return unit * (raw / unit > 5 ? 10 : raw / unit > 2 ? 5 : raw / unit > 1 ? 2 : 1);
 }
 
-// Put each piece into the first row in which it overlaps no other. `extent` gives its two ends.
+// Put each piece, in the given order, into the first row that ends before it. `extent` gives its two ends.
 function packed(pieces, extent) {
   const rows = [];
   const ends = [];
-  for (const [[first, last], piece] of pieces.map((one) => [extent(one), one]).sort((a, b) => a[0][0] - b[0][0])) {
+  for (const piece of pieces) {
+    const [first, last] = extent(piece);
     const free = ends.findIndex((end) => end <= first);
     const row = free < 0 ? ends.length : free;
     ends[row] = last;

@@ -15,7 +15,7 @@ function faultTracks() {
   const items = D.faults.map((_, id) => faultItem(id));
   const families = [...new Set(D.faults.map((fault) => fault.family))].sort();
   return families.flatMap((family) => {
-    const own = items.filter((item) => D.faults[item.id].family === family);
+    const own = items.filter((item) => D.faults[item.id].family === family).sort((a, b) => a.start - b.start);
     return packed(own, (item) => [item.start, item.stop]).map((row, n) => ({
       name: n ? "" : family,
       height: 20,
@@ -131,7 +131,15 @@ function drawEntries(g, track, items) {
     const room = (items[n + 1] ? g.x(items[n + 1].start) : g.right) - box.x - 8;
     const colour = entry.look === "error" ? ink.proof : ink.soft;
     const isWorthReading = items.length <= LABELLED_MAX || entry.look === "error";
-    if (room > 90 && isWorthReading) write(g, entry.text, box.x + 4, track.y + track.height / 2, { room, font: SMALL, colour, item });
+    const style = { font: SMALL, colour, item };
+    const y = track.y + track.height / 2;
+    // An error that has no room after its mark may have some before it.
+    const before = Math.min(box.x - (n ? g.x(items[n - 1].start) : g.left) - 8, 400);
+    if (room > 90 && isWorthReading) write(g, entry.text, box.x + 4, y, { ...style, room });
+    else if (before > 90 && entry.look === "error" && n === items.length - 1) {
+      const text = fitted(entry.text, before, SMALL);
+      write(g, text, box.x - 4 - widthOf(text, SMALL), y, style);
+    }
   });
   loud.sort(([a], [b]) => (a.look === "error") - (b.look === "error"));
   for (const [entry, box] of loud) fill(g, ink[ENTRY_INK[entry.look]], box.x, box.y, box.w, box.h);
@@ -152,7 +160,7 @@ function evidencePieces() {
   for (const [index, label] of shown.labels) add(operationOf(index), label);
   for (const { item } of pins()) if (item.kind === "op") add(item.id, "");
   for (const [node, text] of shown.notes) pieces.push({ item: momentItem(shown.moment, node), text, isNote: true });
-  return pieces;
+  return pieces.sort((a, b) => a.item.start - b.item.start);
 }
 
 // Where a piece's label goes: on its bar, after it or before it, whichever has the room.
