@@ -2,7 +2,7 @@
 
     python -m benchmarks.report_page [--commit 4181557] [--operations 100000] [--rounds 5]
 
-Both versions report the same generated run, and take turns in one headless Chromium. The fastest round of each counts.
+Both versions report the same generated run, and take turns in one headless Chromium. Their best rounds count.
 A ratio below 1 means that the present version is faster.
 
 | measure | what is timed |

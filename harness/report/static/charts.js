@@ -1,5 +1,6 @@
 // The tracks that summarize operations: latency, throughput and the spreading of updates; and the overview.
 const LEVELS = 22;
+const PERCENTILES_MIN = 200;
 
 function chartTracks(isNarrow) {
   if (!D.has.times || !O.n) return [];
@@ -63,7 +64,7 @@ function drawLatency(g, track, seen) {
       const dots = (x, w) => fill(g, ink[TYPE[outcome]], g.left + 2 * x, y(level), 2 * w + extra, 2 + extra, outcome === OK ? 0.55 : 1);
       eachRun(outcomes.subarray(level * columns, (level + 1) * columns), 1 << outcome, dots);
     }
-  for (const [share, colour] of seen.length < 200 ? [] : [[0.99, ink.p99], [0.5, ink.p50]]) {
+  for (const [share, colour] of seen.length < PERCENTILES_MIN ? [] : [[0.99, ink.p99], [0.5, ink.p50]]) {
     const points = Array.from({ length: buckets }, (_, n) => {
       const level = percentile(counts.subarray(n * LEVELS, (n + 1) * LEVELS), share);
       return level < 0 ? null : [g.left + ((n + 0.5) * (g.right - g.left)) / buckets, y(level) + 1];
@@ -141,7 +142,9 @@ function drawOverview() {
     const box = boxOf(g, faultItem(id), 0, 3, 1);
     fill(g, ink.fault, box.x, box.y, box.w, box.h, 0.6);
   });
-  drawStacks(g, completions(filtered, D.begin, D.end, Math.floor((g.right - g.left) / 3)), 30, 24);
+  // Square roots keep a burst, such as the final reads, from flattening all else.
+  const counts = completions(filtered, D.begin, D.end, Math.floor((g.right - g.left) / 3));
+  drawStacks(g, Float32Array.from(counts, Math.sqrt), 30, 24);
   for (const anomaly of D.anomalies) disc(g, ink.proof, g.inside(anomaly.moment), 26, 3);
   write(g, "overview", 0, 15, { room: g.left - 4, font: SMALL, colour: ink.soft });
   paintLabels(g);

@@ -87,7 +87,7 @@ function itemDetails(item) {
   const actions = [button("Zoom", zoomToSelection), button("Close", () => select(null))];
   const own = item.kind === "op" ? operationFields(item.id) : item.kind === "fault" ? faultFields(item) : momentFields(item, entry);
   return [
-    ...heading(kind, titleOf(item).slice(0, 400), ...actions),
+    ...heading(kind, cut(titleOf(item), 400), ...actions),
     fields([...own, ...(item.kind === "fault" ? [] : circumstances(item))]),
     entry?.more && element("pre", "", entry.more.join("\n")),
     surroundings(item),
@@ -135,13 +135,15 @@ function momentFields(item, entry) {
   ];
 }
 
-// The node's state and the faults in force when an item ended.
+// The state of an item's node, or of all nodes, and the faults in force at its time.
 function circumstances(item) {
   const role = roleAt(item.node, item.stop);
   const active = within(D.faults.map((_, id) => faultItem(id)), item.start, item.stop);
   const faults = active.slice(0, 8).map((one) => element("div", "", link(partsOf(one), titleOf(one))));
   const state = role ? `${roleText(role)}, since ${moment(role[0])}` : "";
+  const everyNode = item.kind === "moment" && !item.node ? D.roles.slice(0, 12).map(([node]) => [node, roleAt(node, item.start)]) : [];
   return [
+    ...everyNode.map(([node, one]) => [node, one && roleText(one)]),
     ["Node", item.node && element("span", "", link({ nodes: item.node }, item.node), state && ` (${state})`)],
     ["Faults", faults.length && element("div", "", ...faults)],
   ];
@@ -188,8 +190,8 @@ function entryRow(id, item) {
   const entry = D.records.entries[id];
   const isAt = item.kind === "entry" ? item.id === id : entry.time >= item.start && entry.time <= item.stop;
   const when = element("span", "meta", entry.time < 0 ? "startup" : seconds(entry.time));
-  const text = isLogged(entry) ? element("code", "", entry.text.length > 160 ? `${entry.text.slice(0, 160)}…` : entry.text) : entry.text;
-  const detail = !isLogged(entry) && entry.detail && element("span", "note", ` ${entry.detail}`);
+  const text = isLogged(entry) ? element("code", "", cut(entry.text, 160)) : entry.text;
+  const detail = !isLogged(entry) && entry.detail && element("span", "note", ` ${cut(entry.detail, 60)}`);
   const trace = entry.more && element("span", "note", " (stack trace)");
   const what = element("span", "", element("b", "", entryWho(entry)), " ", text, detail, trace);
   return element("li", `${entry.look}${isAt ? " current" : ""}`, link({ entry: id }, when, what));

@@ -1,6 +1,7 @@
 // Stacks the tracks on one time axis, and draws what crosses them: messages, dependencies and the legal order.
 const AXIS = 20;
 const ARROWS_MAX = 200;
+const NAMED_ARROWS_MAX = 40;
 const layout = { width: 0, left: 0, top: 0, height: 0, tracks: [], clients: [], rowOfLane: null, cited: [], writes: [], wrong: -1 };
 let picture = null;
 
@@ -86,7 +87,7 @@ function drawName(g, track) {
   const font = track.isRole ? BOLD : track.isMinor || track.isClient ? SMALL : FONT;
   const colour = track.tag ? ink.proof : track.isRole ? ink.ink : ink.soft;
   const x = track.isMinor ? 10 : 0;
-  const y = track.y + Math.min(track.height / 2, 10);
+  const y = track.y + track.height / 2;
   write(g, track.name, x, y, { room: g.left - x - 4, font, colour });
   const tagX = widthOf(track.name, font) + 5;
   if (track.tag && tagX + widthOf(track.tag, SMALL) < g.left) write(g, track.tag, tagX, y, { font: SMALL, colour });
@@ -112,9 +113,13 @@ function drawMessages(g) {
   const selected = V.item?.kind === "entry" ? D.records.entries[V.item.id] : null;
   for (const entry of messages.length > ARROWS_MAX ? messages.filter((one) => one === selected) : messages) {
     const from = [g.inside(entry.sent ?? entry.time), middles.get(entry.sender)];
-    const style = entry === selected ? { width: 2 } : { alpha: messages.length > 40 ? 0.3 : 0.6 };
+    const style = entry === selected ? { width: 2 } : { alpha: messages.length > NAMED_ARROWS_MAX ? 0.3 : 0.6 };
     const isLost = entry.look === "lost";
     arrow(g, isLost ? ink.proof : ink.ok, from, [g.x(entry.time), middles.get(entry.node)], { ...style, dash: isLost ? [3, 3] : [] });
+    if (messages.length > NAMED_ARROWS_MAX) continue;
+    const side = from[1] < middles.get(entry.node) ? -11 : 11;
+    const name = { font: SMALL, colour: isLost ? ink.proof : ink.soft, item: entryItem(D.records.entries.indexOf(entry)) };
+    write(g, entry.text.split(" (")[0], g.x(entry.time) + 3, middles.get(entry.node) + side, name);
   }
 }
 
@@ -212,6 +217,7 @@ function nearest(items, time) {
 
 function drawLegend() {
   const has = (look) => D.roles.some(([, spans]) => spans.some((one) => LOOKS[one[2]] === look));
+  const hasLines = D.has.times && (O.n >= PERCENTILES_MIN || D.spreading.length);
   const entries = [
     ...LOOKS.map((look, n) => [look, D.looks[n], has(look)]),
     ["struck", "target of a fault", D.faults.some((fault) => !fault.is_byzantine && fault.nodes.length)],
@@ -224,8 +230,8 @@ function drawLegend() {
     ["proof", "wrong response", layout.wrong >= 0],
     ["moment", evidence()?.outage ? "outage begins" : "anomaly observed", evidence()],
     ["order", "legal order", legalOrder()],
-    ["median", D.spreading.length ? "median; half of the nodes" : "median", D.has.times && O.n >= 200],
-    ["tail", D.spreading.length ? "99th percentile; all nodes" : "99th percentile", D.has.times && O.n >= 200],
+    ["median", D.spreading.length ? "median; half of the nodes" : "median", hasLines],
+    ["tail", D.spreading.length ? "99th percentile; all nodes" : "99th percentile", hasLines],
   ];
   const shown = entries.filter(([, , isShown]) => isShown);
   $("legend").replaceChildren(...shown.map(([look, text]) => element("span", "", element("i", `dot ${look}`), text)));

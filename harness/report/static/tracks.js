@@ -53,7 +53,7 @@ function nodeTracks(geometry) {
   const nodes = D.roles.filter(([node]) => hasNode(node));
   const pieces = evidencePieces();
   const isCrowded = nodes.length > 12;
-  const height = Math.max(6, Math.min(22, Math.floor(420 / nodes.length)));
+  const height = Math.max(6, Math.min(22, Math.floor(360 / nodes.length)));
   const entries = grouped(D.records.entries.keys(), (id) => D.records.entries[id].node);
   const homeless = pieces.filter((piece) => !D.roles.some(([node]) => node === piece.item.node));
   return [
@@ -74,15 +74,15 @@ function roleTrack(node, spans, height) {
     tag: isByzantine ? "Byzantine" : "",
     node,
     isRole: true,
-    gap: height > 12 ? 5 : 0,
+    gap: height > 16 ? 5 : 0,
     height,
     items: (from, to) => spans.filter(([start, stop]) => stop > from && start <= to).map(([start]) => momentItem(Math.max(start, from), node)),
     draw(g, track) {
-      const h = height - (height > 12 ? 6 : 2);
+      const h = height - (height > 16 ? 6 : 3);
       for (const one of spans) if (one[1] >= V.from && one[0] <= V.to) drawRole(g, one, track.y + 2, h);
       const struck = within(faults, V.from, V.to).sort((a, b) => D.faults[a.id].is_byzantine - D.faults[b.id].is_byzantine);
       for (const item of struck) {
-        const box = boxOf(g, item, track.y + 2 + h, height > 12 ? 3 : 1);
+        const box = boxOf(g, item, track.y + 2 + h, height > 16 ? 3 : 1);
         fill(g, D.faults[item.id].is_byzantine ? ink.proof : ink.fault, box.x, box.y, box.w, box.h);
       }
     },
@@ -109,11 +109,12 @@ function entryTracks(node, ids) {
   const kinds = grouped(ids, (id) => (isLogged(D.records.entries[id]) ? "log" : "events"));
   return [...kinds].map(([name, own]) => {
     const items = own.map(entryItem);
+    const hasArrows = D.roles.length <= 7 && own.some((id) => D.records.entries[id].sender);
     return {
       name,
       isMinor: true,
       node,
-      height: 13,
+      height: hasArrows ? 34 : 13,
       items: (from, to) => within(items, from, to),
       draw: (g, track) => drawEntries(g, track, within(items, V.from, V.to)),
     };
@@ -124,7 +125,7 @@ function drawEntries(g, track, items) {
   const loud = [];
   items.forEach((item, n) => {
     const entry = D.records.entries[item.id];
-    const box = boxOf(g, item, track.y + 2, track.height - 4, 2);
+    const box = boxOf(g, item, track.y + track.height / 2 - 4.5, 9, 2);
     if (ENTRY_INK[entry.look]) loud.push([entry, box]);
     else fill(g, ink.soft, box.x, box.y + 1, 1, box.h - 2, 0.7);
     if (isSame(item, V.item)) placed(g, item, box);

@@ -3,6 +3,7 @@ const OUTCOME = ["ok", "failed: did not take effect", "unknown: may take effect 
 const LOOKS = ["leader", "candidate", "follower", "down", "paused", "unknown"];
 
 const counted = (n, noun) => `${n.toLocaleString("en")} ${noun}${n === 1 ? "" : "s"}`;
+const cut = (text, limit) => (text.length > limit ? `${text.slice(0, limit)}…` : text);
 // Cut and not rounded, as in the checkers' explanations, so that order is kept.
 const seconds = (ns, digits = 3) => (Math.floor(ns / 10 ** (9 - digits)) / 10 ** digits).toFixed(digits);
 // In a history without times, a second stands for one op.
@@ -68,5 +69,5 @@ function titleOf(item) {
 
 function sentenceOf(item) {
   const outcome = item.kind === "op" && O.type[item.id] !== OK ? `, ${outcomeOf(item.id)}` : "";
-  return `${titleOf(item).slice(0, 200)} (${period(item.start, item.stop)}${outcome})`;
+  return `${cut(titleOf(item), 200)} (${period(item.start, item.stop)}${outcome})`;
 }
