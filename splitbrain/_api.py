@@ -48,6 +48,7 @@ with own_packages():
     from harness.running.replay import in_original_directory, load_spec
     from harness.running.run import execute
     from harness.shrinking import inspection
+    from harness.shrinking.experiments import experiment
     from harness.shrinking.search import report_with_messages
     from harness.storage import node_data, run_reader
     from harness.storage.messages_file import MESSAGE, MESSAGES_FILE, Activity
@@ -463,7 +464,12 @@ def _of_run(folder: Path, verdict: Verdict, results: list[Result], first: Sequen
         with in_original_directory(load_spec(folder)[1]):
             return report_with_messages(folder, lambda: time.process_time() >= until)
 
-    return Outcome(verdict, results, folder, lambda: [*first, *run_headline(folder)], report)
+    def summary() -> list[str]:
+        if verdict == "invalid":
+            experiment(folder)
+        return [*first, *run_headline(folder)]
+
+    return Outcome(verdict, results, folder, summary, report)
 
 
 def _store(given: StrPath | None) -> Store:

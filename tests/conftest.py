@@ -23,6 +23,9 @@ pytest_plugins = ["pytest_splitbrain", "tests.needs.plugin"]
 settings.register_profile("house", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("house")
 
+# Hundreds of tests provoke a failure. Only those of the experiments pay for replaying it.
+os.environ.setdefault("SPLITBRAIN_EXPERIMENTS_S", "0")
+
 # a shell starts background jobs with SIGINT ignored, and the programs that tests interrupt would inherit that
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -152,7 +152,7 @@ def unexpected(found: Findings, element: Element) -> None:
         else f"its add was not invoked until {moment(add.invoke)}"
     )
     text = f"{element.name()} was read by {who(seen.completion)} at {moment(seen.completion)}, but {reason}"
-    found.keep("unexpected", element.witnesses([seen]), text)
+    found.keep("unexpected", element.witnesses([seen]), text, element=element.value)
 
 
 def duplicated(found: Findings, read: Operation) -> None:

@@ -47,7 +47,7 @@ class FinalSet(Running):
     accepts = ()
     anomalies = Anomalies(
         AnomalyType("lost", "acknowledged elements are missing from the final reads"),
-        AnomalyType("unexpected", "a read returned an element that was never added"),
+        AnomalyType("unexpected", "a read returned an element that was never added, or whose add failed"),
     )
 
     def __init__(self, options: Any = None) -> None:

@@ -57,7 +57,7 @@ class SetFull:
         AnomalyType("lost", "acknowledged elements are missing from the final reads"),
         AnomalyType("stale", "acknowledged elements were temporarily missing from reads"),
         AnomalyType("resurrected", "an element reappeared after it was removed"),
-        AnomalyType("unexpected", "a read returned an element that was never added"),
+        AnomalyType("unexpected", "a read returned an element that was never added, or whose add failed"),
         AnomalyType("duplicated", "an element was returned more often than it was added", Severity.MINOR),
         AnomalyType(
             UNACKNOWLEDGED,

@@ -102,7 +102,7 @@ def make(job: Job, folder: Path) -> Entry:
         entry.use = meter.use
     entry.verdict = outcome.verdict
     entry.why = why(outcome.results, outcome.verdict)
-    if entry.verdict != "valid" and (warning := starvation(outcome.summary)):
+    if entry.verdict != "valid" and (warning := starvation(outcome.summary, outcome.results)):
         entry.why = f"{entry.why} ({warning})"
     if entry.verdict == "valid":
         entry.reason = next((result.reason for result in warned(outcome.results)), "")

@@ -6,10 +6,12 @@ from collections.abc import Iterator, Sequence
 from textwrap import indent
 
 from checkers import exemptions, scope
+from checkers.formatting import listing
 from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Verdict
 from splitbrain_io.console import say
 
 EXPLANATIONS_MAX = 5
+SIGNS_MAX = 3
 _ABOUT_FAULTS = frozenset({"availability", "bite"})
 """checkers whose only remark on a valid run is that it had no faults, which the run's summary already says"""
 
@@ -40,7 +42,10 @@ def result_lines(
     """Yield the lines of ``say_results``, each with its style. ``is_run`` is false for ``splitbrain check``."""
     yield f"verdict: {verdict}", STYLES[verdict]
     for line in first:
-        yield line.replace("\n", "\\n"), "bold"
+        yield line.replace("\n", "\\n"), "" if line.startswith(" ") else "bold"
+    if verdict == "invalid" and is_run and not verbose and first and (found := _signs(results)):
+        yield f"anomalies: {listing(found, SIGNS_MAX)} (--verbose has the proofs)", ""
+        return
     if verdict == "valid":
         yield from ((f"Guarantee: {held}", "") for held in scope.held(results).values())
     if verbose:
@@ -52,6 +57,12 @@ def result_lines(
     if verbose or verdict == "valid":
         yield from ((line, "yellow") for line in exemptions.summary(results))
     yield from ((line, "yellow") for line in scope.tolerated_lines(results, is_run=is_run))
+
+
+def _signs(results: Sequence[Result]) -> list[str]:
+    from harness.diagnosis.severity import signs  # noqa: PLC0415 (only failures need it)
+
+    return signs(results)
 
 
 def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:

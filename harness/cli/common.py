@@ -112,7 +112,9 @@ SummaryOption = Annotated[
     Path | None, typer.Option(help="Also write the Markdown summary to this file.", metavar="FILE")
 ]
 NoShrinkOption = Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")]
-VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Print the result of every checker.")]
+VerboseOption = Annotated[
+    bool, typer.Option("--verbose", "-v", help="Print every checker's result and proofs.")
+]
 
 
 @contextmanager

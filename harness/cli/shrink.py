@@ -24,6 +24,7 @@ from harness.errors import VERDICT_CODES, UsageError
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import in_original_directory, load_spec
+from harness.shrinking.experiments import experiment
 from harness.shrinking.regression import FILE
 from harness.shrinking.search import as_played
 from harness.shrinking.search import shrink as make_small
@@ -140,6 +141,8 @@ def say_failure(run: Entry, directory: Path) -> None:
 
 def _say_diagnosis(run: Path) -> None:
     with suppress(UsageError):  # the run's files may have been deleted before the campaign was resumed
+        if experiment(run):
+            run_report(run)
         for line in run_headline(run):
             say(f"  {line}")
 

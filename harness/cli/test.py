@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 import typer
@@ -31,14 +31,16 @@ from harness.cli.common import (
     say_results,
     status_line,
 )
-from harness.diagnosis.console import run_headline
+from harness.diagnosis.console import LINES_MAX, run_headline
 from harness.errors import VERDICT_CODES, UsageError, nearest, one_line
 from harness.planning.fields import EXACT, TEST, Fields, resolve, split_names
 from harness.planning.flags import parse_pairs
 from harness.planning.options import warn_of_unused
 from harness.planning.spec import ENVIRONMENTS, SECOND, EnvName, RunSpec
 from harness.planning.timeouts import quiet_s
+from harness.report import run_report
 from harness.running.run import execute
+from harness.shrinking.experiments import budget_s, experiment
 from harness.storage import node_data
 from harness.storage.store import slug
 from harness.systems.compose import jobs
@@ -246,31 +248,45 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     planned = plan_of(spec)
     warn_of_unused([spec])
-    if planned.spec.time_limit > spec.time_limit:
+    is_extended = planned.spec.time_limit > spec.time_limit
+    if is_extended:
         spec = planned.spec
         say(
             f"the time limit is {spec.time_limit:g} s, so that the faults can last as long as their names say"
         )
+    budget_s()  # rejects a malformed setting before the run, not after it
     where = open_store(store)
     folder = where.new(spec.name, spec.seed)
     say(f"seed {spec.seed}; again: splitbrain replay {folder}")
     with node_data.bounded(where, folder), progress_reporter(spec, quiet_s(planned)) as progress:
-        outcome = execute(planned, folder, on_progress=progress)
-    if stop := outcome.summary.get("stopped"):
-        say(f"stopped at op {stop['op']}: {stop['checker']} detected a violation")
-    if late := outcome.summary.get("late_s"):
-        say(f"faults were injected up to {late:.0f} s late because nodes or hosts were slow to respond")
-    if finished := outcome.summary["world"].get("one_shot"):
-        say(
-            f"{', '.join(finished)} finished with status 0; to plan no faults there, use {jobs.option(finished)}"
-        )
-    if skipped := outcome.summary.get("skipped"):
-        say(f"not checked, because the system does not promise it: {', '.join(skipped)}")
-    say_results(outcome.verdict, outcome.results, run_headline(folder), verbose=verbose)
+        outcome = execute(planned, folder, report=False, on_progress=progress)
+        if outcome.verdict == "invalid":
+            experiment(folder)
+        run_report(folder)
+    remarks = list(_remarks(outcome.summary))
+    summary = run_headline(folder, verbose=verbose)
+    if outcome.verdict == "invalid" and not verbose:
+        summary = summary[: LINES_MAX - is_extended]
+        remarks = remarks[: LINES_MAX - is_extended - len(summary)]
+    for remark in remarks:
+        say(remark)
+    say_results(outcome.verdict, outcome.results, summary, verbose=verbose)
     say(f"report: {folder / 'report.html'}")
     if outcome.verdict == "invalid":
         say(f"to minimize this failure: splitbrain shrink {folder}")
     return VERDICT_CODES[outcome.verdict]
+
+
+def _remarks(summary: Mapping[str, Any]) -> Iterator[str]:
+    """Yield what was unusual about the execution of a run."""
+    if stop := summary.get("stopped"):
+        yield f"stopped at op {stop['op']}: {stop['checker']} detected a violation"
+    if late := summary.get("late_s"):
+        yield f"faults were injected up to {late:.0f} s late because nodes or hosts were slow to respond"
+    if finished := summary["world"].get("one_shot"):
+        yield f"{', '.join(finished)} finished with status 0; to plan no faults there, use {jobs.option(finished)}"
+    if skipped := summary.get("skipped"):
+        yield f"not checked, because the system does not promise it: {', '.join(skipped)}"
 
 
 def _scheduled_faults(path: Path, heal: str, *, has_nemesis: bool) -> object:

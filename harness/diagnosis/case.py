@@ -13,7 +13,8 @@ from checkers.result import Result, merge
 from harness.diagnosis import prose, untimed
 from harness.diagnosis.operations import Operations, last_time
 from harness.storage import run_reader
-from harness.storage.provenance import recorded_system
+from harness.storage.experiments import Experiments, read_experiments
+from harness.storage.provenance import CHECKER_OPTIONS, recorded_system
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER, read_shrunk
 from nemeses.phrases import mapping
@@ -29,6 +30,8 @@ class Case(msgspec.Struct, kw_only=True):
     nodes: list[str]
     spares: int = 0
     """how many more nodes run outside the cluster, ready to join it"""
+    directory: Path | None = None
+    """the directory of a run"""
     trace: Path | None = None
     history_file: Path | None = None
     """a run's ``history.jsonl``, for the fields that the columns lack"""
@@ -41,10 +44,10 @@ class Case(msgspec.Struct, kw_only=True):
     """True if this run is the result of shrinking, even if the search did not finish."""
     is_smallest: bool = False
     """True if shrinking verified that the failure disappears when any one of the faults is removed."""
-    sign: str = ""
-    """the anomaly that shrinking preserved, as ``checker:type``"""
-    without: list[str] = []
-    """for each fault of a smallest run, the verdict without it; empty if that was not recorded"""
+    experiments: Experiments | None = None
+    """the replays without each type of fault, if any were made"""
+    tolerance: int | None = None
+    """how many Byzantine nodes the system tolerates; None if that was not recorded"""
     smallest: Case | None = None
     """the result of shrinking this run"""
     defect: str = ""
@@ -55,8 +58,6 @@ class Case(msgspec.Struct, kw_only=True):
     """whether the nodes store their records in Splitbrain's write-ahead log"""
     is_uncalibrated: bool = False
     """whether a third-party system was checked without knowing how long it takes to recover"""
-    is_built_in: bool = False
-    """whether the system is a reference protocol, whose invariants are each about the node that took the step"""
     sends_malformed: bool = False
     """whether the nodes were sent malformed requests after the last operation"""
     is_run: bool = True
@@ -98,18 +99,24 @@ class Case(msgspec.Struct, kw_only=True):
 
 def of_run(run: Run) -> Case:
     """Return the case of a stored run, including the result of shrinking it."""
+    from nodes.systems import SYSTEMS  # noqa: PLC0415 (a lone history needs no protocol)
+
     shrunk, smallest = read_shrunk(run.folder), run.folder / FOLDER
     system = recorded_system(run.spec, run.made_by)
     bug = system.bugs.get(str(run.spec.get("bug")))
     means = mapping(mapping(run.summary.get("world")).get("means"))
     # A run with generated operations was found by trying seeds, and may fail alike without one of its faults.
     is_reseeded = shrunk is not None and "invalid" in shrunk.without and not run.spec.get("operations")
+    tolerance = mapping(run.made_by.get(CHECKER_OPTIONS)).get("may_lie")
+    if tolerance is None and run.spec.get("system", "raft") in SYSTEMS and not run.spec.get("bin"):
+        tolerance = system.may_lie(len(run.nodes()))  # earlier releases did not record it
     return Case(
         operations=Operations(run.history),
         results=run.results,
         verdict=run.verdict,
         nodes=run.nodes(),
         spares=spares if isinstance(spares := run.spec.get("spares"), int) else 0,
+        directory=run.folder,
         trace=run.folder / "trace.jsonl",
         history_file=run.folder / "history.jsonl",
         roles=system.roles,
@@ -117,8 +124,8 @@ def of_run(run: Run) -> Case:
         means={str(family): str(how) for family, how in means.items()},
         is_shrunk=shrunk is not None,
         is_smallest=shrunk is not None and shrunk.complete and shrunk.repeats == 1 and not is_reseeded,
-        sign="" if shrunk is None else shrunk.sign,
-        without=[] if shrunk is None else shrunk.without,
+        experiments=read_experiments(run.folder),
+        tolerance=tolerance if isinstance(tolerance, int) else None,
         has_own_log=system.has_wal,
         is_uncalibrated="recovery_s" not in system.stated
         and run.spec.get("env", "sim") != "sim"
@@ -126,7 +133,6 @@ def of_run(run: Run) -> Case:
         smallest=None if read_shrunk(smallest) is None else of_run(run_reader.read(smallest)),
         defect="" if bug is None else f"{bug.defect} ({bug.name})",
         is_led=system.forwards,
-        is_built_in=run.spec.get("system", "raft") in ("raft", "gossip", "bft", "fleet", "hybrid"),
         sends_malformed=bool(mapping(run.spec.get("options")).get("malformed")),
     )
 

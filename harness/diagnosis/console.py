@@ -9,38 +9,65 @@ from checkers.columns import History
 from checkers.result import Result
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case, of_history, of_run
+from harness.diagnosis.events import targeted_leader
+from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings, findings, of_smallest
-from harness.diagnosis.headline import headline, missed_target_warnings
+from harness.diagnosis.headline import headline
 from harness.diagnosis.run_summary import starvation, warned
-from harness.diagnosis.suspected_faults import targeted_leader
 from harness.diagnosis.verdict_summary import judged
 from harness.storage import run_reader
+from nemeses.phrases import were
+
+LINES_MAX = 10
+"""the length of a failure's summary. A command adds up to five lines, such as the seed and the report's path"""
 
 
-def run_headline(folder_: Path) -> list[str]:
-    """Summarize a stored run. Raises UsageError if ``folder_`` is not a run directory."""
+def run_headline(folder_: Path, *, verbose: bool = False) -> list[str]:
+    """Summarize a stored run, a failed one briefly unless ``verbose``. Raises UsageError if it is not a run."""
     run = run_reader.read(folder_)
-    starved = starvation(run.summary)
-    return [*([f"warning: {starved}"] if starved else []), *_lines(of_run(run))]
+    starved = starvation(run.summary, run.results)
+    return _lines(of_run(run), [f"warning: {starved}"] if starved else [], verbose=verbose)
 
 
 def history_headline(history: History, results: Sequence[Result], trace: Path | None = None) -> list[str]:
     """Summarize a checked history."""
-    return _lines(of_history(history, results, trace))
+    return _lines(of_history(history, results, trace), [], verbose=False)
 
 
-def _lines(case: Case) -> list[str]:
-    case, found = of_smallest(case) or (case, findings(case, []))
+def _lines(case: Case, warnings: list[str], *, verbose: bool) -> list[str]:
+    smallest = of_smallest(case)
+    case, found = smallest or (case, findings(case, []))
+    missed = _missed_targets(found.faults) if case.roles.leader is not None else []
+    if case.verdict != "invalid":
+        # What a run left untested limits a pass. It says nothing about a failure.
+        untested = [f"warning: {result.why}" for result in warned(case.results)]
+        passed = _passed(case, found) if case.verdict == "valid" and case.is_run else []
+        return [*warnings, *untested, *passed, *missed]
     summary = headline(case, found)
-    warnings = missed_target_warnings(found.faults) if case.roles.leader is not None else []
-    # What a run left untested limits a pass. It says nothing about a failure.
-    untested = [f"warning: {result.why}" for result in warned(case.results) if case.verdict != "invalid"]
-    lines = [] if summary is None else summary.lines()
-    if lines and case.is_shrunk:
-        lines.append(f"This describes the minimized run, which has {case.size}.")
-    if case.verdict == "valid" and case.is_run:
-        lines = [judged(case, found.faults), *([] if case.is_led else _failover(found))]
-    return [*untested, *lines, *warnings]
+    if summary is None:
+        return warnings
+    lines = summary.lines()
+    minimized = [f"This describes the minimized run, which has {case.size}."] if smallest else []
+    if verbose:
+        return [*lines, *summary.facts, *minimized, *warnings, *missed]
+    return [*[*lines, *minimized, *summary.facts][: LINES_MAX - len(warnings)], *warnings]
+
+
+def _passed(case: Case, found: Findings) -> list[str]:
+    return [judged(case, found.faults), *([] if case.is_led else _failover(found))]
+
+
+def _missed_targets(faults: Sequence[Fault]) -> list[str]:
+    """Warn of faults that did not hit the node they were aimed at, with one line for each reason."""
+    missed: dict[str, list[str]] = {}
+    for fault in faults:
+        if isinstance(why := fault.detail.get("fallback"), str):
+            missed.setdefault(why.split(":", 1)[0], []).append(str(fault.number))
+    return [
+        f"warning: {'fault' if len(group) == 1 else 'faults'} {prose.listing(group, 12)} "
+        f"{were(group)} aimed at the leader but hit a random node instead: {why}"
+        for why, group in missed.items()
+    ]
 
 
 def _failover(found: Findings) -> list[str]:

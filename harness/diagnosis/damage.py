@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -26,6 +25,7 @@ LOSSES = (
     "vanished-update",
 )
 """Anomaly types for missing data. They cite the write first, then the reads that lack it."""
+Mask = np.ndarray[tuple[int], np.dtype[np.bool_]]
 RESURRECTIONS = ("resurrected", "resurrected-element")
 """anomalies in which removed data was read again"""
 MISREADS = ("duplicate-elements", "G1a", "G1b")
@@ -42,6 +42,16 @@ class Act(NamedTuple):
     """the history index of the invocation, if this is an operation"""
 
 
+class Loss(NamedTuple):
+    """An add to a set, what last confirmed it (a read, or the add itself), and the next read, which lacked it."""
+
+    write: Operation
+    shown: Operation
+    missed: Operation
+    cited: Operation
+    """the read without the element that the checker cites; it may be a much later one"""
+
+
 class Damage(msgspec.Struct, kw_only=True):
     """What is known of the time and place of the damage."""
 
@@ -55,19 +65,12 @@ class Damage(msgspec.Struct, kw_only=True):
     """node -> how many of the writes its reads did not reflect"""
     having: list[str] = []
     """the nodes whose last read reflected them all"""
-    is_gone: bool = False
-    """whether no node's last read reflects the writes, or most of them"""
-    kept: dict[str, list[int]] = {}
-    """node -> when it acknowledged writes that were not affected; empty if these are unknown"""
     read: Operation | None = None
     """the one response that missed ``writes[0]``, if there is such a response"""
     proof: Operation | None = None
     """the operation that had shown that write before ``read`` began"""
-    windows: dict[Act, tuple[Act, Act]] = {}
-    """write -> what last confirmed it (a read, or the write itself), and a later read that lacks it"""
-    key: str = ""
-    name: str = ""
-    """what to call the one affected write to ``key``, if that is only a step of its transaction"""
+    loss: Loss | None = None
+    """when one of the writes disappeared from a set"""
 
     @property
     def start(self) -> int:
@@ -97,8 +100,7 @@ def of_witnesses(anomaly: Anomaly, cited: Sequence[Operation], wrong: Operation 
     if anomaly.type in LOSSES and cited[0].invoke.f not in (*READS, "poll"):
         having = had if isinstance(had := anomaly.data.get("had"), list) else []
         lacking = {responding_node(read): 1 for read in missing_reads(anomaly, cited)}
-        is_gone = anomaly.type in ("lost", "lost-write") and not having
-        return of_writes(cited[:1], end_time(cited[-1]), lacking=lacking, having=having, is_gone=is_gone)
+        return of_writes(cited[:1], end_time(cited[-1]), lacking=lacking, having=having)
     if anomaly.type in RESURRECTIONS and (removes := [o for o in cited if o.invoke.f == "remove"]):
         return of_writes(removes[-1:], max(map(end_time, cited)))
     txns = anomaly.data.get("txns")
@@ -143,11 +145,8 @@ def _of_response(anomaly: Anomaly, others: Sequence[Operation], wrong: Operation
     write = next((o for o in (proof, *others) if left is not None and value_written(o) == left), proof)
     # The old value's write is affected too if it may have taken effect late, or twice.
     late = [o for o in sources if not is_ok(o) or str(anomaly.data.get("kind")).startswith("resurrected")]
-    known = {
-        "lacking": {responding_node(wrong): 1},
-        "windows": {act_of(write): (act_of(proof), act_of(wrong))},
-    }
-    return of_writes([write, *late[:1]], end_time(wrong), read=wrong, proof=proof, **known)
+    lacking = {responding_node(wrong): 1}
+    return of_writes([write, *late[:1]], end_time(wrong), read=wrong, proof=proof, lacking=lacking)
 
 
 def value_read(operation: Operation) -> Any:
@@ -179,9 +178,7 @@ def of_final_reads(reads: Sequence[Operation], operations: Operations, first: Da
     if not reads:
         return None
     history = operations.history
-    line = int(np.flatnonzero(history.index == reads[0].invoke.index)[0])
-    of_key = (history.key.kind == history.key.kind[line]) & (history.key.word == history.key.word[line])
-    is_read = np.isin(history.f, [code for code, f in enumerate(history.fs) if f in READS])
+    line, of_key, is_read = _lines_of_key(reads[0], operations)
     updates = [o for o in operations.at(of_key & ~is_read) if o.complete is None or o.complete.type != "fail"]
     if not all(isinstance(value_read(read), list | None) for read in reads) or not any(
         o.invoke.f in ADDS for o in updates
@@ -193,34 +190,53 @@ def of_final_reads(reads: Sequence[Operation], operations: Operations, first: Da
     last = np.zeros(len(history), np.bool_)
     last[list(dict(zip(history.node[served].tolist(), served.tolist(), strict=True)).values())] = True
     finals = [o for o in operations.at(last) if isinstance(value_read(o), list | None)]
-    damage = _of_sets(reads, finals, updates, first)
-    if damage is not None and damage.is_gone:
-        damage.windows = _windows(damage, operations.completed(of_key & is_read & (history.type == OK), -1))
-    return damage
+    return _of_sets(reads, finals, updates, first)
 
 
-def _windows(damage: Damage, reads: Iterable[Operation]) -> dict[Act, tuple[Act, Act]]:
-    """Return the last confirmation of each lost add, and the next read on that node. ``reads`` run backwards.
+def _lines_of_key(operation: Operation, operations: Operations) -> tuple[int, Mask, Mask]:
+    """Return an operation's position in the history, and masks of the ops on its key and of all reads."""
+    history = operations.history
+    line = int(np.flatnonzero(history.index == operation.invoke.index)[0])
+    of_key = (history.key.kind == history.key.kind[line]) & (history.key.word == history.key.word[line])
+    return line, of_key, np.isin(history.f, [code for code, f in enumerate(history.fs) if f in READS])
 
-    A read on another node would not date the loss, because that node may only lag.
+
+def loss_of(
+    write: Operation, cited: Sequence[Operation], operations: Operations, *, is_local: bool
+) -> Loss | None:
+    """Date the loss of an add that one of the ``cited`` reads lacks. Return None if there is no such add or read.
+
+    If the loss ``is_local`` to the node of that read, the reads on other nodes say nothing about it.
     """
-    pending = {identity(write.invoke.value): write for write in damage.writes if write.invoke.f in ADDS}
-    confirmed = {act_of(write): act_of(write) for write in pending.values() if is_ok(write)}
-    start, served = damage.start, defaultdict[str, list[Act]](list)
-    for read in reads:
-        if not pending or (act := act_of(read)).stop < start:
+    element = identity(write.invoke.value)
+
+    def has_element(read: Operation) -> bool:
+        return element in identities(value_read(read) or ())
+
+    lacking = [o for o in cited if is_read_of_set(o) and not has_element(o)]
+    if write.invoke.f not in ADDS or not lacking or lacking[-1].invoke.time < write.invoke.time:
+        return None
+    last = next((o for o in lacking if o.invoke.time >= end_time(write)), lacking[-1])
+    history = operations.history
+    _, of_key, is_read = _lines_of_key(last, operations)
+    period = (history.time >= write.invoke.time) & (history.time <= last.invoke.time)
+    shown = write
+    later: list[Operation] = []
+    for read in operations.completed(of_key & is_read & period & (history.type == OK), -1):
+        if not is_read_of_set(read) or (is_local and responding_node(read) != responding_node(last)):
+            continue
+        if has_element(read):
+            shown = read
             break
-        served[act.node].append(act)
-        for element in pending.keys() & identities(v if isinstance(v := value_read(read), list) else ()):
-            write = act_of(pending.pop(element))
-            confirmed[write] = max(act, confirmed.get(write, act), key=lambda one: one.stop)
-    for acts in served.values():
-        acts.sort()
-    return {
-        write: (last, acts[at])
-        for write, last in confirmed.items()
-        if (at := bisect_right(acts := served[last.node], last.stop, key=lambda one: one.start)) < len(acts)
-    }
+        later.append(read)
+    # A read on another node would not date the loss, because that node may only lag.
+    node = responding_node(last if is_local else shown)
+    after = [o for o in later if o.invoke.time >= end_time(shown) and responding_node(o) == node]
+    return Loss(write, shown, after[-1] if after else last, last)
+
+
+def is_read_of_set(operation: Operation) -> bool:
+    return operation.invoke.f in READS and is_ok(operation) and isinstance(value_read(operation), list | None)
 
 
 def _of_sets(
@@ -238,7 +254,8 @@ def _of_sets(
     def misses(read: Operation, write: Operation) -> bool:
         return (identity(write.invoke.value) in shown[read.invoke.index]) != (write.invoke.f in ADDS)
 
-    held, writes, lacking, kept = 0, [], Counter[str](), dict[str, list[int]]()
+    writes = []
+    lacking = Counter[str]()
     for element, write in latest.items():
         nodes = [responding_node(o) for o in reads if misses(o, write) and end_time(write) <= o.invoke.time]
         # The outcome of an unacknowledged add, or of one that races with a remove, is open unless reads disagree.
@@ -246,10 +263,7 @@ def _of_sets(
         is_held = bool(nodes) and not all(misses(o, write) for o in finals)
         if nodes and (is_due or is_held or write.invoke.index in cited):
             writes.append(write)
-            held += is_held
             lacking.update(nodes)
-        elif is_due:
-            kept.setdefault(responding_node(write), []).append(end_time(write))
     if not writes:
         return None
     having = {responding_node(o) for o in finals if not any(misses(o, write) for write in writes)}
@@ -258,8 +272,6 @@ def _of_sets(
         max(map(end_time, reads)),
         lacking=dict(sorted(lacking.items())),
         having=sorted(having - lacking.keys()),
-        is_gone=2 * held < len(writes) and not first.having,
-        kept={node: sorted(times) for node, times in kept.items()},
     )
 
 

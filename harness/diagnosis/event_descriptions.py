@@ -67,6 +67,13 @@ def _describe_membership(event: TraceEvent) -> str:
     return f"marked {data['member']} as {data['state']} (incarnation {data['incarnation']}{by})"
 
 
+def _reported(event: TraceEvent) -> str:
+    fields = ", ".join(
+        f"{name.replace('_', ' ')} {prose.figure(value)}" for name, value in event.data.items()
+    )
+    return ": ".join(filter(None, (f"reported {event.kind.replace('_', ' ')}", fields)))
+
+
 _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     "role": _role,
     "unsynced": lambda d: (
@@ -104,6 +111,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
         f"could not read {'the field ' + d['field'] + ' of ' if d['field'] else ''}the {d['writer']} version's "
         f"{d['what']} {d['tag']}"
     ),
+    "invariant": lambda d: f"invariant {d['name']} failed" + (f": {d['why']}" if d.get("why") else ""),
     "killed": lambda _: "killed",
     "disk_lost": lambda d: f"lost its disk, which held {d.get('lost_bytes', 0):,} bytes",
     "power_lost": lambda d: f"lost power, discarding {d.get('lost_bytes', 0):,} unsynced bytes",
@@ -113,13 +121,13 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
 
 
 def trace_words(event: TraceEvent) -> str:
-    """Describe an event, as in ``became leader in term 3``. Unknown events are shown as JSON."""
+    """Describe an event, as in ``became leader in term 3``. Of an unknown event, list the fields."""
     formatter = _EVENT_FORMATTERS.get(event.kind)
     try:
         if event.kind == "member":
             return _describe_membership(event)
         if event.kind == "heard":
             return _describe_statement(event)
-        return formatter(event.data) if formatter else prose.compact(event.data)
+        return formatter(event.data) if formatter else _reported(event)
     except (KeyError, TypeError, ValueError):
-        return prose.compact(event.data)
+        return _reported(event)

@@ -68,8 +68,6 @@ class Fault(msgspec.Struct):
     """The targets that went down."""
     sides: tuple[frozenset[str], frozenset[str]] | None = None
     """The two groups between which a partition cut links."""
-    isolated: frozenset[str] = frozenset()
-    """The minority that a partition cut off from all other nodes, in both directions."""
     struck: tuple[str, str] | None = None
     """The receiver and the type of the message that a step fault hit; empty strings if it hit something else."""
     strikes: list[Fault] = []
@@ -81,6 +79,15 @@ class Fault(msgspec.Struct):
     def what(self) -> str:
         """Return a short text such as ``n2 cut off from n0 and n1``."""
         return self.phrase.short
+
+    @property
+    def type(self) -> str:
+        """Return the name by which summaries and experiments know faults like this one."""
+        return type_name(self.family, str(self.detail.get("shape", "")))
+
+    @property
+    def is_follow_up(self) -> bool:
+        return is_follow_up(self.family, str(self.detail.get("shape")))
 
     @property
     def outcome(self) -> str:
@@ -105,13 +112,22 @@ class Fault(msgspec.Struct):
         return self.start is not None and self.start <= stop and (self.stop is None or self.stop >= start)
 
 
+def type_name(family: str, shape: str) -> str:
+    """Return the type of a fault: its family, or its variant if the family's variants have little in common."""
+    return shape if family in ("step", "request") and shape else family
+
+
+def is_follow_up(family: str, shape: str) -> bool:
+    """Return whether a scheduled fault only sends a request that observes the system."""
+    return family == "request" and shape in FOLLOW_UPS
+
+
 def disturbances(faults: Sequence[Fault]) -> list[Fault]:
     """Return what the faults did: each strike of a trap, and no idle fault unless it paused or cut off nodes."""
     return [
         one
         for fault in faults
-        if fault.start is not None
-        and not (fault.family == "request" and fault.detail.get("shape") in FOLLOW_UPS)
+        if fault.start is not None and not fault.is_follow_up
         for one in fault.strikes or [fault]
         if not one.is_idle or one.lost_writes or {EXECUTION, MESSAGES} & set(one.takes)
     ]
@@ -162,8 +178,6 @@ def _fault(
     # Splitbrain's log updates a marker after each sync. To lose only that update is to lose no write.
     harmless = (0, len(marker(0))) if case.has_own_log else (0,)
     effects = mapping(evidence.get("nodes"))
-    small, large = sorted(fault.sides or (frozenset(), frozenset()), key=len)
-    is_whole = small | large >= set(case.nodes) and fault.detail.get("direction") not in ("in", "out")
     start = fault.since if fault.start else None
     if fault.start and {LIFE, EXECUTION} & set(fault.takes):
         during = (e for e in crashes if e.node in fault.targets and fault.since <= e.time <= fault.start.time)
@@ -192,7 +206,6 @@ def _fault(
         },
         crashed=[n for n in fault.targets if LIFE in fault.takes or died(mapping(effects.get(n)))],
         sides=fault.sides,
-        isolated=small if is_whole and len(small) < len(large) else frozenset(),
         is_idle=evidence.get("bit") is False,
     )
     strikes = evidence.get("strikes")

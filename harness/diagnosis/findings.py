@@ -1,30 +1,27 @@
-"""Analyze a run: collect faults, node roles and anomalies, and diagnose the failure."""
+"""Analyze a run: collect its faults, the roles of its nodes and its anomalies, and date the worst anomaly."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import msgspec
 
+from checkers.record import TraceEvent
 from harness.diagnosis import faults as faults_
+from harness.diagnosis import nearby_faults
 from harness.diagnosis import roles as roles_
 from harness.diagnosis.case import Case
-from harness.diagnosis.damage import MISREADS, Act, missing_reads, of_final_reads
-from harness.diagnosis.fault_effects import effects
-from harness.diagnosis.faults import Fault, disturbances
-from harness.diagnosis.incidents import Incident, locate, witnesses
-from harness.diagnosis.list_holes import first_hole
-from harness.diagnosis.outages import SILENCES, silence
-from harness.diagnosis.protocol_violations import first_violation
-from harness.diagnosis.recorded_steps import shards
+from harness.diagnosis.damage import LOSSES, Act, loss_of, missing_reads, of_final_reads
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.incidents import Incident, is_assertion, locate, witnesses
+from harness.diagnosis.outages import SILENCES, silence, unrecovered
 from harness.diagnosis.roles import Roles
-from harness.diagnosis.stalls import fatal_crash
-from harness.diagnosis.suspected_faults import BLAMED_MAX, Candidate, Fit, harshness, ranked
-from harness.diagnosis.suspected_node import diagnose
-from harness.diagnosis.suspicion import Evidence, Suspicion
 from harness.storage import run_reader
-from harness.storage.messages_file import read_messages
 
 FINAL = frozenset({"lost", "missing-update", "divergence", "unacknowledged-divergence", "undurable-read"})
 """anomalies that the final reads show"""
+LISTED_MAX = 3
+"""how many faults a summary lists"""
 
 
 class Findings(msgspec.Struct):
@@ -34,13 +31,10 @@ class Findings(msgspec.Struct):
     roles: Roles
     labels: list[str]
     incidents: list[Incident]
-    suspicion: Suspicion = msgspec.field(default_factory=Suspicion)
-    candidates: list[Candidate] = []
-    """The strikes before the worst anomaly was seen, the likeliest cause first; after complete shrinking, all."""
+    events: list[TraceEvent]
+    """starts, crashes and changes of roles, and the events that anomalies cite"""
     blamed: list[Fault] = []
-    """The first few of them."""
-    effect: str = ""
-    """What these faults did before the failure; empty if the record shows nothing."""
+    """The faults for the summary to list, nearest to the worst anomaly first. They need not be its cause."""
 
 
 def findings(case: Case, notes: list[str]) -> Findings:
@@ -52,43 +46,46 @@ def findings(case: Case, notes: list[str]) -> Findings:
     faults = faults_.faults(case, [e for e in events if e.kind in ("killed", "power_lost", "paused")])
     events = roles_.with_restarts(events, faults, case.trace)
     roles = roles_.roles(events, case.nodes, case.end, case.roles)
-    labels = roles_.labels(case.roles, roles)
     operations = case.operations.by_index(op_indexes)
     by_index = {event.index: event for event in events if event.index in trace_indexes}
     incidents = locate(case, operations, by_index, faults)
-    if case.verdict != "invalid" or not incidents:
-        return Findings(faults, roles, labels, incidents)
+    found = Findings(faults, roles, roles_.labels(case.roles, roles), incidents, events)
+    if case.verdict == "invalid" and incidents:
+        _date(case, incidents, faults)
+        implicated = _implicated(case, faults)
+        listed = nearby_faults.listed(faults, incidents[0], implicated, is_minimized=case.is_shrunk)
+        found.blamed = listed[:LISTED_MAX]
+    return found
+
+
+def _date(case: Case, incidents: Sequence[Incident], faults: Sequence[Fault]) -> None:
+    """Search the history for the beginning of the worst anomaly's damage, which a checker need not cite."""
     worst = incidents[0]
-    alike = [one for one in incidents if (one.checker, one.type) == (worst.checker, worst.type)]
-    if worst.type in FINAL:
-        reads = [read for one in alike for read in missing_reads(one.anomaly, one.operations)]
-        worst.damage = of_final_reads(reads, case.operations, worst.damage) or worst.damage
-    elif worst.type not in MISREADS and any(o.invoke.f == "txn" for o in worst.operations):
-        is_safety = not worst.events and worst.type not in SILENCES
-        worst.damage = (first_hole(case.operations) if is_safety else None) or worst.damage
-    violation = first_violation(incidents)
     if worst.type in SILENCES:
         worst.silence = silence(case.operations, worst.anomaly, worst.operations, worst.damaged)
-    elif violation is not None:
-        worst.damage = violation.damage
+    elif is_assertion(worst.anomaly) and worst.anomaly.data["undated"] and not worst.operations:
+        # The check gave up at its deadline. Unless calls kept failing, the damage may date from any fault.
+        worst.silence = unrecovered(case.operations, worst.seen)
+        starts = sorted(fault.start for fault in faults if fault.start is not None)
+        worst.damage.acts = [Act(start, start, "") for start in starts[:1]] or worst.damage.acts
+        worst.start = worst.damage.start if worst.silence is None else worst.silence.start
     if worst.silence is not None:
         worst.damage.acts = [Act(worst.silence.start, worst.silence.start, worst.damage.acts[0].node)]
-    candidates = ranked(faults, worst.damage, worst.silence)
-    if case.is_smallest:
-        early = [one.fault for one in candidates]
-        candidates += [Candidate(f, Fit.REMOTE, [], 0, 0) for f in disturbances(faults) if f not in early]
-    activities = read_messages(case.trace.parent) if case.trace is not None and case.is_run else []
-    run = Evidence(case, roles, labels, events, faults, candidates, alike, activities)
-    fatal, keys = fatal_crash(worst, run), sorted([worst.damage.key] if worst.damage.key else worst.keys)
-    holds = shards(keys, activities)
-    # Sorting is stable, so each later criterion overrides the earlier ones.
-    candidates.sort(key=lambda one: harshness(one.fault) if case.is_shrunk else ())
-    candidates.sort(key=lambda one: (one.fault != fatal, not any(holds.get(n, 1) for n in one.fault.targets)))
-    suspicion = diagnose(worst, violation, [one.fault for one in candidates], run)
-    candidates.sort(key=lambda one: one.fault not in suspicion.faults)
-    blamed = worst.suspects = [one.fault for one in candidates[:BLAMED_MAX]]
-    effect = "" if suspicion.trigger else effects(blamed if case.is_shrunk else blamed[:1], worst.seen, run)
-    return Findings(faults, roles, labels, incidents, suspicion, candidates, blamed, effect)
+    cited = worst.damage.writes
+    if worst.type in FINAL:
+        alike = [one for one in incidents if (one.checker, one.type) == (worst.checker, worst.type)]
+        reads = [read for one in alike for read in missing_reads(one.anomaly, one.operations)]
+        worst.damage = of_final_reads(reads, case.operations, worst.damage) or worst.damage
+    if worst.type in (*FINAL, *LOSSES) and (writes := cited or worst.damage.writes):
+        is_local = bool(worst.damage.having) or worst.type not in ("lost", "stale", "undurable-read")
+        worst.damage.loss = loss_of(writes[0], worst.operations, case.operations, is_local=is_local)
+
+
+def _implicated(case: Case, faults: Sequence[Fault]) -> list[str] | None:
+    """Return the types of faults that neither replays nor shrinking could remove; None if nothing tried to."""
+    if case.experiments is not None:
+        return case.experiments.remaining
+    return [fault.type for fault in faults] if case.is_shrunk else None
 
 
 def of_smallest(case: Case) -> tuple[Case, Findings] | None:

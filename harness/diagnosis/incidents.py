@@ -20,7 +20,6 @@ from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import Operation, end_time, history_indexes
 from harness.diagnosis.outages import SILENCES, Silence
 from harness.diagnosis.severity import worst_first
-from harness.diagnosis.suspected_faults import BLAMED_MAX, Fit, ranked
 
 ANOMALIES_MAX = 200
 
@@ -59,8 +58,6 @@ class Incident(msgspec.Struct):
     cited_faults: list[Fault]
     wrong: int | None
     keys: frozenset[str]
-    suspects: list[Fault]
-    """The faults that overlap the damage or directly follow it."""
     nodes: list[str]
     """All nodes of the run."""
     silence: Silence | None = None
@@ -68,9 +65,12 @@ class Incident(msgspec.Struct):
 
     @property
     def damaged(self) -> int:
-        """Return when the first affected write ended or the outage began, or else when the anomaly was observed."""
-        acts = self.damage.acts
-        return acts[0].stop if self.damage.writes or self.type in SILENCES else self.damage.seen
+        """Return when the damage began, as far as the record shows; or else when the anomaly was observed."""
+        damage = self.damage
+        if damage.loss is not None:
+            return end_time(damage.loss.shown)
+        is_lasting = self.type in SILENCES or (is_assertion(self.anomaly) and self.anomaly.data["undated"])
+        return damage.acts[0].stop if damage.writes or is_lasting else damage.seen
 
     @property
     def ops(self) -> list[int]:
@@ -195,7 +195,6 @@ def _locate(
         cited_faults=cited_faults,
         wrong=None if wrong is None else wrong.invoke.index,
         keys=_keys(anomaly),
-        suspects=[one.fault for one in ranked(faults, damage) if one.fit <= Fit.OVERLAPS][:BLAMED_MAX],
         nodes=case.nodes,
     )
 

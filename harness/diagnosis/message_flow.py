@@ -11,7 +11,6 @@ import msgspec
 
 from harness.diagnosis.case import Case
 from harness.diagnosis.findings import Findings
-from harness.diagnosis.outages import SILENCES
 from harness.errors import one_line
 from harness.storage.messages_file import ARROWS, DELIVERED, MESSAGE, STATE, TIMER, TRACE, WRITE, Activity
 
@@ -26,12 +25,10 @@ VALUE_MAX = 240
 
 
 def focus_ns(case: Case, found: Findings) -> int:
-    """Return when the worst anomaly was seen (for an outage, when the nodes got stuck), or else the run's end."""
+    """Return when the worst anomaly was seen (for an outage, when it began), or else the run's end."""
     if not found.incidents:
         return case.end
     worst = found.incidents[0]
-    if worst.type in SILENCES:
-        return worst.damaged if found.suspicion.stalled is None else found.suspicion.stalled
     # Final reads come long after the damage.
     return worst.damaged if worst.damage.read is None else worst.damage.seen
 

@@ -141,7 +141,7 @@ def responding_node(operation: Operation) -> str:
 
 def error_of(operation: Operation) -> str:
     """Return the error with which the operation completed, in words, or ""."""
-    return "" if operation.complete is None else prose.shorten(prose.error(operation.complete.error), 120)
+    return "" if operation.complete is None else prose.cut(prose.error(operation.complete.error), 140)
 
 
 def answered_by(operation: Operation) -> str:

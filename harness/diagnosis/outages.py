@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import islice
 from typing import NamedTuple
 
 from checkers.liveness.streaks import is_served, only_reads
@@ -11,9 +10,6 @@ from checkers.result import Anomaly
 from harness.diagnosis import prose
 from harness.diagnosis.damage import READS
 from harness.diagnosis.operations import Operation, Operations, contacted_node, end_time, error_of
-
-BEFORE, AFTER = 2, 6
-"""The number of operations to show before and after the start of an outage."""
 
 SILENCES = frozenset({"no-progress-after-heal", "standstill", "dead-node", "dead-key"})
 SILENCES |= {"quorum-unavailable", "node-unavailable"}
@@ -66,14 +62,14 @@ def silence(
         failed.append(operation)
     if not failed or (again is not None and again < data.get("until_ns", 0)):
         return None  # the checker means fewer requests than these
+    request = noun if key is None else f"{noun} on key {prose.shorten(str(key), 80)}"
     error = error_of(cited[-1] if cited else failed[-1])
     symptom = next((operation for operation in failed if error_of(operation) == error), failed[0])
-    request = noun if key is None else f"{noun} on key {prose.shorten(str(key), 80)}"
-    return Silence(request + f" sent to {node}" * bool(node), last, again, failed[0], symptom)
+    return Silence(f"{request} to {node}" if node else request, last, again, failed[0], symptom)
 
 
-def around(operations: Operations, moment: int) -> list[Operation]:
-    """Return the few operations that completed just before and just after ``moment``."""
-    before = operations.history.time <= moment
-    near = [*islice(operations.completed(before, -1), BEFORE), *islice(operations.completed(~before), AFTER)]
-    return sorted(near, key=lambda operation: operation.invoke.index)
+def unrecovered(operations: Operations, until: int) -> Silence | None:
+    """Return the earliest outage of one function, such as a driver, that lasted ``until`` a time and beyond."""
+    outages = (Anomaly("", data={"requests": f"`{name}` requests"}) for name in operations.history.fs)
+    found = (silence(operations, outage, (), until) for outage in outages)
+    return min((one for one in found if one and one.again is None), key=lambda one: one.start, default=None)

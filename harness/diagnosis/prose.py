@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections.abc import Container, Mapping
 from typing import Any
@@ -15,6 +16,10 @@ from checkers.result import Anomaly
 
 SECOND = 1_000_000_000
 QUOTE_MAX = 400
+ITEMS_MAX, VALUE_MAX = 6, 80
+"""how many items of a list or mapping ``plain`` shows, and how many characters"""
+MICROSECONDS = re.compile(r"(?<=\d\.\d{3})\d{3}(?= s\b)")
+PROCESS = re.compile(r"\b[Pp]rocess(?= \d)")
 
 # Re-exported so that reports and fault descriptions format counts, lists and durations alike.
 count, listing, duration = nemeses.phrases.count, nemeses.phrases.listing, nemeses.phrases.duration
@@ -57,8 +62,31 @@ def cut(text: str, limit: int) -> str:
 
 def deed(op: Op) -> str:
     """Describe an invocation briefly as a noun phrase, such as ``the write of 3 to key 1``."""
-    is_pair = isinstance(op.value, list) and len(op.value) == 2
-    return cut(checkers.requests.deed(op), 100) if op.f != "cas" or is_pair else "the cas"
+    if op.f == "cas":
+        is_pair = isinstance(op.value, list) and len(op.value) == 2
+        return cut(checkers.requests.deed(op), 100) if is_pair else "the cas"
+    if isinstance(op.value, list | dict):
+        return f"the {op.f} {plain(op.value)}" + ("" if op.key is None else f" on key {plain(op.key)}")
+    return cut(checkers.requests.deed(op), 100)
+
+
+def plain(v: Any) -> str:
+    """Format a value for a sentence: ``nothing`` for None, the tail of a long list, and a mapping's fields."""
+    if isinstance(v, dict):
+        fields = [f"{name} {plain(item)}" for name, item in v.items()]
+        return f"({cut(', '.join(fields[:ITEMS_MAX]), VALUE_MAX)})"
+    if isinstance(v, list):
+        items = ["\u2026", *v[1 - ITEMS_MAX :]] if len(v) > ITEMS_MAX else v
+        return f"[{cut(', '.join(map(plain, items)), VALUE_MAX)}]"
+    if v is None:
+        return "nothing"
+    return cut(v if isinstance(v, str) and v else compact(v), VALUE_MAX)
+
+
+def for_summary(text: str) -> str:
+    """Adapt a checker's text to a summary, which has times with three decimals and calls a process a client."""
+    text = PROCESS.sub(lambda found: "Client" if found[0].istitle() else "client", text)
+    return MICROSECONDS.sub("", text)
 
 
 def value(f: str, v: Any) -> str:
@@ -165,9 +193,8 @@ def figure(v: Any) -> str:
 
 def quote(anomaly: Anomaly) -> str:
     """Return the checker's own words on one line, without a final period, and cut to ``QUOTE_MAX`` characters."""
-    return textwrap.shorten(
-        anomaly.summary or anomaly.explanation, QUOTE_MAX, placeholder=" \u2026"
-    ).removesuffix(".")
+    text = anomaly.summary or anomaly.explanation
+    return textwrap.shorten(text, QUOTE_MAX, placeholder=" \u2026").removesuffix(".")
 
 
 def sentence(text: str, names: Container[str] = ()) -> str:

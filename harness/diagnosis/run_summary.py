@@ -10,7 +10,7 @@ from checkers.liveness.availability import MOSTLY_DOWN
 from checkers.result import Result, Verdict
 from checkers.runs.assertions import SLOW_RECOVERY
 from harness.diagnosis import declared
-from harness.diagnosis.severity import worst_first
+from harness.diagnosis.severity import is_late, signs, worst_first
 
 WHY_MAX = 2000
 MORE = " \u2026"
@@ -44,8 +44,10 @@ def warned(results: Sequence[Result]) -> list[Result]:
     ]
 
 
-def starvation(summary: Mapping[str, Any]) -> str:
-    """Return a warning if a run's summary says that it lacked CPU; else ""."""
+def starvation(summary: Mapping[str, Any], results: Sequence[Result] = ()) -> str:
+    """Return a warning if a run lacked CPU, unless its ``results`` show a failure that slowness cannot explain."""
+    if not all(map(is_late, signs(results))):
+        return ""
     match summary.get("starved"):
         case {"seconds": int(seconds), "of": int(total)}:
             return (

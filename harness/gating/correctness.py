@@ -169,8 +169,6 @@ def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: 
         smallest, _ = shrink(directory, inquiry.jobs, lambda *_: None, until=time.monotonic() + SHRINK_S)
     run_report(directory)
     details = headline(directory)
-    if entry.sign.startswith("invariants:"):  # the headline does not say which one, and it may be too strict
-        details.append(entry.why)
     if not hunter.origins.base_is_complete:
         text = f"Failure: {entry.sign}. The base cannot be run without this change, so it counts as new."
         return Finding(text=text, details=details, run=str(directory))

@@ -101,7 +101,7 @@ def fault_row(fault: Fault) -> Row:
 
 
 def event_row(event: TraceEvent) -> Row:
-    text = event_text(event)
+    text = trace_words(event)
     if event.kind == "apply" and "state" in event.data:
         text += f" (state checksum: {event.data['state']})"
     return Row(
@@ -117,15 +117,3 @@ def event_row(event: TraceEvent) -> Row:
         kind="trace",
         link="#" + urlencode({"event": event.index, "at": prose.seconds(event.time, 9), "node": event.node}),
     )
-
-
-def event_text(event: TraceEvent) -> str:
-    """Describe a trace event. One that has no words of its own is shown as its kind and its fields."""
-    data = event.data
-    if event.kind == "invariant":
-        return f"invariant {data.get('name')} failed" + (f": {data['why']}" if data.get("why") else "")
-    words = trace_words(event)
-    if words != prose.compact(data):
-        return words
-    fields = ", ".join(f"{name.replace('_', ' ')} {prose.figure(value)}" for name, value in data.items())
-    return ": ".join(filter(None, (event.kind.replace("_", " "), fields)))

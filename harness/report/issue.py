@@ -99,17 +99,16 @@ def markdown(failed: Failure, archive: Archive) -> str:
     out.line("#", f"{name}: {summary.broken[0]}")
     for label, text in (
         ("Promise", summary.promise),
-        ("Observed", f"{prose.sentence(summary.broken[0], case.nodes)} {' '.join(summary.also)}"),
-        ("Details", f"{summary.suspicion.how} {summary.suspicion.restarts}"),
-        ("Fault", f"{summary.cause} {summary.caveat} {summary.effect}"),
-        ("Other faults", " ".join(summary.others)),
-        ("Hypothesis", summary.suspicion.defect),
+        ("Observed", f"{summary.title} {' '.join(summary.also)}"),
+        ("Details", " ".join([summary.details, *summary.facts, summary.logged])),
+        ("Cause", f"{summary.byzantine} {summary.cause}"),
         ("System", system.system),
         ("Version", system.version),
         ("Configuration", system.configuration),
         ("Run", f"{'minimized to ' * case.is_shrunk}{case.size}; workload {run.spec.get('workload')}"),
     ):
         out.line(f"**{label}:**", text)
+    out.block("## What happened", summary.event_lines())
     out.block("## Evidence", _evidence(found, case.history_file))
     faults = [fault for fault in found.faults if fault.start is not None]
     blamed = {fault.number for fault in found.blamed}

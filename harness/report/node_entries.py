@@ -12,7 +12,7 @@ import msgspec
 from checkers.record import TraceEvent
 from harness.diagnosis import message_flow, prose
 from harness.diagnosis.case import Case
-from harness.report.evidence_rows import event_text
+from harness.diagnosis.event_descriptions import trace_words
 from harness.report.log_excerpts import first_of_each, frames_of, level, shown_text
 from harness.storage import run_reader
 from harness.storage.logs import LogLine
@@ -118,7 +118,7 @@ def _time_of(item: Activity | list[Activity]) -> int:
 
 
 def _of_event(event: TraceEvent) -> Entry:
-    return Entry(event.time, event.node, "event", prose.cut(event_text(event), TEXT_MAX))
+    return Entry(event.time, event.node, "event", prose.cut(trace_words(event), TEXT_MAX))
 
 
 def _of_activity(one: Activity | list[Activity]) -> Entry:

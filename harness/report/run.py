@@ -50,7 +50,9 @@ def run_report(folder_: Path) -> Path:
         checker_options=mapping(run.made_by.get(CHECKER_OPTIONS)),
         commands=commands(run),
         facts=facts(run, case.operations, case.means),
-        notes=[prose.sentence(starved), *run.notes] if (starved := starvation(run.summary)) else run.notes,
+        notes=[prose.sentence(starved), *run.notes]
+        if (starved := starvation(run.summary, run.results))
+        else run.notes,
         tested=tested(run, redactor),
         redactor=redactor,
         smallest_page=f"{FOLDER}/report.html",

@@ -25,7 +25,7 @@ from nodes.systems import SYSTEMS
 BANNER_BYTES, VERSIONS_MAX = 1 << 16, 3
 _NUMBER = r"(\d+\.\d+(?:\.\d+)?(?:-[a-z][\w.]*)?)(?!\.?\d)"
 BANNERS = (
-    re.compile(rf"\b([a-z][a-z_]+)[\s\"':{{.-]{{1,4}}version[\s\"':=]{{1,4}}v?{_NUMBER}", re.IGNORECASE),
+    re.compile(rf"\b([a-z][a-z_]+)(?:[ \"':{{]{{1,4}}|[.-])version[ \"':=]{{1,4}}v?{_NUMBER}", re.IGNORECASE),
     re.compile(rf"\bstarting ([a-z][\w -]{{1,30}}?) v?{_NUMBER}", re.IGNORECASE),
     re.compile(rf"\b([a-z]\w+)(?:@\S+)? v{_NUMBER}", re.IGNORECASE),
 )

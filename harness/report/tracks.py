@@ -10,6 +10,7 @@ from checkers.result import Result
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.damage import ADDS, Damage
+from harness.diagnosis.event_descriptions import trace_words
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident, is_assertion
@@ -17,7 +18,6 @@ from harness.diagnosis.operations import Operation, responding_node, steps_on
 from harness.diagnosis.outages import SILENCES
 from harness.diagnosis.roles import Span
 from harness.report.cycle import cycle_of
-from harness.report.evidence_rows import event_text
 from harness.report.key_orders import KeyOrder
 from harness.report.node_entries import Entries
 from nemeses.family import HONESTY, MESSAGES
@@ -236,7 +236,7 @@ def _lacking(read: Operation, damage: Damage) -> list[str]:
 def _marks(incident: Incident) -> list[Mark]:
     last = incident.events[-1] if incident.events and incident.type not in SILENCES else None
     return [
-        Mark(event.index, event.time, event.node, prose.cut(event_text(event), LABEL_CHARS), event is last)
+        Mark(event.index, event.time, event.node, prose.cut(trace_words(event), LABEL_CHARS), event is last)
         for event in (*incident.context, *incident.events)[-MARKS_MAX:]
     ]
 

@@ -6,4 +6,5 @@
 | `delta_debugging` | proposes smaller runs |
 | `real_search`, `real_candidates` | the same two jobs for a failure on a real cluster |
 | `regression` | writes the test |
+| `experiments` | replays a failure without each type of fault |
 """

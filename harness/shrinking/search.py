@@ -41,9 +41,11 @@ from harness.shrinking.delta_debugging import (
     shrunk,
     struck_singly,
 )
+from harness.shrinking.experiments import experiment
 from harness.shrinking.real_search import Clusters, RealSearch, Shown
 from harness.shrinking.regression import FILE, regression
 from harness.storage import node_data
+from harness.storage.experiments import EXPERIMENTS_FILE
 from harness.storage.messages_file import MESSAGES_FILE
 from harness.storage.shrunk import FOLDER, SHRUNK_FILE, Shrunk
 from harness.storage.store import write_atomic
@@ -215,6 +217,7 @@ def shrink(
     if best.simulated:
         smallest.mkdir(exist_ok=True)
         (smallest / MESSAGES_FILE).unlink(missing_ok=True)
+        (smallest / EXPERIMENTS_FILE).unlink(missing_ok=True)
         running.execute(best, smallest, report=False)
         if outcome.complete:
             outcome.without = [_verdict_without(best, fault) for fault in range(len(best.faults))]
@@ -234,11 +237,12 @@ def _verdict_without(spec: RunSpec, fault: int) -> str:
 
 
 def report_with_messages(folder: Path, ends: Callable[[], bool] | None = None) -> Path:
-    """Write the report of a run, with a sequence diagram if its messages can be had before ``ends()`` is true."""
+    """Write the report of a failed run after experiments, with its messages unless ``ends()`` is true first."""
     from harness.shrinking.inspection import activities  # noqa: PLC0415 (imports every environment)
 
     with suppress(UsageError):
         activities(folder, ends)
+    experiment(folder)
     return run_report(folder)
 
 

@@ -17,4 +17,5 @@
 | `trace_file` | reads `trace.jsonl` |
 | `history_cache` | `history.npz`, a columnar copy of the history |
 | `shrunk` | `shrunk.json`, the result of shrinking |
+| `experiments` | `experiments.json`, the replays of a failure without each type of fault |
 """

@@ -24,7 +24,7 @@ from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.run import execute
 from harness.storage import run_reader
-from tests.harness.diagnosis.test_headline import Run
+from tests.harness.diagnosis.runs import Run
 from tests.harness.report.reader import Text
 
 ROOT = Path(__file__).parents[3]
@@ -51,7 +51,7 @@ def summary(case: Case) -> Headline:
 def diagnosis(case: Case) -> tuple[object, ...]:
     """Return all of the summary but the lines that may quote a checker."""
     found = summary(case)
-    return found.promise, found.cause, found.caveat, found.effect, replace(found.suspicion, how="")
+    return found.promise, found.name, found.cause, [(event.time, event.link) for event in found.events]
 
 
 def changed(case: Case, change: Callable[[Anomaly], Anomaly], **fields: Any) -> Case:
@@ -82,7 +82,7 @@ def test_a_planted_bug_gets_the_same_diagnosis_in_other_words(tmp_path, system):
         if execute(replace(spec, seed=seed), directory, report=False).verdict == "invalid":
             break
     case = of_run(run_reader.read(directory))
-    assert summary(case).suspicion.how
+    assert len(summary(case).events) > 1
     assert diagnosis(reworded(case, OTHER)) == diagnosis(reworded(case, "")) == diagnosis(case)
 
 
@@ -113,19 +113,19 @@ def test_a_checker_that_checked_nothing_is_recognized_by_its_reason():
 
 
 @pytest.mark.parametrize(
-    ("anomaly", "how", "suspect"),
+    ("anomaly", "details"),
     [
-        ("CurrentTermCommit", "Figure 8", "n1"),
-        ("ElectionRestriction", "entry 0 of term 0", "n1"),
-        ("state-divergence", "the state of n1 is 78", ""),  # data
-        ("resurrected-element", "n0 never heard", "n4"),
+        ("CurrentTermCommit", "Figure 8"),
+        ("ElectionRestriction", "entry 0 of term 0"),
+        ("state-divergence", "the state of n1 is 78"),  # data
+        ("resurrected-element", "n0 never heard"),
     ],
 )
-def test_results_of_the_last_release_get_a_report(tmp_path, anomaly, how, suspect):
+def test_results_of_the_last_release_get_a_report(tmp_path, anomaly, details):
     shutil.copytree(EARLIER / anomaly, tmp_path, dirs_exist_ok=True)
-    found = summary(of_run(run_reader.read(tmp_path))).suspicion
-    assert (how in found.how, found.who) == (True, suspect)
-    assert found.how in Text(run_report(tmp_path).read_text("utf-8")).text
+    found = summary(of_run(run_reader.read(tmp_path)))
+    assert details in found.details
+    assert found.details in Text(run_report(tmp_path).read_text("utf-8")).text
 
 
 def test_a_history_without_times_is_explained_without_times():

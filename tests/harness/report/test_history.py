@@ -68,7 +68,7 @@ def test_a_history_with_times_has_latency_and_no_word_of_runs_faults_and_nodes(t
     found = made(STALE, step=10**9, begin=99 * 10**9)
     page = report(tmp_path, found, [check(found, checker="linearizability", model="register")])
     text = " ".join(page.text)
-    assert "This happened at 99.0\u2013104.0 s." in page.text
+    assert "104.000 s" in page.text
     assert payload((tmp_path / "page.html").read_text())["has"] == {
         "times": True,
         "nodes": False,

@@ -51,7 +51,7 @@ def test_a_cause_is_named_only_where_the_run_was_tried_without_it(tmp_path):
     tried = {"sign": "linearizability:nonlinearizable", "tried": 40}
     (small / "shrunk.json").write_text(json.dumps(tried))
     text = " ".join(report(tmp_path).text)
-    assert mentions(text, "left 5 faults", "n2 (leader)")
+    assert mentions(text, "Without any one", "n2 (leader)")
     assert f"splitbrain replay {small}" in text
 
 
@@ -159,7 +159,7 @@ def test_who_led_before_and_after_does_not_stretch_an_anomaly(tmp_path):
 def test_a_trace_anomaly_shows_its_events_in_words(tmp_path):
     synthetic.make(tmp_path, "invariant", 400)
     page = report(tmp_path)
-    assert mentions(page.h1, "two nodes", "leader", "term 2")
+    assert mentions(page.h1, "split brain", "leader", "term 2")
     assert "became leader in term 1" in page.text
     assert "became leader in term 2" in page.text
     assert "became candidate in term 1" not in page.text
@@ -260,7 +260,7 @@ def test_the_timeline_has_the_events_around_a_failure_in_words(tmp_path, monkeyp
     assert first < payload(page)["anomalies"][0]["moment"] < last
     texts = [entry["text"] for entry in entries(page)]
     assert len(texts) == 17
-    assert any(text.startswith("new kind: index") for text in texts)
+    assert any(text.startswith("reported new kind: index") for text in texts)
 
 
 def test_faults_by_hand_are_named_and_played_again(tmp_path):

@@ -1,0 +1,112 @@
+"""Say what is known about the cause of a failure. Only an experiment implicates a fault."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.diagnosis import prose
+from harness.diagnosis.case import Case
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.findings import Findings
+from harness.diagnosis.incidents import Incident
+from harness.diagnosis.nearby_faults import period, preceding
+from harness.storage.experiments import Experiments
+from nemeses.family import HONESTY
+from nemeses.phrases import were
+
+
+def cause(case: Case, found: Findings, listed: int) -> str:
+    """Return what experiments showed, or that there were none. The summary lists ``listed`` faults."""
+    worst = found.incidents[0]
+    if malformed := _malformed_request(case, worst):
+        return malformed
+    if not any(fault.start is not None for fault in found.faults):
+        return "No fault was injected." if case.is_run else ""
+    before = preceding(found.faults, worst)
+    if case.experiments is not None:
+        before = [fault for fault in before if fault.type in case.experiments.remaining]
+        return f"{_replayed(case.experiments)} {_unlisted(before, listed) if case.is_shrunk else ''}".strip()
+    if not before:
+        return "No fault had taken effect by the time of these events."
+    if case.is_smallest:
+        which = "any one of its faults" if len(case.schedule) > 1 else "its fault"
+        return f"Without {which}, the minimized run does not fail in this way. {_unlisted(before, listed)}".strip()
+    return f"Not established by an experiment. {_inventory(before, worst, listed)}"
+
+
+def _replayed(experiments: Experiments) -> str:
+    remaining = experiments.remaining
+    if not remaining:
+        return "No fault is needed: the failure also occurs in a replay without faults."
+    tested = [name for name in remaining if experiments.without(name)]
+    untested = [name for name in remaining if name not in tested]
+    dropped = [name for name in experiments.types if name not in remaining]
+    sentences = [f"Replays point to the {_types(tested)}."] if tested else []
+    if dropped:
+        sentences.append(f"The failure still occurs without the {_types(dropped)}.")
+    if tested:
+        sentences.append(_absence(experiments, tested, as_well=" as well" if dropped else ""))
+    if untested:
+        sentences.append(f"There was no time to replay it without the {_types(untested)}.")
+    return " ".join(sentences)
+
+
+def _absence(experiments: Experiments, tested: Sequence[str], as_well: str) -> str:
+    """Say what became of the replays that lacked one of the ``tested`` types."""
+    replays = min((experiments.without(name) for name in tested), key=len)
+    outcome = f"it did not recur in {prose.count(len(replays), 'replay')}"
+    if len(tested) > 1:
+        return f"Without any one of those types{as_well}, {outcome}; some may matter only for the timing."
+    if others := sum(replay.outcome == "other failure" for replay in replays):
+        outcome += f" ({others} had other anomalies)"
+    return f"Without the {_types(tested)}{as_well}, {outcome}."
+
+
+def _types(names: Sequence[str]) -> str:
+    return f"{prose.listing([name.replace('byzantine', 'Byzantine') for name in names], 8)} faults"
+
+
+def _inventory(before: Sequence[Fault], worst: Incident, listed: int) -> str:
+    """Count the faults before the anomaly, and for a lost write those while it disappeared."""
+    anomaly = "the failure" if worst.damage.loss is None else "this loss"
+    if len(before) == 1:
+        return f"Only one fault preceded {anomaly}."
+    types = list(dict.fromkeys(fault.type for fault in before))
+    counted = f"{len(before):,} {_types(types)} preceded {anomaly}"
+    during = sum(fault.active(*period(worst)) for fault in before)
+    if worst.damage.loss is not None and during:
+        share = {len(before): "all", 1: "only one"}.get(during, f"{during:,}")
+        counted += f", {share} of them between the write's last confirmation and the read that missed it"
+        before = before[:during]
+    return f"{counted}. {_unlisted(before, listed)}".strip()
+
+
+def _unlisted(before: Sequence[Fault], listed: int) -> str:
+    return f"The events show {listed} of these {len(before):,} faults." if 0 < listed < len(before) else ""
+
+
+def _malformed_request(case: Case, worst: Incident) -> str:
+    """Say so if a node crashed after the history's end, when it was sent malformed requests; else return ""."""
+    if not (case.sends_malformed and worst.events):
+        return ""
+    crash = worst.events[0]
+    if crash.kind != "panic" or crash.time < case.end:
+        return ""
+    last = f", the last being {body}" if (body := crash.data.get("request")) else ""
+    return (
+        f"{crash.node} crashed after Splitbrain had sent malformed requests on purpose{last}. "
+        "A node must reject such a request with error code 12."
+    )
+
+
+def byzantine(case: Case, faults: Sequence[Fault]) -> str:
+    """Name the nodes that were made Byzantine, and compare their number with the tolerance; "" if there are none."""
+    nodes = sorted({node for fault in faults if HONESTY in fault.takes for node in fault.targets})
+    if not nodes:
+        return ""
+    named = f"{prose.listing(nodes, 12)} {were(nodes)} Byzantine"
+    if case.tolerance is None:
+        return f"{named}. The run does not record how many such nodes the system tolerates."
+    verdict = "exceeds" if len(nodes) > case.tolerance else "is within"
+    tolerated = case.tolerance or "none"
+    return f"{named}. That {verdict} the tolerance: this cluster of {len(case.nodes)} tolerates {tolerated}."

@@ -1,0 +1,149 @@
+"""An event of a summary, and how operations, faults and trace events are worded as such."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from typing import Any
+from urllib.parse import urlencode
+
+import msgspec
+
+from checkers.faults import LIFE
+from checkers.record import TraceEvent
+from harness.diagnosis import prose
+from harness.diagnosis.damage import READS, is_ok
+from harness.diagnosis.event_descriptions import trace_words
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.findings import Findings
+from harness.diagnosis.operations import Operation, contacted_node, error_of, responding_node
+from harness.diagnosis.roles import Roles
+
+STEPS_MAX = 4
+"""how many reads and writes of a transaction are shown"""
+TEXT_MAX = 300
+
+
+class Event(msgspec.Struct, frozen=True):
+    """Something that happened at ``time`` (in ns), as a sentence. ``link`` is its address in the timeline."""
+
+    time: int
+    text: str
+    link: str
+    node: str = ""
+
+
+def at_moment(time: int, text: str, node: str = "", **selected: int) -> Event:
+    """Return an event that links to a moment on a node, or to the ``selected`` fault or trace event."""
+    address: dict[str, object] = {**selected, "at": prose.seconds(time, 6)}
+    if node:
+        address["node"] = node
+    return Event(time, text, f"#{urlencode(address)}", node)
+
+
+def at_operation(operation: Operation, text: str) -> Event:
+    """Return an event at the response to an operation, or at its invocation if the outcome is unknown."""
+    time = operation.invoke.time if operation.stop is None else operation.stop
+    return Event(time, text, f"#op={operation.invoke.index}", responding_node(operation))
+
+
+def at_invocation(operation: Operation, name: str) -> Event:
+    """Return the event that the operation ``name`` was sent."""
+    node = contacted_node(operation)
+    text = f"{name} was sent to {node}" if node else f"{name} was sent"
+    return Event(operation.invoke.time, text, f"#op={operation.invoke.index}", node)
+
+
+def on_node(operation: Operation) -> str:
+    node = responding_node(operation)
+    return f" on {node}" if node else ""
+
+
+def request_words(operation: Operation) -> str:
+    """Name a request and its client, as in ``client 4's write of 3 to key 1``."""
+    return f"client {operation.invoke.process}'s {prose.deed(operation.invoke).removeprefix('the ')}"
+
+
+def operation_words(operation: Operation) -> str:
+    """Say what a client asked for, and what it was told."""
+    invoke = operation.invoke
+    if _steps(operation):
+        return transaction_words(f"client {invoke.process}'s transaction", operation, ())
+    request = request_words(operation)
+    node = responding_node(operation)
+    if operation.complete is None or operation.stop is None:
+        to = f" to {node}" if node else ""
+        return f"{request} was sent{to}, and its outcome is unknown"
+    if not is_ok(operation):
+        error = error_of(operation)
+        return f"{request} failed{on_node(operation)}" + (f": {error}" if error else "")
+    result = operation.complete.value
+    if invoke.f in READS or result not in (None, invoke.value):
+        return f"{request}{on_node(operation)} returned {prose.plain(result)}"
+    return f"{node or 'the system'} acknowledged {request}"
+
+
+def transaction_words(name: str, operation: Operation, keys: Collection[str]) -> str:
+    """Say what the transaction ``name`` did with ``keys``, as in ``T1 committed on n0: it read key 3 as [1]``."""
+    is_committed = is_ok(operation)
+    steps = _steps(operation)
+    steps = [step for step in steps if str(step[1]) in keys or prose.compact(step[1]) in keys] or steps
+    if not steps:
+        return f"{name}: {operation_words(operation)}"
+    did = list(dict.fromkeys(_step_words(step, is_committed=is_committed) for step in steps))
+    outcome = (
+        "committed" if is_committed else "had an unknown outcome" if operation.stop is None else "failed"
+    )
+    return f"{name} {outcome}{on_node(operation)}: it {prose.listing(did, STEPS_MAX)}"
+
+
+def _steps(operation: Operation) -> list[list[Any]]:
+    """Return the reads and writes of a transaction, with their results if it committed; none for other operations."""
+    value = operation.complete.value if operation.complete and is_ok(operation) else operation.invoke.value
+    if isinstance(value, list) and all(prose.is_step(step) for step in value) and operation.invoke.f == "txn":
+        return value
+    return []
+
+
+def _step_words(step: list[Any], *, is_committed: bool) -> str:
+    function, key, value = step
+    if function == "r" and is_committed and value in (None, []):
+        return f"found key {prose.plain(key)} empty"
+    if function == "r":
+        return f"read key {prose.plain(key)}" + (f" as {prose.plain(value)}" if is_committed else "")
+    verb = {"append": "appended", "w": "wrote"}.get(function, f"did {function} of")
+    return f"{verb} {prose.plain(value)} to key {prose.plain(key)}"
+
+
+def of_trace(event: TraceEvent) -> Event:
+    words = prose.cut(prose.for_summary(trace_words(event)), TEXT_MAX)
+    verb = "was " if event.kind == "killed" else ""
+    return at_moment(event.time, f"{event.node} {verb}{words}", event.node, event=event.index)
+
+
+def of_fault(fault: Fault, found: Findings) -> Event:
+    """Describe a fault, as in ``n0 (leader) was cut off from n1 and n2 (partition, 1.100-6.100 s)``."""
+    subject = fault.phrase.subject
+    if leader := targeted_leader(fault, found.roles):
+        role = found.labels[0] or "leader"
+        name = re.compile(rf"(?<![\w.-]){re.escape(leader)}(?![\w.'-])")
+        subject = name.sub(lambda match: f"{match[0]} ({role})", subject, count=1)
+    brief = (
+        "" if fault.family == "link" else fault.phrase.brief
+    )  # without its rates, it seems to hit every message
+    clause = msgspec.structs.replace(fault.phrase, subject=subject, brief=brief).clause
+    start = fault.start or 0
+    parts = [f"{clause} ({fault.type}, {prose.span(start, fault.stop, 3)})"]
+    if fault.lost_writes:
+        parts.append(f"{prose.listing(list(fault.lost_writes))} lost unsynced data")
+    elif fault.crashed and LIFE not in fault.takes and not fault.struck and "restarted" not in clause:
+        parts.append(f"{prose.listing(fault.crashed)} went down")
+    return at_moment(start, "; ".join(parts), fault=fault.number)
+
+
+def targeted_leader(fault: Fault, roles: Roles) -> str | None:
+    """Return the fault's target that was the leader when the fault began, or None."""
+    if fault.leader is not None or fault.start is None:
+        return fault.leader
+    leader = roles.leader(fault.start - 1) or roles.leader(fault.start)
+    return leader[0] if leader is not None and leader[0] in fault.targets else None

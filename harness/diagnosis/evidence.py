@@ -1,0 +1,299 @@
+"""Turn the evidence for an anomaly into events, and say why they amount to a violation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from harness.diagnosis import prose
+from harness.diagnosis.case import Case
+from harness.diagnosis.damage import READS, Loss, is_ok, is_read_of_set, value_read
+from harness.diagnosis.events import (
+    Event,
+    at_invocation,
+    at_moment,
+    at_operation,
+    of_trace,
+    on_node,
+    operation_words,
+    transaction_words,
+)
+from harness.diagnosis.findings import Findings
+from harness.diagnosis.incidents import Incident, is_assertion
+from harness.diagnosis.operations import Operation, contacted_node, end_time, error_of, history_indexes
+from harness.diagnosis.outages import SILENCES, Silence
+from harness.diagnosis.roles import LOOKS
+
+ESSENTIAL_MAX = 4
+"""the evidence leaves at least one of a summary's five events for a fault"""
+UNANSWERED_MIN = 3
+"""a node that leaves this many messages without a reply counts as silent"""
+
+
+class Evidence(NamedTuple):
+    """``essential`` events prove the anomaly, and ``further`` ones are shown if there is room."""
+
+    essential: list[Event]
+    further: list[Event]
+    details: str
+
+
+def evidence(case: Case, found: Findings) -> Evidence:
+    """Return the evidence for the worst anomaly."""
+    worst = found.incidents[0]
+    if is_assertion(worst.anomaly):
+        return _of_assertion(worst)
+    if worst.type in SILENCES:
+        return _of_outage(case, found)
+    if worst.damage.loss is not None:
+        return _of_loss(worst, worst.damage.loss)
+    if transactions := _transactions(worst):
+        return _of_transactions(worst, transactions)
+    if worst.events:
+        return _of_trace(worst)
+    if worst.operations:
+        return _of_operations(case, worst)
+    return Evidence([at_moment(worst.start, worst.meaning or worst.type)], [], worst.quote)
+
+
+# --- wrong responses ----------------------------------------------------------------------------------------
+
+
+def _of_operations(case: Case, worst: Incident) -> Evidence:
+    """Show the operations that the checker cites. If they are too many, prefer the wrong one and what it missed."""
+    damage = worst.damage
+    wrong = [one for one in worst.operations if one.invoke.index == worst.wrong]
+    preferred = [*wrong, *damage.writes[:1], *filter(None, [damage.proof]), *reversed(worst.operations)]
+    element = worst.anomaly.data.get("element")
+    if element is not None:
+        preferred = [one for one in preferred if one.invoke.value in (None, element)] or preferred
+    shown = list({one.invoke.index: one for one in preferred}.values())[:ESSENTIAL_MAX]
+    events = []
+    for operation in sorted(shown, key=end_time):
+        is_of_set = element is not None and is_read_of_set(operation)
+        text = _membership(operation, element) if is_of_set else operation_words(operation)
+        if case.is_timed and operation.stop is not None and _overlaps(operation, shown):
+            text += f" (sent at {prose.seconds(operation.invoke.time)} s)"
+        events.append(at_operation(operation, text))
+    return Evidence(events, [], _order(case, worst) if worst.checker == "linearizability" else worst.quote)
+
+
+def _overlaps(operation: Operation, others: Sequence[Operation]) -> bool:
+    """Return whether another operation ended while this one was in progress, so that their order is open."""
+    return any(
+        one is not operation and operation.invoke.time < end_time(one) <= end_time(operation)
+        for one in others
+    )
+
+
+def _order(case: Case, worst: Incident) -> str:
+    """Say which write a response should have reflected, or return "". The checker's proof is too long to quote."""
+    read, proof = worst.damage.read, worst.damage.proof
+    if read is None or proof is None or worst.kind not in ("stale read", "lost write"):
+        return ""
+    gap = f"{prose.duration(read.invoke.time - end_time(proof))} " if case.is_timed else ""
+    if proof.invoke.f in READS:
+        known = f"another read had returned {prose.plain(value_read(proof))}"
+    else:
+        known = f"{prose.deed(proof.invoke)} had been acknowledged"
+    return f"{prose.deed(read.invoke)} began {gap}after {known}, but did not reflect that."
+
+
+# --- lost writes --------------------------------------------------------------------------------------------
+
+
+def _of_loss(worst: Incident, loss: Loss) -> Evidence:
+    """Show the last confirmation of a write, the first read that lacks it, and the read that the checker cites."""
+    write = loss.write
+    element = prose.plain(write.invoke.value)
+    if loss.shown is write:
+        confirmed = operation_words(write)
+    else:
+        origin = "was never acknowledged"
+        if is_ok(write):
+            origin = f"had been acknowledged{on_node(write)} at {prose.seconds(end_time(write))} s"
+        confirmed = f"a read{on_node(loss.shown)} returned element {element}, whose {write.invoke.f} {origin}"
+    missed = _membership(loss.missed, write.invoke.value)
+    essential = [at_operation(loss.shown, confirmed), at_operation(loss.missed, missed)]
+    further = []
+    if end_time(loss.cited) - end_time(loss.missed) > prose.SECOND:
+        further.append(at_operation(loss.cited, f"a later read{on_node(loss.cited)} also lacked {element}"))
+    damage, details = worst.damage, []
+    if len(damage.writes) > 1:
+        details.append(
+            f"This is one of the affected writes, which date from {prose.span(damage.start, damage.stop)}."
+        )
+    if any(damage.having):
+        details.append(f"The last reads on {prose.listing(damage.having)} do have {element}.")
+    return Evidence(essential, further, " ".join(details))
+
+
+def _membership(read: Operation, element: object) -> str:
+    """Say whether the read of a set returned ``element``."""
+    returned = value_read(read)
+    if not returned:
+        return f"a read{on_node(read)} returned an empty set"
+    has = "including" if element in returned else "but not"
+    return f"a read{on_node(read)} returned {prose.count(len(returned), 'element')}, {has} {prose.plain(element)}"
+
+
+# --- transactions -------------------------------------------------------------------------------------------
+
+
+def _transactions(worst: Incident) -> dict[str, Operation]:
+    """Return the transactions of an anomaly by the names that its checker gave them: T1, T2 and so on."""
+    cited = worst.anomaly.data.get("txns")
+    by_index = {index: one for one in worst.operations for index in history_indexes(one)}
+    return {
+        f"T{number}": by_index[indexes[0]]
+        for number, indexes in enumerate(cited if isinstance(cited, list) else (), 1)
+        if isinstance(indexes, list) and indexes and indexes[0] in by_index
+    }
+
+
+def _of_transactions(worst: Incident, transactions: dict[str, Operation]) -> Evidence:
+    events = [
+        at_operation(one, transaction_words(name, one, worst.keys)) for name, one in transactions.items()
+    ]
+    cycle = worst.anomaly.data.get("cycle")
+    edges = [edge for edge in cycle if isinstance(edge, dict)] if isinstance(cycle, list) else []
+    if edges:
+        reasons = [str(edge["why"]) for edge in edges[:ESSENTIAL_MAX] if "why" in edge]
+        if len(edges) > ESSENTIAL_MAX:
+            reasons.append("and so on")
+        order = " \u2192 ".join([*transactions, *list(transactions)[:1]])
+        details = f"Each must precede the next in {order}, which is impossible: {'; '.join(reasons)}".rstrip(
+            ": "
+        )
+    else:
+        details = "".join(worst.anomaly.explanation.splitlines()[-1:])  # the others list the transactions
+    further = events[ESSENTIAL_MAX:]
+    name, first = min(transactions.items(), key=lambda pair: pair[1].invoke.index)
+    if len(events) < 3 and first.stop is not None:
+        further = [at_invocation(first, name)]
+    return Evidence(events[:ESSENTIAL_MAX], further, details)
+
+
+# --- violations in the trace --------------------------------------------------------------------------------
+
+
+def _of_trace(worst: Incident) -> Evidence:
+    """Show the first and the last of the cited trace events, and the requests that the checker traced them to."""
+    cited = worst.events[:1] if worst.type == "exception" else worst.events
+    essential = cited if len(cited) < ESSENTIAL_MAX else [cited[0], *cited[-2:]]
+    requests = [at_operation(one, operation_words(one)) for one in worst.operations[:2]]
+    details = worst.quote
+    frames = worst.anomaly.data.get("traceback")
+    if worst.type == "exception" and isinstance(frames, list) and frames:
+        details = f"It was raised at {frames[-1]}"
+    elif worst.type == "invariant-violated":
+        step = cited[0]
+        text = f"the invariant {step.data.get('name')} failed after a step of {step.node}"
+        return Evidence([at_moment(step.time, text, step.node, event=step.index)], requests, "")
+    return Evidence([of_trace(event) for event in essential], requests, details)
+
+
+# --- failed assertions --------------------------------------------------------------------------------------
+
+
+def _of_assertion(worst: Incident) -> Evidence:
+    """Show the calls that the assertion is about, or else since when calls have failed; and then the failure."""
+    events = [at_operation(call, _call_words(call)) for call in worst.operations[:2]]
+    if worst.silence is not None:
+        events += _beginning(worst.silence)
+    events.append(at_moment(worst.seen, prose.cut(prose.quote(worst.anomaly), 200) or worst.type))
+    details = str(worst.anomaly.data["assertion"])
+    if worst.anomaly.data["undated"] and len(events) == 1:
+        details = f"{details.rstrip('.')}. The record does not show when the damage began.".lstrip(". ")
+    return Evidence(events, [], details)
+
+
+def _call_words(call: Operation) -> str:
+    name = prose.cut(f"the call {call.invoke.f}({call.invoke.value})", 100)
+    if is_ok(call):
+        return f"{name} returned"
+    error = error_of(call)
+    return f"{name} began, and " + (f"ended with \u201c{error}\u201d" if error else "did not succeed")
+
+
+# --- outages ------------------------------------------------------------------------------------------------
+
+
+def _of_outage(case: Case, found: Findings) -> Evidence:
+    """Show the last success, what became of the nodes, and requests that failed."""
+    worst = found.incidents[0]
+    beginning = [] if worst.silence is None else _beginning(worst.silence)
+    stopped = list(_stopped_nodes(found))
+    failed = [one for one in worst.operations if not is_ok(one)]
+    last = [_failure(one, "still ") for one in failed[-1:] if _link(one) not in _links(beginning)]
+    essential = [*beginning[:1], *(stopped[:1] or beginning[1:] or last)]
+    details = ""
+    if case.is_uncalibrated and found.blamed and not stopped and "absent" not in worst.anomaly.data:
+        details = "If the system normally takes this long to recover, set --recovery-s."
+    further = [*_last_leader(found), *last, *stopped[1:]]
+    return Evidence(essential or [at_moment(worst.damaged, worst.meaning)], further, details)
+
+
+def _links(events: Sequence[Event]) -> set[str]:
+    return {event.link for event in events}
+
+
+def _link(operation: Operation) -> str:
+    return f"#op={operation.invoke.index}"
+
+
+def _beginning(silence: Silence) -> list[Event]:
+    """Return the last success before an outage, if there is one, and the first failure with its final error."""
+    symptom = _failure(silence.symptom, "")
+    again = "" if silence.again is None else f"{prose.seconds(silence.again)} s"
+    if silence.last is None:
+        never = f"no {silence.request} succeeded {f'before {again}' if again else 'in the whole run'}"
+        return [msgspec.structs.replace(symptom, text=f"{symptom.text}; {never}")]
+    until = f" before {again}" if again else ""
+    return [at_moment(silence.last, f"the last successful {silence.request}{until} completed"), symptom]
+
+
+def _failure(operation: Operation, still: str) -> Event:
+    """Return an event at the invocation of a request that did not succeed."""
+    invoke = operation.invoke
+    node = contacted_node(operation)
+    error = error_of(operation)
+    outcome = f"ended with \u201c{error}\u201d" if error else "did not succeed"
+    to = f" to {node}" if node else ""
+    return Event(
+        invoke.time,
+        f"client {invoke.process}'s {invoke.f} request{to} {still}{outcome}",
+        _link(operation),
+        node,
+    )
+
+
+def _stopped_nodes(found: Findings) -> Iterator[Event]:
+    """Yield the exits of the nodes that stayed down, and the last messages of those that fell silent."""
+    seen = found.incidents[0].seen
+    last = {event.node: event for event in found.events if event.kind in ("started", "panic")}
+    for event in sorted(last.values(), key=lambda one: one.time):
+        if event.kind == "panic" and event.time <= seen:
+            why = prose.cut(str(event.data.get("why", "no reason given")), 200)
+            text = f"{event.node} stopped by itself and stayed down: {why}"
+            yield at_moment(event.time, text, event.node, event=event.index)
+    for node, (since, received) in sorted(found.roles.silent.items(), key=lambda pair: pair[1]):
+        if received >= UNANSWERED_MIN and since <= seen:
+            yield at_moment(
+                since, f"{node} sent its last message, although it received {received:,} more", node
+            )
+
+
+def _last_leader(found: Findings) -> Iterator[Event]:
+    """Yield the end of the last leadership, if no node reported leading from then until the outage was seen."""
+    lanes = found.roles.lanes
+    led = [
+        (span.stop, node) for node, spans in lanes.items() for span in spans if LOOKS[span.role] == "leader"
+    ]
+    if led and max(led)[0] < min(found.incidents[0].stop, found.roles.end):
+        time, node = max(led)
+        yield at_moment(
+            time, f"{node} was the last node to report being {found.labels[0]}, until this time", node
+        )

@@ -1,0 +1,98 @@
+"""Choose the faults that a summary lists: those nearest in time to the evidence. Nearness implies no blame."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from checkers.declarations import Severity
+from harness.diagnosis.damage import Act, act_of
+from harness.diagnosis.faults import Fault, disturbances
+from harness.diagnosis.incidents import Incident
+from harness.diagnosis.operations import end_time
+from harness.diagnosis.outages import SILENCES
+
+UNDONE = frozenset({"kept-tombstone", "dead-seen-alive"})
+"""anomalies about something that was left undone, although their checkers rank them above failures of liveness"""
+FOREVER = 1 << 62
+NEAR_NS = 2_000_000_000
+"""a fault that ended longer than this before the evidence is listed only if there is no nearer one"""
+
+
+def preceding(faults: Sequence[Fault], worst: Incident) -> list[Fault]:
+    """Return what the faults did before the anomaly showed: the nearest to each part of the evidence, then the next.
+
+    Faults within the period of the evidence come before all others.
+    """
+    since, until = period(worst)
+    before = [fault for fault in disturbances(faults) if fault.active(0, until)]
+    places = [len(before)] * len(before)
+    for moment in _moments(worst):
+        nearest = sorted((_remoteness(fault, moment), at) for at, fault in enumerate(before))
+        for place, (_, at) in enumerate(nearest):
+            places[at] = min(places[at], place)
+    order = sorted(
+        (not fault.active(since, until), places[at], fault.start, at) for at, fault in enumerate(before)
+    )
+    return [before[at] for *_, at in order]
+
+
+def period(worst: Incident) -> tuple[int, int]:
+    """Return the period of the evidence. For a lost write, it ends with the first read that lacks it."""
+    since = min(moment.start for moment in _moments(worst))
+    if worst.damage.loss is not None:
+        return since, end_time(worst.damage.loss.missed)
+    return since, FOREVER if _is_omission(worst) else worst.seen
+
+
+def _is_omission(worst: Incident) -> bool:
+    """Return whether the anomaly is that something never followed its evidence, which any later fault may explain."""
+    if worst.type in SILENCES or "until_ns" in worst.anomaly.data:
+        return False
+    is_crash = any(event.kind == "panic" for event in worst.events)
+    return worst.type in UNDONE or (worst.declaration.severity is Severity.LIVENESS and not is_crash)
+
+
+def fault_types(faults: Sequence[Fault], worst: Incident) -> list[str]:
+    """Return the types of all faults that began, those nearest before the anomaly first."""
+    begun = [fault for fault in faults if fault.start is not None and not fault.is_follow_up]
+    return list(dict.fromkeys(fault.type for fault in (*preceding(faults, worst), *begun)))
+
+
+def listed(
+    faults: Sequence[Fault], worst: Incident, implicated: Sequence[str] | None, *, is_minimized: bool
+) -> list[Fault]:
+    """Return the faults to list: the nearest of each type, and then the others within the period of the evidence.
+
+    ``implicated`` are the types that experiments could not rule out. Each of them is listed however far away it is,
+    and no other type is. It is None if there were no experiments. In a minimized run, every such fault is listed.
+    """
+    before = [one for one in preceding(faults, worst) if implicated is None or one.type in implicated]
+    since, until = period(worst)
+    near = [fault for fault in before if fault.active(since - NEAR_NS, until)] or before[:1]
+    firsts: dict[str, Fault] = {}
+    for fault in near if implicated is None else before:
+        firsts.setdefault(fault.type, fault)
+    for fault in disturbances(faults):  # a replay may implicate a fault that only follows the cited evidence
+        if fault.type in (implicated or ()):
+            firsts.setdefault(fault.type, fault)
+    others = [fault for fault in before if fault is not firsts.get(fault.type)]
+    return [*firsts.values(), *(fault for fault in others if is_minimized or fault.active(since, until))]
+
+
+def _moments(worst: Incident) -> list[Act]:
+    """Return the periods around which the damage was done or noticed."""
+    damage = worst.damage
+    if worst.silence is not None:
+        return [Act(worst.silence.start, worst.silence.first.invoke.time, ""), act_of(worst.silence.symptom)]
+    if damage.loss is not None:
+        return [act_of(damage.loss.shown), act_of(damage.loss.missed)]
+    if damage.writes:
+        return [damage.acts[0], *map(act_of, worst.operations[-1:])]
+    return [damage.acts[0], *damage.acts[-1:]]
+
+
+def _remoteness(fault: Fault, moment: Act) -> tuple[int, int]:
+    """Return the time between a fault and a moment, and then that between their beginnings."""
+    overlaps = fault.active(moment.start, moment.stop)
+    distance = 0 if overlaps else min(fault.gap(moment.start), fault.gap(moment.stop))
+    return distance, abs((fault.start or 0) - moment.start)

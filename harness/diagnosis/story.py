@@ -1,0 +1,166 @@
+"""Choose the events of a summary: the evidence, the faults around it, and context if there is room."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator, Sequence
+from itertools import islice, takewhile
+from typing import NamedTuple
+
+import msgspec
+
+from checkers.record import TraceEvent
+from harness.diagnosis import prose
+from harness.diagnosis.case import Case
+from harness.diagnosis.damage import is_ok
+from harness.diagnosis.events import (
+    Event,
+    at_invocation,
+    at_moment,
+    at_operation,
+    of_fault,
+    of_trace,
+    operation_words,
+    request_words,
+)
+from harness.diagnosis.evidence import evidence
+from harness.diagnosis.findings import Findings
+from harness.diagnosis.incidents import Incident
+from harness.diagnosis.nearby_faults import NEAR_NS
+from harness.storage import logs, run_reader
+from harness.storage.messages_file import DELIVERED, MESSAGE, REQUEST, TIMER, read_messages
+from harness.storage.redaction import Redactor
+from splitbrain_io.printable import printable
+
+EVENTS_MIN, EVENTS_MAX = 3, 5
+ELECTIONS_MAX = 2
+"""more changes of leader than this during the evidence are routine, as for a rotating proposer"""
+STEPS = frozenset({"started", "role", "vote", "append", "truncate", "snapshot", "commit", "decide"})
+"""the kinds of trace events that can serve as context"""
+SEARCHED_MAX = 100
+"""how many earlier operations are searched for context"""
+EXCEPTION_MAX = 200
+LOG_LAG_NS = 500_000_000
+"""how much later than the failure a line may reach the log"""
+
+
+class Story(NamedTuple):
+    """``events`` are in order of time; ``faults`` counts the faults among them. ``details`` explain the violation."""
+
+    events: list[Event]
+    faults: int
+    details: str
+    logged: str
+    """a stack trace's exception that is not among the events"""
+
+
+def story(case: Case, found: Findings) -> Story:
+    """Tell the worst anomaly in at most ``EVENTS_MAX`` events."""
+    worst = found.incidents[0]
+    essential, further, details = evidence(case, found)
+    faults = [of_fault(fault, found) for fault in found.blamed]
+    types = len({fault.type for fault in found.blamed})
+    since = min(event.time for event in essential)
+    exception, time = _logged_exception(case, worst, essential)
+    until = max(event.time for event in essential)
+    is_near = time is not None and since - NEAR_NS <= time <= until + LOG_LAG_NS
+    logged = [exception] if exception is not None and is_near else []
+    elections = _elections(case, found, min([since, *(fault.time for fault in faults[:1])]), essential)
+    ranked = [*essential, *faults[:1], *logged, *faults[1 : max(types, 2)], *elections, *further, *faults[2:]]
+    chosen = list(dict.fromkeys(ranked))[:EVENTS_MAX]
+    context = list(islice(_context(case, worst, chosen), max(0, EVENTS_MIN - len(chosen))))
+    chosen = [*reversed(context), *chosen]
+    unlisted = ""
+    if exception is not None and exception not in chosen:
+        unlisted = exception.text if time is None else f"At {prose.seconds(time)} s, {exception.text}"
+    # A fault precedes the evidence of the same instant, and so does the context.
+    ordered = sorted(chosen, key=lambda event: (event.time, event in essential))
+    return Story(
+        [msgspec.structs.replace(one, text=prose.sentence(one.text, case.nodes)) for one in ordered],
+        sum(event in faults for event in chosen),
+        details,
+        unlisted,
+    )
+
+
+def _elections(case: Case, found: Findings, since: int, essential: Sequence[Event]) -> list[Event]:
+    """Return the last change of leader between ``since`` and the end of the evidence, unless the evidence has it."""
+    until = max(event.time for event in essential)
+    elected = [one for one in found.roles.leaders if since < one[0] <= until]
+    if not elected or len(elected) > ELECTIONS_MAX:
+        return []
+    time, node, term = elected[-1]
+    if any((event.time, event.node) == (time, node) for event in essential):
+        return []
+    in_term = f" in {case.roles.epoch} {term}" if term else ""
+    return [at_moment(time, f"{node} became {found.labels[0] or 'leader'}{in_term}", node)]
+
+
+def _logged_exception(
+    case: Case, worst: Incident, essential: Sequence[Event]
+) -> tuple[Event | None, int | None]:
+    """Return the exception of the stack trace that was logged nearest to the damage, and its time if known."""
+    if case.directory is None:
+        return None, None
+    traces = [
+        line
+        for line in logs.lines(case.directory, worst.damaged)
+        if line.frames and (line.time is None or line.time <= worst.seen + LOG_LAG_NS)
+    ]
+    if not traces:
+        return None, None
+    nearest = min(traces, key=lambda line: (line.time is None, abs((line.time or 0) - worst.damaged)))
+    redactor = Redactor([case.directory], public=case.nodes)
+    raised = nearest.text.decode(errors="replace").strip()
+    if any(raised in event.text for event in essential):
+        return None, None
+    text = (
+        f"{nearest.node} logged a stack trace: {printable(prose.cut(redactor.text(raised), EXCEPTION_MAX))}"
+    )
+    if others := sorted({line.node for line in traces if line.template == nearest.template} - {nearest.node}):
+        text += f" (and {prose.listing(others)} a similar one)"
+    return at_moment(max(nearest.time or 0, 0), text, nearest.node), nearest.time
+
+
+def _context(case: Case, worst: Incident, chosen: Sequence[Event]) -> Iterator[Event]:
+    """Yield what directly preceded scant evidence: what the node was handling and had done, or the last response."""
+    if worst.events:
+        step = worst.events[0 if worst.type == "exception" else -1]
+        yield from _input_of_step(case, step)
+        yield from (event for event in _earlier_steps(case, step) if event not in chosen)
+    yield from islice(_earlier_on_key(case, worst, chosen), 1)
+    for operation in worst.operations[:1]:
+        if operation.stop is not None and operation.stop - operation.invoke.time >= prose.SECOND // 1000:
+            yield at_invocation(operation, request_words(operation))
+
+
+def _earlier_on_key(case: Case, worst: Incident, chosen: Sequence[Event]) -> Iterator[Event]:
+    """Yield the successful operations on the anomaly's key that shortly precede the evidence, the latest first."""
+    links = {event.link for event in chosen}
+    for operation in islice(case.operations.completed(case.history.time <= worst.start, -1), SEARCHED_MAX):
+        if worst.key and prose.plain(operation.invoke.key) == worst.key and is_ok(operation):
+            event = at_operation(operation, operation_words(operation))
+            if event.link not in links:
+                yield event
+
+
+def _earlier_steps(case: Case, step: TraceEvent) -> Iterator[Event]:
+    """Yield the last few things that a node reported before ``step``, the latest first."""
+    if case.trace is not None:
+        events = run_reader.trace(case.trace, STEPS, frozenset(), [])
+        earlier = takewhile(lambda event: event.index < step.index, events)
+        yield from map(of_trace, reversed(deque((e for e in earlier if e.node == step.node), EVENTS_MIN)))
+
+
+def _input_of_step(case: Case, step: TraceEvent) -> Iterator[Event]:
+    """Yield the message, request or timer that a node handled at the time of the violation, if that was recorded."""
+    inputs = []
+    for one in read_messages(case.directory) if case.directory else ():
+        if one.time_ns != step.time:
+            continue
+        if one.kind in (MESSAGE, REQUEST) and one.dst == step.node and one.fate == DELIVERED:
+            inputs.append(f"{step.node} received the {one.kind} {one.type} from {one.src}")
+        elif one.kind == TIMER and one.src == step.node:
+            inputs.append(f"the timer {one.type} fired on {step.node}")
+    if len(inputs) == 1:
+        yield at_moment(step.time, inputs[0], step.node)

@@ -1,0 +1,117 @@
+"""Finds out which types of faults a simulated failure depends on, by replaying the run without each of them.
+
+A type is dropped for good once the failure recurs without it. Removing a fault also shifts the timing of everything
+after it, so a replay can pass by chance. Each type that remains is therefore removed again with other seeds.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.diagnosis.case import of_run
+from harness.diagnosis.faults import is_follow_up, type_name
+from harness.diagnosis.findings import findings
+from harness.diagnosis.nearby_faults import fault_types
+from harness.diagnosis.severity import signs
+from harness.errors import HarnessError, UsageError
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.running.replay import SCHEDULE_FILE, in_original_directory, load_spec
+from harness.running.run import Recording
+from harness.storage import run_reader
+from harness.storage.experiments import Experiments, Outcome, Replay, read_experiments, write_experiments
+from harness.storage.shrunk import FOLDER, read_shrunk
+from nemeses.fault import Fault, Trigger
+from nemeses.kill import NEVER_STARTS
+from nemeses.schedule import Schedule
+
+BUDGET_VARIABLE = "SPLITBRAIN_EXPERIMENTS_S"
+BUDGET_S = 5.0
+"""the CPU time after which no further replay begins"""
+SEEDS = 3
+"""how many replays are made without a type of fault"""
+SEEDS_IF_AMBIGUOUS = 6
+"""the same while several types remain"""
+NEVER = Trigger("no such event")
+
+
+def budget_s() -> float:
+    """Return the CPU seconds for the replays of one failure. Raises UsageError if the variable is malformed."""
+    given = os.environ.get(BUDGET_VARIABLE, "")
+    with suppress(ValueError):
+        if (seconds := float(given or BUDGET_S)) >= 0:
+            return seconds
+    raise UsageError(f"{BUDGET_VARIABLE}: expected a number of seconds, at least 0, got {given!r}")
+
+
+def experiment(directory: Path) -> bool:
+    """Replay a failed simulated run, or its minimized run, and store the results. Return whether there are new ones.
+
+    This executes the system's code, so call it only for a run that this process has made or shrunk.
+    """
+    if read_shrunk(directory / FOLDER) is not None:
+        directory /= FOLDER
+    seconds = budget_s()
+    if not seconds or read_experiments(directory) is not None:
+        return False
+    spec, made_by = load_spec(directory)
+    if not spec.simulated or not (directory / SCHEDULE_FILE).is_file():
+        return False
+    case = of_run(run_reader.read(directory))
+    if case.verdict != "invalid" or not signs(case.results):
+        return False
+    found = findings(case, [])
+    experiments = Experiments(
+        sign=signs(case.results)[0], types=fault_types(found.faults, found.incidents[0])
+    )
+    schedule = Schedule.load(directory / SCHEDULE_FILE)
+    until = time.process_time() + seconds
+    # A replay that the harness cannot execute or check says nothing about the failure.
+    with in_original_directory(made_by), suppress(UsageError, HarnessError):
+        for kept, offset in _trials(experiments):
+            if time.process_time() >= until:
+                break
+            seed = spec.seed + offset
+            outcome = _replay(replace(spec, seed=seed), schedule, kept, experiments.sign)
+            experiments.replays.append(Replay(kept, seed, outcome))
+    if experiments.replays:
+        write_experiments(directory, experiments)
+    return bool(experiments.replays)
+
+
+def _trials(experiments: Experiments) -> Iterator[tuple[list[str], int]]:
+    """Yield the types to keep and the offset of the seed for each next replay, given the replays so far."""
+    for offset in range(SEEDS_IF_AMBIGUOUS):
+        if offset >= SEEDS and len(experiments.remaining) < 2:
+            return
+        # The types are listed nearest to the failure first. The others are more likely to be dispensable.
+        for removed in reversed(experiments.remaining):
+            yield [name for name in experiments.remaining if name != removed], offset
+
+
+def _replay(spec: RunSpec, schedule: Schedule, kept: Collection[str], sign: str) -> Outcome:
+    planned = make_plan(spec, schedule)
+    planned.schedule = Schedule(faults=[_unless_removed(fault, kept) for fault in planned.schedule.faults])
+    recording = Recording(planned, None)
+    recording.make(None)
+    shown = signs(recording.results())
+    if sign in shown:
+        return "same failure"
+    return "other failure" if shown else "no failure"
+
+
+def _unless_removed(fault: Fault, kept: Collection[str]) -> Fault:
+    """Return a fault of a kept type as it is, and any other as one that never fires.
+
+    It stays in the schedule, because the position of a fault determines its random choices.
+    """
+    if type_name(fault.family, fault.shape) in kept or is_follow_up(fault.family, fault.shape):
+        return fault
+    shape = "one" if fault.shape == NEVER_STARTS else fault.shape
+    return replace(fault, shape=shape, trigger=NEVER, permanent=False)

@@ -1,0 +1,52 @@
+"""The format of ``experiments.json``: replays of a failed simulated run with some types of faults left out."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from harness.storage.store import write_atomic
+
+EXPERIMENTS_FILE = "experiments.json"
+Outcome = Literal["same failure", "other failure", "no failure"]
+
+
+class Replay(msgspec.Struct, frozen=True):
+    """One replay with this ``seed``, in which only the ``kept`` types of faults were injected."""
+
+    kept: list[str]
+    seed: int
+    outcome: Outcome
+
+
+class Experiments(msgspec.Struct, kw_only=True):
+    """The replays of a run that failed with ``sign`` (``checker:type``) under faults of these ``types``."""
+
+    format: Literal[1] = 1
+    sign: str
+    types: list[str]
+    replays: list[Replay] = []
+
+    @property
+    def remaining(self) -> list[str]:
+        """The fewest types with which the failure has occurred."""
+        failing = [replay.kept for replay in self.replays if replay.outcome == "same failure"]
+        return min([self.types, *failing], key=len)
+
+    def without(self, fault_type: str) -> list[Replay]:
+        """Return the replays that lacked a type of fault."""
+        return [replay for replay in self.replays if fault_type not in replay.kept]
+
+
+def read_experiments(directory: Path) -> Experiments | None:
+    """Return the experiments of a run; None if there are none, or if the file is damaged or of a later format."""
+    try:
+        return msgspec.json.decode((directory / EXPERIMENTS_FILE).read_bytes(), type=Experiments)
+    except (OSError, msgspec.MsgspecError):
+        return None
+
+
+def write_experiments(directory: Path, experiments: Experiments) -> None:
+    write_atomic(directory / EXPERIMENTS_FILE, msgspec.json.encode(experiments))
