@@ -13,12 +13,13 @@ import pytest
 
 from fleet import backup as backups
 from fleet import offline
-from fleet.client import Fleet, Refused
+from fleet.client import Fleet, Refused, Unknown
 from fleet.local import Local
 from fleet.overview import fetch_health
 from nodes.daemon import end
 from tests.fleet.release import unpack
 from tests.fleet.test_commands import COMMAND, ROOT, until
+from tests.fleet.test_edited_exports import UNCHECKED
 from tests.fleet.test_upgrade import CREATE, old
 
 pytestmark = [pytest.mark.external, pytest.mark.needs("git"), pytest.mark.nightly]
@@ -88,10 +89,10 @@ def await_progress(fleet):
 
 def check_runs(fleet):
     """Check that each done task ran once, and got the result of its dependency."""
+    done = fleet.tasks("done").tasks
     runs = [line.partition(" ") for line in Path("runs").read_text().splitlines()]
     assert set(Counter(name for name, _, _ in runs).values()) == {1}
     given = {name: json.loads(results) for name, _, results in runs}
-    done = fleet.tasks("done").tasks
     for task in done:
         assert (task["result"], given[task["name"]]) == (task["name"], {name: name for name in task["after"]})
     assert {task["finished_by"] for task in done} == {"alice", "bob", "operator"}
@@ -123,7 +124,7 @@ def test_a_busy_board_is_upgraded_one_node_at_a_time(local, release, call, optio
                 await_progress(fleet)
                 assert all(each.up for each in local.processes.values())
             assert [worker.poll() for worker in workers] == [None] * 3
-        check_runs(fleet)
+            check_runs(fleet)  # before a stopped worker releases its task
     assert "fallback off" in Path("fallback.log").read_text()
     until(lambda: len({page["revision"] for page in fetch_health(local.saved_members).values()}) == 1)
     export = run(release, "export")
@@ -154,3 +155,25 @@ def test_an_export_of_the_last_release_is_imported_whole(local, release, call, s
         assert call("fleet", "up", "--strategy", "bft").code == 0
     assert call("fleet", "import", "board.json").code == 0
     assert content(call("fleet", "export").out) == content(Path("board.json").read_text())
+
+
+@pytest.mark.parametrize("strategy", ["raft", "bft"])
+def test_a_board_that_an_edited_export_crashed_opens_again(local, release, call, strategy):
+    Path("board.json").write_bytes(backups.encode(UNCHECKED))
+    if strategy == "bft":
+        run(release, "up", "--strategy", "bft")
+    run(release, "import", "board.json")
+    with Fleet(patience_s=60) as fleet:
+        claim = fleet.claim("release", holder="w", lease_s=600)
+    run(release, "cancel", "api", "--dependents")
+    run(release, "retry", "api", "--dependents")
+    with Fleet(patience_s=5) as fleet, pytest.raises(Unknown):
+        fleet.fail(claim, "exit status 1")
+    until(lambda: not all(process.up for process in local.processes.values()))
+    local.stop()
+    assert len(backups.decode(call("fleet", "export", "--local").out.encode(), "export").tasks) == 4
+    assert call("fleet", "up").code == 0
+    with Fleet(patience_s=60) as fleet:
+        while claim := fleet.claim(holder="w", wait_s=3):
+            fleet.done(claim)
+        assert fleet.tasks().counts["done"] == 4
