@@ -216,6 +216,7 @@ FIELDS = {
     "tasks": [{"name": "t"}], "not_after": [], "priority": 1, "timeout_ms": 1, "backoff_ms": 1, "max_tries": 1,
     "max_deaths": 1, "retry": False, "reason": "", "dependents": True, "names": [], "states": ["done"],
     "dry_run": False, "place": [0, 1], "lock": False, "copy": "c", "start": 0, "machines": ["n0"],
+    "paged": True, "brief": True, "results_after": "", "after_token": 0,
 }  # fmt: skip
 """the fields of all requests, each with a plausible value"""
 USUAL = {
