@@ -81,7 +81,7 @@ class Board(Machine):
             "fail": claims.fail,
             "postpone": claims.postpone,
             "cancel": claims.cancel,
-            "locks": claims.locks,
+            "locks": self._list_locks,
             "add": self._add,
             "create": partial(planning.create, graph),
             "edit": partial(planning.edit, graph),
@@ -292,6 +292,16 @@ class Board(Machine):
     def _list(self, request: requests.List) -> Body:
         keys, total = with_prefix(self.keys, request.prefix, request.after, request.limit)
         return {"keys": [[key, self.notes[key].revision] for key in keys], "total": total}
+
+    # --- locks ----------------------------------------------------------------------------------------------
+
+    def _list_locks(self, request: requests.Locks) -> Body:
+        reply = self.claims.locks(request)
+        if request.after_token is None:
+            return reply
+        later = [lock for lock in reply["locks"] if lock["token"] > request.after_token]
+        page = first_page(later)
+        return {"locks": page, "more": len(page) < len(later)}
 
     # --- tasks ----------------------------------------------------------------------------------------------
 

@@ -10,7 +10,6 @@ from msgspec.structs import astuple, replace
 from fleet import planning, requests
 from fleet.graph import Graph, rank
 from fleet.keyfile import OPERATOR, holder_name
-from fleet.pages import first_page
 from fleet.records import AgentClaim, Claim, Leases, Task
 from fleet.requests import DeniedError, RejectedError
 from fleet.settings import TRIES
@@ -125,20 +124,13 @@ class Claims:
         earlier = bisect_left(self._graph.ranks["ready"], own) - sum(rank(n, tasks[n]) < own for n in taken)
         return name not in taken and earlier >= unnamed and not self.is_reserved(name)
 
-    def locks(self, request: requests.Locks) -> Body:
-        held = [
-            (name, claim)
-            for name, claim in self.on_locks.items()
-            if claim.token > (request.after_token or 0) and self._task_of(self.on_locks, name) is None
-        ]
-        locks = (
+    def locks(self, _: requests.Locks) -> Body:
+        locks = [
             {"name": name, "holder": c.holder, "token": c.token, "seconds": (self.now - c.since) / 1000}
-            for name, c in sorted(held, key=lambda item: item[1].token)
-        )
-        if request.after_token is None:
-            return {"locks": list(locks)}
-        page = first_page(locks)
-        return {"locks": page, "more": len(page) < len(held)}
+            for name, c in sorted(self.on_locks.items(), key=lambda item: item[1].token)
+            if self._task_of(self.on_locks, name) is None
+        ]
+        return {"locks": locks}
 
     # --- requests of a holder ---------------------------------------------------------------------------------
 
