@@ -108,23 +108,22 @@ def test_a_busy_board_is_upgraded_one_node_at_a_time(local, release, call, optio
     Path("plan.json").write_text(json.dumps(plan))
     run(release, "add", "--file", "plan.json")
     present = {"PYTHONPATH": str(ROOT)}
-    with Fleet(patience_s=120) as fleet:
-        with ExitStack() as stack:
-            workers = [
-                start_worker(stack, release, "old", "--identity", "alice.json"),
-                start_worker(stack, present, "new", "--identity", "bob.json"),
-                start_worker(stack, present, "fallback"),
-            ]
+    with Fleet(patience_s=120) as fleet, ExitStack() as stack:
+        workers = [
+            start_worker(stack, release, "old", "--identity", "alice.json"),
+            start_worker(stack, present, "new", "--identity", "bob.json"),
+            start_worker(stack, present, "fallback"),
+        ]
+        await_progress(fleet)
+        for name, process in local.processes.items():
+            assert release["PYTHONPATH"].encode() in Path(f"/proc/{process.pid}/environ").read_bytes()
+            end([process])
             await_progress(fleet)
-            for name, process in local.processes.items():
-                assert release["PYTHONPATH"].encode() in Path(f"/proc/{process.pid}/environ").read_bytes()
-                end([process])
-                await_progress(fleet)
-                assert call("fleet", "up").code == 0, name
-                await_progress(fleet)
-                assert all(each.up for each in local.processes.values())
-            assert [worker.poll() for worker in workers] == [None] * 3
-            check_runs(fleet)  # before a stopped worker releases its task
+            assert call("fleet", "up").code == 0, name
+            await_progress(fleet)
+            assert all(each.up for each in local.processes.values())
+        assert [worker.poll() for worker in workers] == [None] * 3
+        check_runs(fleet)  # before a stopped worker releases its task
     assert "fallback off" in Path("fallback.log").read_text()
     until(lambda: len({page["revision"] for page in fetch_health(local.saved_members).values()}) == 1)
     export = run(release, "export")
