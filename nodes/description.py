@@ -315,6 +315,10 @@ class System(msgspec.Struct, frozen=True):
     """``(n, config)``: with ``replacement_s``, how many of n nodes stand by to replace members"""
     signs_replies: bool = False
     """whether each node adds its own ``signature`` to its replies, which ``answers`` then does not compare"""
+    large_values: bool = False
+    """whether timeouts and retries allow for the size of messages. Hunts then write values of up to 260 kB, over
+    links that carry as little as 64 KiB in a recovery time
+    """
     _aliased: tuple[Any, ...] = ()
 
     def __post_init__(self) -> None:

@@ -37,15 +37,6 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     return config.tuned(draws, trip_ms, sync_ms) | bounds
 
 
-def small(draws: Draws, settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Choose Tendermint's small limits, but chunks that suit a board's state, which is far larger.
-
-    A node catches up only if it can download a snapshot before its peers have certified two more.
-    """
-    limits = config.small(draws, settings)
-    return limits | {"chunk_chars": min(32 * limits["chunk_chars"], BftConfig().chunk_chars)}
-
-
 def recovery_s(settings: Mapping[str, Any]) -> float:
     return config.recovery_s(
         {name: settings[name] for name in BftConfig.__struct_fields__ if name in settings}

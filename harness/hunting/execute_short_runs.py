@@ -22,6 +22,7 @@ from harness.hunting.frontier import Frontier, Start
 from harness.hunting.generate_dense_run import dense_run
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import message_types, short_run
+from harness.hunting.generate_strained_run import strained_run
 from harness.hunting.mutate_run import FAULTS_MAX, RECOVERIES_MAX, derived_run
 from harness.hunting.situations import Situations
 from harness.hunting.space import SearchSpace
@@ -114,7 +115,9 @@ def batch(
 def _usual_run(
     space: SearchSpace, stated: frozenset[str], seed: int, frontier: Frontier, draws: Stream, *, dense: bool
 ) -> tuple[RunSpec, int | None]:
-    """Return a dense, derived or fresh run, and the time from which it is new; None for a dense one."""
+    """Return a strained, dense, derived or fresh run, and the time from which it is new; None for the first two."""
+    if strained := strained_run(space, seed, stated):
+        return strained, None
     if dense:
         return dense_run(space, seed, stated, frontier.rates), None
     start = frontier.choose(draws) if draws.chance(DERIVED_PPM) else None

@@ -196,7 +196,7 @@ def _writes(name: str) -> bool:
 
 
 def short_settings(
-    draws: Stream, spec: RunSpec, system: System, *, retries: bool
+    draws: Stream, spec: RunSpec, system: System, *, retries: bool, small: bool = True
 ) -> tuple[dict[str, Any], float, float]:
     """Choose the run's options. Return them with the recovery time and the least time that a client must wait."""
     options: dict[str, Any] = {
@@ -217,7 +217,7 @@ def short_settings(
         options["batch_us"] = trip_us // 8
     if not draws.below(16):
         options["malformed"] = 12
-    config = tuned_config(spec, system, draws, trip_us, sync_us, small=True)
+    config = tuned_config(spec, system, draws, trip_us, sync_us, small=small)
     # Linearizability holds if it holds for each key. Weaker or sharded systems can go wrong between keys.
     is_weak = "linearizability" in system.unpromised or bool(system.groups)
     count = draws.between(1, 3) if is_weak else 1

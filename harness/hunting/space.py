@@ -42,6 +42,7 @@ from workloads import drivers
 from workloads import registry as workloads
 
 LIVE_NODES = 3
+DRIFT = "clock:drift"
 UNCLAIMED = "the system does not claim to tolerate that"
 OF_SEVERAL = ("minority", "majority", "rolling")
 """the fault variants that mean nothing on a single node"""
@@ -134,10 +135,21 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
         unfit[f"{upgrade.NAME}:{upgrade.ROLLBACK}"] = UNCLAIMED
     may_lose = None if "may_fail" in system.stated else 0
     faults = _faults(one, {*unfit, *_by_name_only(system)})
-    if system.drift_ppm is not None and "clock" in faults and "clock:drift" not in faults["clock"]:
-        unfit["clock:drift"] = "the system declares a `drift_ppm` of 0"
+    if _declares_no_drift(system, faults) and not system.may_lie(NODES_MAX):
+        unfit[DRIFT] = "the system declares a `drift_ppm` of 0"
     space = SearchSpace(base, served, faults, may_lose, unfit=unfit)
     return _limited(space, list(nemesis)) if nemesis else space
+
+
+def _declares_no_drift(system: SystemUnderTest, faults: dict[str, list[str]]) -> bool:
+    return system.drift_ppm is not None and "clock" in faults and DRIFT not in faults["clock"]
+
+
+def drifts_as_byzantine(space: SearchSpace) -> bool:
+    """Return whether short runs add drift although the system declares none, on nodes that may be Byzantine."""
+    system = under_test(space.base)
+    is_allowed = space.base.simulated and (not space.nemesis or "clock" in space.nemesis)
+    return is_allowed and _declares_no_drift(system, space.faults) and system.may_lie(NODES_MAX) > 0
 
 
 def _limited(space: SearchSpace, nemesis: list[str]) -> SearchSpace:
@@ -342,6 +354,7 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
     """Count how many runs tested each workload and fault, and list those that remain untested."""
     judged = dict.fromkeys(space.workloads, 0)
     effective = {shape: 0 for shapes in space.faults.values() for shape in shapes}
+    effective |= {DRIFT: 0} if drifts_as_byzantine(space) else {}
     changes: list[int] = []
     decided: set[str] = set()
     if short is not None and short.runs:

@@ -20,6 +20,8 @@ T = TypeVar("T")
 SECONDS_MAX = 3600
 REQUESTS_MAX = 10_000
 BATCH_US_MAX = 1_000_000
+VALUE_BYTES_MAX = 4_000_000
+BYTES_S_MAX = 1 << 40
 
 Links = Literal["inside", "gateway"]
 """Where link faults between containers are injected: inside their network namespaces, or at a gateway."""
@@ -122,6 +124,8 @@ BURST = Option("burst", _count(1, REQUESTS_MAX, "requests"), 1)
 SHORT = Option("short", BOOLEAN, default=False, scope=SIMULATION)
 BATCH_US = Option("batch_us", _count(0, BATCH_US_MAX, "microseconds"), 0, SIMULATION)
 MALFORMED = Option("malformed", _count(0, REQUESTS_MAX, "requests"), 0, SIMULATION)
+VALUE_BYTES = Option("value_bytes", _count(0, VALUE_BYTES_MAX, "bytes"), 0)
+LINK_BYTES_S = Option("link_bytes_s", _count(0, BYTES_S_MAX, "bytes per second"), 0, SIMULATION)
 WAKE: Option[Wake] = Option("wake", _choice(Wake), "in-order", SIMULATION)
 AGREE_S: Option[float | None] = Option("agree_s", DURATION_OR_ZERO, None, POLLED)
 EVENTUALLY_S: Option[float | None] = Option("eventually_s", DURATION, None, WITH_FUNCTIONS)

@@ -14,7 +14,7 @@ from checkers.faults import faults as recorded_faults
 from harness.errors import UsageError
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
-from harness.planning.run_options import RETRIES
+from harness.planning.run_options import RETRIES, VALUE_BYTES
 from harness.planning.spec import SECOND
 from harness.planning.timeouts import set_up_s, settle_s, setup_timeout_s
 from harness.running import requests
@@ -23,6 +23,7 @@ from harness.running.client_threads import POLL_NS, Interpreter
 from harness.running.driver_calls import DriverCalls
 from harness.running.endings import ending_of
 from harness.running.functions import Functions
+from harness.running.large_values import with_large_values
 from harness.running.leader_routing import LeaderRouting
 from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
@@ -259,7 +260,7 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
         answers=(bug and bug.answers) or system.answers(len(cluster.nodes)),
         sign=partial(system.sign, config) if system.sign else None,
         signs_replies=system.signs_replies,
-        translate=system.translate,
+        translate=with_large_values(system.translate, VALUE_BYTES.of(planned.spec)),
         sessionless=tuple(system.sessionless),
         pause_ns=planned.spec.short_ns // SHORT_PAUSES or PAUSE_NS,
     )

@@ -11,7 +11,7 @@ from msgspec.structs import astuple
 from checkers.liveness.positions import SCALES, position
 from harness.errors import HarnessError, UsageError, as_usage_error
 from harness.planning.random_streams import Streams
-from harness.planning.run_options import BATCH_US, WAKE
+from harness.planning.run_options import BATCH_US, LINK_BYTES_S, WAKE
 from harness.planning.spec import SECOND, RunSpec
 from harness.planning.subject import fair_damage
 from harness.running.caller import expel, farewell
@@ -23,6 +23,7 @@ from harness.sim.frame_balance import balance, leaked
 from harness.sim.interfaces import SIMULATOR
 from harness.sim.invariants import Invariants
 from harness.sim.mixed_versions import MixedVersions
+from harness.sim.narrow_link import NarrowLink
 from harness.sim.network import ActiveFaults, Latency, SimLink
 from harness.sim.node import PANIC, Program, SimNode
 from harness.sim.node_log import DiskLatency
@@ -87,6 +88,11 @@ def check_options(spec: RunSpec) -> None:
         option(spec, name)
 
 
+def _link_maker(spec: RunSpec) -> Callable[..., SimLink]:
+    bytes_s = LINK_BYTES_S.of(spec)
+    return partial(NarrowLink, bytes_s) if bytes_s else SimLink
+
+
 def _as_set(links: Iterable[Link]) -> Container[Link]:
     """Return the links in a container with fast membership tests."""
     return links if isinstance(links, Links) else frozenset(links)
@@ -119,7 +125,7 @@ class SimCluster:
         *,
         on_step: Callable[..., None] | None = None,
     ) -> None:
-        make_node, make_link = parts or (SimNode, SimLink)
+        make_node, make_link = parts or (SimNode, _link_maker(spec))
         self.nodes = spec.node_names()
         self.capabilities = capabilities(spec, system)
         self.size, self._system = spec.nodes, system

@@ -77,6 +77,7 @@ SYSTEM = System(
     tuned=config.tuned,
     small=config.small,
     timeouts_grow=True,
+    large_values=True,
     cache_bytes=lambda n: 4000 * HEIGHTS * n,  # the vote_log, at several rounds for each height
     snapshot_entries=lambda given: int(given.get("snapshot_heights", BftConfig().snapshot_heights)),
     serves=config.serves,

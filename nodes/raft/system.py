@@ -42,6 +42,7 @@ SYSTEM = System(
     tuned=config.tuned,
     small=config.small,
     drift_ppm=config.drift_ppm,
+    large_values=True,
     hand_over=TRANSFER,
     recovery_s=config.recovery_s,
     cache_bytes=lambda _: 1_000_000,

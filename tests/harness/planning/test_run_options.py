@@ -25,6 +25,8 @@ VALUES = {
     "short": True,
     "batch_us": 100,
     "malformed": 3,
+    "value_bytes": 1000,
+    "link_bytes_s": 125_000,
     "wake": "timers-first",
     "compose": {"nonsense": 1},
     "agree_s": 0,
@@ -40,8 +42,8 @@ VALUES = {
     "reply_pattern": "COMMIT",
 }
 """a valid value of each option"""
-EVERYWHERE = {"workload", "config", "checker", "latency", "retries", "burst"}
-SIMULATED = {"disk", "short", "batch_us", "malformed", "wake"}
+EVERYWHERE = {"workload", "config", "checker", "latency", "retries", "burst", "value_bytes"}
+SIMULATED = {"disk", "short", "batch_us", "malformed", "wake", "link_bytes_s"}
 THIRD_PARTY = {"init_timeout_s", "agree_s", "reply_pattern"}
 BRIEF = ("--nodes", "1", "--time-limit", "0.3", "--rate", "30", "--seed", "1")
 

@@ -1,0 +1,96 @@
+"""Generates the short runs that strain a protocol's assumptions about time: large values on slow links, and drift.
+
+Both conditions outlast the faults, and the system must serve in spite of them. No run is derived from these, because
+further faults could take it beyond what the system tolerates.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+
+from msgspec.structs import replace
+
+from harness.hunting.generate_short_run import ShortSchedule, cluster_size, short_run, short_settings
+from harness.hunting.space import SearchSpace, drifts_as_byzantine
+from harness.planning.random_streams import Stream, Streams
+from harness.planning.run_options import LINK_BYTES_S, VALUE_BYTES
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
+from nemeses import clock, request
+from nemeses import registry as nemeses
+from nemeses.fault import Fault
+from workloads import register
+
+HEAVY_PPM, DRIFTING_PPM = 20_000, 60_000
+"""the shares of a hunt's short runs with large values, and with drift, if the system tolerates them"""
+SIZES = (70_000, 150_000, 260_000)
+BANDWIDTHS = (1 << 16, 1 << 16, 1 << 17, 1 << 19)
+"""the bytes that a link carries in one recovery time"""
+TRANSFERS = 4
+"""the times that a value may have to cross a link, one after the other, in a recovery"""
+LENGTH, OPERATIONS = 12, 16
+"""the recovery times and the requests of a run with large values"""
+
+
+def strained_run(space: SearchSpace, seed: int, stated: Container[str]) -> RunSpec | None:
+    """Generate the run of ``seed`` if it is one with large values or with drift; else return None."""
+    draws, system = Streams(seed).stream("strained"), under_test(space.base)
+    # The earlier version of an upgrade need not cope with large values.
+    may_be_heavy = system.large_values and space.base.upgrade_from is None
+    if may_be_heavy and register.WORKLOAD.name in space.workloads and draws.chance(HEAVY_PPM):
+        return heavy_run(space, seed, stated, draws)
+    if drifts_as_byzantine(space) and draws.chance(DRIFTING_PPM):
+        return drifting_run(short_run(space, seed, stated), draws)
+    return None
+
+
+def heavy_run(space: SearchSpace, seed: int, stated: Container[str], draws: Stream) -> RunSpec:
+    """Generate a run in which every value is large, and may take longer on a link than any first timeout."""
+    base, system = space.base, under_test(space.base)
+    nodes = base.nodes if "nodes" in stated or base.groups else cluster_size(draws, system, changing=False)
+    spec = replace(base, seed=seed, nodes=nodes, workload=register.WORKLOAD.name)
+    options, usual_s, answer_s = short_settings(draws, spec, system, retries=True, small=False)
+    size = VALUE_BYTES.of(base) or draws.choice(SIZES)
+    bytes_s = LINK_BYTES_S.of(base) or round(draws.choice(BANDWIDTHS) / usual_s)
+    options |= {"burst": 1, VALUE_BYTES.name: size, LINK_BYTES_S.name: bytes_s}
+    options["workload"] = {"cas_percent": 0, "read_percent": 30, **options["workload"]}
+    recovery_ms = round(1000 * (usual_s + TRANSFERS * size / bytes_s))
+    limit_ms = LENGTH * recovery_ms
+    schedule = ShortSchedule(
+        draws, space, system, options["config"], spec.member_names(), recovery_ms, limit_ms
+    )
+    faults = schedule.drawn(spares=0, lagging=draws.below(2) > 0)
+    return replace(
+        spec,
+        faults=[fault for fault in faults if fault.family != request.FAMILY.name],  # they would overload it
+        recovery_s=recovery_ms / 1000,
+        time_limit=limit_ms / 1000,
+        quiet=0.0,
+        rate=round(OPERATIONS * 1000 / limit_ms, 6),
+        concurrency="1n",
+        op_timeout=round(min(600.0, max(answer_s, 2 * recovery_ms / 1000)), 3),
+        options=options,
+    )
+
+
+def drifting_run(spec: RunSpec, draws: Stream) -> RunSpec | None:
+    """Return ``spec`` with drift throughout, on as many nodes as may be Byzantine; None if none may.
+
+    Their clocks stay wrong afterwards. So they are the run's Byzantine nodes if it has any, and no node fails for good.
+    """
+    liars = next((fault.target for fault in spec.faults if nemeses.get(fault.family).liars), None)
+    chosen = draws.shuffle(spec.member_names())[: under_test(spec).may_lie(spec.nodes)]
+    if not chosen:
+        return None
+    shape = clock.FAMILY.shape("drift")
+    assert shape is not None
+    drift = Fault(
+        start_ms=0,
+        stop_ms=round(1000 * spec.time_limit),
+        family=clock.FAMILY.name,
+        shape=shape.name,
+        target=liars or tuple(sorted(chosen)),
+        parameters=shape.draw(draws),
+    )
+    others = (fault for fault in spec.faults if not fault.permanent and fault.family != drift.family)
+    return replace(spec, faults=[drift, *others])
