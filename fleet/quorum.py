@@ -20,7 +20,15 @@ import msgspec
 from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown
 from fleet.folder import Cluster, parse_address
 from fleet.requests import OUTDATED, READS
-from fleet.session_rules import BACKOFF_MAX_S, EVIDENCE, NO_OP, REPLY_TIMEOUT_S, UNCERTAIN, Body
+from fleet.session_rules import (
+    BACKOFF_MAX_S,
+    EVIDENCE,
+    NO_OP,
+    REPLY_TIMEOUT_S,
+    UNCERTAIN,
+    UPLOAD_BYTES_S,
+    Body,
+)
 from fleet.wire import NonBlocking, Wire
 from nodes.bft.ed25519 import is_signed, public_key, sign
 from nodes.bft.messages import command_bytes, reply_bytes
@@ -209,7 +217,8 @@ class QuorumSession:
         for link in self._links.values():
             link.forget()
             link.send(data)
-        pause_s, timeout_s, connected = RETRY_S, REPLY_TIMEOUT_S, time.monotonic()
+        pause_s, connected = RETRY_S, time.monotonic()
+        timeout_s = REPLY_TIMEOUT_S + len(data) / UPLOAD_BYTES_S
         while not (await asyncio.wait([self._outcome], timeout=pause_s))[0]:
             now, pause_s = time.monotonic(), min(2 * pause_s, BACKOFF_MAX_S)
             is_overdue, is_over = now > connected + wait_s + timeout_s, now > self._deadline

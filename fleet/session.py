@@ -15,7 +15,16 @@ from typing import TYPE_CHECKING
 
 from fleet.errors import MALFORMED, NOT_ALLOWED, NOT_SUPPORTED, UNREACHABLE, Refused, Unknown
 from fleet.folder import IDENTITY_VARIABLE, Cluster
-from fleet.session_rules import BACKOFF_MAX_S, BACKOFF_S, EVIDENCE, NO_OP, REPLY_TIMEOUT_S, UNCERTAIN, Body
+from fleet.session_rules import (
+    BACKOFF_MAX_S,
+    BACKOFF_S,
+    EVIDENCE,
+    NO_OP,
+    REPLY_TIMEOUT_S,
+    UNCERTAIN,
+    UPLOAD_BYTES_S,
+    Body,
+)
 from fleet.wire import Blocking, Transport, Wire
 
 if TYPE_CHECKING:
@@ -49,7 +58,8 @@ class Session:
         self._msg_id += 1
         asked, data = self._msg_id, self._encode(body)
         deadline = time.monotonic() + wait_s + patience_s
-        backoff_s, reply_timeout_s = BACKOFF_S, REPLY_TIMEOUT_S
+        backoff_s = BACKOFF_S
+        reply_timeout_s = REPLY_TIMEOUT_S + len(data) / UPLOAD_BYTES_S
         may_have_happened = False
         while True:
             sent, cut_off = False, None

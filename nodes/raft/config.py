@@ -17,6 +17,8 @@ MS = 1_000_000
 """a millisecond in ns"""
 LONG_AGO = -(1 << 62)
 """the time, in ns, of something that has not happened"""
+LARGE_BYTES = 64 << 10
+"""the size from which a message is announced. It then has one election timeout for each half of this size"""
 SLOW_MS = 100
 """if a broadcast takes at least this long, ``tuned`` chooses only short time-outs: elections would take too long"""
 
@@ -65,6 +67,10 @@ class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """
         most = max(self.session_ms // 2, 2 * self.heartbeat_ms)
         return min(max(self.session_ms // 4, 2 * self.election_ms_max), most)
+
+    def transfer_ms(self, size: int) -> int:
+        """Return how long a message of ``size`` bytes may hold up the heartbeats behind it; 0 for a small one."""
+        return 2 * size * self.election_ms_max // LARGE_BYTES if size >= LARGE_BYTES else 0
 
     def __post_init__(self) -> None:
         if self.election_ms_min > self.election_ms_max:

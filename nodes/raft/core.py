@@ -8,6 +8,9 @@ write, but counts itself towards the majority only after that write (10.2.1).
 
 Each guard is a small method, so that nodes/raft/bugs.py can weaken one at a time to test the harness.
 
+Heartbeats queue behind a large message, so a node announces each, and both ends of the link wait longer. That only
+postpones elections and the leader's stepping down. Leases do not depend on either.
+
 In a new cluster, the leader enables the current protocol version after ``election_ms_max``, provided that a majority
 started with empty disks and no node reports an older version.
 """
@@ -122,6 +125,8 @@ class Raft:
         self.leader_ms: int | None = None
         """the cluster's time in the leader's last heartbeat; None before the first, 0 from earlier releases"""
         self.forwarded = Forwards()
+        self.busy_ns = LONG_AGO
+        """until when large messages to or from the leader may delay the responses to forwarded requests"""
         self.pre_votes: set[str] | None = None
         """nodes that granted this one a pre-vote; None if no pre-vote is in progress"""
         self.votes: set[str] = set()
@@ -262,6 +267,7 @@ class Raft:
     def _forget_leader(self) -> None:
         self._fail_clients()
         self.leader, self.leader_ms = None, None
+        self.busy_ns = LONG_AGO
 
     def _lead(self) -> None:
         self.role = LEADER
@@ -430,15 +436,28 @@ class Raft:
 
     def _begin_round(self) -> None:
         self.rounds.begin(self.now_ns)
+        self._send_heartbeats(self.peers)
+
+    def _send_heartbeats(self, peers: Iterable[str], pause_ms: int = 0) -> None:
         configured = self.configurations.latest[0] or 1
         time = max(1, self._cluster_ms())  # 0 would exempt forwarded requests from expiry
-        for peer in self.peers:
+        for peer in peers:
             match = self.followers[peer].match
             addresses = {} if match >= configured and self.own_vote else self._addresses()
-            beat = Heartbeat(
-                self.term, self.rounds.number, min(match, self.commit), self.version, addresses, time
-            )
+            commit = min(match, self.commit)
+            beat = Heartbeat(self.term, self.rounds.number, commit, self.version, addresses, time, pause_ms)
             self._out.append(Send(peer, beat))
+
+    def _announce(self, peer: str, size: int) -> None:
+        """If the next message to a follower is large, tell it how long that may take, and allow as much for it."""
+        if (pause_ms := self.config.transfer_ms(size)) and self.role is LEADER and peer in self.peers:
+            self._send_heartbeats((peer,), pause_ms)
+            if self._is_active(peer) or self._is_busy(peer):
+                self.followers[peer].expect_pause(self.now_ns, pause_ms * MS, self.rounds.number)
+
+    def _is_busy(self, peer: str) -> bool:
+        """Return whether a large message may be holding up a follower's responses."""
+        return self.now_ns < self.followers[peer].busy_ns
 
     def _on_heartbeat(self, src: str, m: Heartbeat) -> None:
         if m.term < self.term:
@@ -447,6 +466,11 @@ class Raft:
             return
         self._accept_leader(src, m.term)
         self.leader_ms = m.time
+        if m.pause_ms:
+            pause_ns = m.pause_ms * MS
+            self.busy_ns = max(self.busy_ns, self.now_ns + pause_ns)
+            least_ns = self.config.election_ms_min * MS + pause_ns
+            self._out.append(SetTimer("election", least_ns, self._timeout_ns + pause_ns))
         if m.addresses:
             self.configurations.introduce(m.addresses)
         if m.commit > self.log.last_index and not self.lacks_state:
@@ -470,7 +494,9 @@ class Raft:
         if m.term > self.term:
             self._follow(m.term, None)
         elif self.role is LEADER and m.term == self.term and src in self.peers:
-            self.followers[src].answered_ns = self.now_ns
+            self.followers[src].responded(self.now_ns, m.round, self._timeout_ns)
+            if m.pause_ms:
+                self.followers[src].expect_pause(self.now_ns, m.pause_ms * MS, self.rounds.number)
             if src in self.members.voters:
                 self.rounds.answer(src, m.round)
                 self._finish_reads()
@@ -521,6 +547,7 @@ class Raft:
             self._send_snapshot(peer)
             return
         entries = log.slice(prev + 1, self.config.append_entries_max, self.config.append_bytes_max)
+        self._announce(peer, log.bytes_between(prev, prev + len(entries)))
         self._out.append(Send(peer, Append(self.term, prev, log.term_at(prev), entries, self.commit)))
         progress.next += len(entries)
 
@@ -558,12 +585,20 @@ class Raft:
             for _ in range(2):
                 if progress.next <= self.log.last_index and self._may_send(src):
                     self._replicate(src)
-        elif progress.reject(m.rejected, self._retry_after(m)):
-            self._replicate(src)
+        elif progress.repair_round is None and progress.reject(m.rejected, self._retry_after(m)):
+            self._repair(src)
         if self.lacks_state:
             self._pass_on_to(src)
         else:
             self._send_take_over()
+
+    def _repair(self, peer: str) -> None:
+        """Send the entries that a follower lacks. If they are large, further rejections must not repeat them."""
+        log, progress = self.log, self.followers[peer]
+        prev = progress.next - 1
+        self._replicate(peer)
+        if prev >= log.start and self.config.transfer_ms(log.bytes_between(prev, progress.next - 1)):
+            progress.repair_round = self.rounds.number
 
     def _retry_after(self, m: Appended) -> int:
         """Return the index after which to resend. A hint skips a whole term, which may begin before the log does."""
@@ -1080,8 +1115,9 @@ class Raft:
     # --- 5.1 log compaction: InstallSnapshot ----------------------------------------------------------------
 
     def _answers(self, peer: str) -> bool:
-        """Return whether the peer responded to a heartbeat within the last ``PATIENCE`` election timeouts."""
-        return self.now_ns - self.followers[peer].answered_ns < PATIENCE * self._timeout_ns
+        """Return whether the peer responded to a heartbeat within ``PATIENCE`` election timeouts, or is busy."""
+        progress = self.followers[peer]
+        return self.now_ns - progress.answered_ns < PATIENCE * self._timeout_ns or self._is_busy(peer)
 
     def _send_snapshot(self, peer: str) -> None:
         """Start sending a fresh snapshot to a peer, or resend the current chunk if its acknowledgement is overdue."""
@@ -1093,10 +1129,14 @@ class Raft:
         elif progress.transfer is None or self._pins_log(progress.transfer):
             progress.stop_transfer()
             progress.transfer = Transfer(self._outgoing(), self.config.snapshot_piece_bytes)
-            self._out.append(Send(peer, progress.transfer.advance(self.term, self.now_ns)))
-        elif progress.answered_ns - progress.transfer.sent_ns >= self._timeout_ns:
+            self._send_piece(peer, progress.transfer.advance(self.term, self.now_ns))
+        elif progress.answered_ns - progress.transfer.sent_ns >= self._timeout_ns and not self._is_busy(peer):
             # Heartbeats queue behind the chunk, so a follower that responds to none may still be receiving it.
-            self._out.append(Send(peer, progress.transfer.repeat(self.term, self.now_ns)))
+            self._send_piece(peer, progress.transfer.repeat(self.term, self.now_ns))
+
+    def _send_piece(self, peer: str, m: InstallSnapshot) -> None:
+        self._announce(peer, len(m.piece.state))
+        self._out.append(Send(peer, m))
 
     def _pins_log(self, transfer: Transfer) -> bool:
         """Return whether a transfer has stalled, as on a hung disk, and holds back more log than it is worth."""
@@ -1117,7 +1157,7 @@ class Raft:
         elif m.index > transfer.index:
             progress.stop_transfer()  # the snapshot is too old for the follower, which will ask again
         elif transfer.has_arrived(m):
-            self._out.append(Send(src, transfer.advance(self.term, self.now_ns, may_cut=m.joins)))
+            self._send_piece(src, transfer.advance(self.term, self.now_ns, may_cut=m.joins))
         elif transfer.is_lost(m):
             progress.stop_transfer()
             self._send_snapshot(src)
@@ -1267,6 +1307,7 @@ class Raft:
             self._out.append(Reply(client, msg_id, reply))
         else:
             reply = service.fitting(client, reply, kernel.TIMEOUT)
+            self._announce(origin, service.size_of(reply))
             self._out.append(Send(origin, Forwarded(client, msg_id, reply)))
 
     def _decline(self, client: str, msg_id: int, why: str, origin: str | None) -> None:
@@ -1288,7 +1329,14 @@ class Raft:
         self.forwarded.pop((client, msg_id), None)
         since = self.leader_ms
         self.forwarded[client, msg_id] = Forwarding(body, self.now_ns, self.now_ns, since)
-        self._out.append(Send(self.leader, Forward(client, msg_id, body, since, self.term)))
+        self._send_forward(self.leader, Forward(client, msg_id, body, since, self.term))
+
+    def _send_forward(self, leader: str, m: Forward) -> None:
+        """Send a request to the leader. Announce a large one, which holds up the responses to heartbeats."""
+        if pause_ms := self.config.transfer_ms(service.size_of(m.body)):
+            self.busy_ns = max(self.busy_ns, self.now_ns + pause_ms * MS)
+            self._out.append(Send(leader, HeartbeatReply(self.term, 0, pause_ms=pause_ms)))
+        self._out.append(Send(leader, m))
 
     def _on_forward(self, src: str, m: Forward) -> None:
         # A new leader resumes from the time of its last entry, so times of earlier terms may lie in its future.
@@ -1323,6 +1371,7 @@ class Raft:
         """Resend forwarded requests that the leader has not responded to within an election timeout.
 
         After ``forward_ms`` a request is not sent again, and fails once the leader cannot be holding it any more.
+        Nor is it sent while a large message may be in the way.
         """
         assert self.leader is not None
         while overdue := self.forwarded.pop_older(self.now_ns - self._timeout_ns):
@@ -1334,9 +1383,9 @@ class Raft:
                 continue
             request.sent_ns, request.since = self.now_ns, request.since or self.leader_ms or 0
             self.forwarded[client, msg_id] = request
-            if late_ms <= 0:
-                self._out.append(
-                    Send(self.leader, Forward(client, msg_id, request.body, request.since, self.term))
+            if late_ms <= 0 and self.now_ns >= self.busy_ns:
+                self._send_forward(
+                    self.leader, Forward(client, msg_id, request.body, request.since, self.term)
                 )
 
     def _held_ms(self, body: dict[str, Any]) -> int:  # noqa: ARG002  for subclasses with long polls
@@ -1344,8 +1393,14 @@ class Raft:
         return 0
 
     def _lost_majority(self) -> bool:
-        """Return whether to step down, so that clients try elsewhere: no majority has responded for a time-out."""
-        return self.now_ns - self.rounds.contact_ns > self._timeout_ns
+        """Return whether to step down, so that clients try elsewhere: no majority has responded for a time-out.
+
+        A follower is excused while a large message may be holding up its responses.
+        """
+        if self.now_ns - self.rounds.contact_ns <= self._timeout_ns:
+            return False
+        busy = set(filter(self._is_busy, self.peers))
+        return not (busy and self._is_majority({self.id, *busy, *filter(self._is_active, self.peers)}))
 
     def _fail_clients(self) -> None:
         """Fail all pending client requests after a leader change.

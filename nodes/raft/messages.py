@@ -143,6 +143,8 @@ class Heartbeat(
     """the members' addresses, for a follower whose log may not have them yet"""
     time: int = 0
     """the cluster's time, at least 1; 0 from earlier releases"""
+    pause_ms: int = 0
+    """how long the large message that follows may take to arrive"""
 
     edition = Renamed("version")
     _released_keywords: ClassVar = {"edition": "version"}
@@ -159,6 +161,8 @@ class HeartbeatReply(
     """as in the sender's ``HardState``"""
     agreed: int = 0
     """the version in use, if it is later than the heartbeat's: the leader has missed an upgrade"""
+    pause_ms: int = 0
+    """as in ``Heartbeat``. Such a reply is unasked, and has ``round`` 0"""
 
     edition = Renamed("version")
     _released_keywords: ClassVar = {"edition": "version"}

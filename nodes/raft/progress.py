@@ -14,13 +14,16 @@ class Progress:
     """What a leader knows about one follower."""
 
     __slots__ = (
+        "_busy_round",
         "_match_at_tick",
         "answered_ns",
+        "busy_ns",
         "fresh",
         "lacked_ns",
         "match",
         "next",
         "probed",
+        "repair_round",
         "transfer",
         "version",
     )
@@ -38,6 +41,13 @@ class Progress:
         """the snapshot that is being sent to the follower"""
         self.answered_ns = LONG_AGO
         """when the follower last responded to a heartbeat"""
+        self.busy_ns = LONG_AGO
+        self._busy_round = 0
+        """until when large messages may delay its responses, and the heartbeat round in which the last one left"""
+        self.repair_round: int | None = None
+        """the round in which large entries were sent after a rejection, until the follower responds to a later one.
+        Rejections before that refer to earlier messages
+        """
         self.lacked_ns = LONG_AGO
         """when the follower last asked for a snapshot in place of its damaged ones, as it does at each heartbeat"""
         self.version = 0
@@ -48,6 +58,19 @@ class Progress:
         """Start over with a node that was added to the cluster during this term."""
         self.next = next_index
         self.match = self._match_at_tick = 0
+
+    def expect_pause(self, now_ns: int, pause_ns: int, round_: int) -> None:
+        """Note a large message to or from the follower, which queues behind the earlier ones."""
+        self.busy_ns = max(self.busy_ns, now_ns) + pause_ns
+        self._busy_round = round_
+
+    def responded(self, now_ns: int, round_: int, timeout_ns: int) -> None:
+        """Note a response to a heartbeat. After a large message, those that queued up get one more timeout."""
+        self.answered_ns = now_ns
+        if self.repair_round is not None and round_ > self.repair_round:
+            self.repair_round = None
+        if round_ > self._busy_round:
+            self.busy_ns = min(self.busy_ns, now_ns + timeout_ns)
 
     def acknowledge(self, index: int) -> bool:
         """Note that the follower has the log up to ``index``. Return whether that is news."""

@@ -31,6 +31,11 @@ def refuse(body: dict[str, Any]) -> dict[str, Any] | None:
     return kernel.error(kernel.MALFORMED_REQUEST, f"{kind}: {why}") if why else None
 
 
+def size_of(body: dict[str, Any]) -> int:
+    """Return the bytes that a request or a reply takes on a link."""
+    return len(_pack(body))
+
+
 def fitting(client: str, reply: dict[str, Any], code: int) -> dict[str, Any]:
     """Return ``reply``, or an error with ``code`` if it is too large for the link to a follower."""
     size = len(_pack((client, reply)))

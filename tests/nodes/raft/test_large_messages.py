@@ -1,0 +1,93 @@
+"""Raft on links that take many election timeouts to carry one entry, response or snapshot chunk."""
+
+from __future__ import annotations
+
+import pytest
+
+from nodes.kernel import Request
+from nodes.raft.messages import Append, Forward, Forwarded, InstallSnapshot
+from nodes.systems import build_raft
+from tests.nodes.slow_network import MBIT, SlowNetwork
+
+NAMES = ("n0", "n1", "n2")
+SIZE = 500_000
+TRANSFER_MS = SIZE / MBIT
+
+
+class Cluster(SlowNetwork):
+    def __init__(self, **config):
+        super().__init__({name: build_raft(name, NAMES, None, config) for name in NAMES})
+        self.run(1000)
+        (self.leader,) = self.leaders()
+        self.followers = [name for name in NAMES if name != self.leader]
+        self.term = self.cores[self.leader].term
+
+    def leaders(self):
+        return [name for name, core in self.cores.items() if core.role == "leader"]
+
+    def call(self, name, client, body):
+        self.give(name, Request(client, 1, body))
+        self.run(60_000, lambda: self.replies[client, 1])
+        return self.replies[client, 1][name]
+
+    def write(self, name, key="k"):
+        return self.call(name, f"writer of {key}", {"type": "write", "key": key, "value": "v" * SIZE})
+
+
+@pytest.mark.parametrize("down", [0, 1])
+@pytest.mark.parametrize("forwarded", [False, True])
+def test_a_large_value_crosses_each_link_once_and_the_leader_stays(forwarded, down):
+    cluster = Cluster()
+    cluster.speeds = dict.fromkeys(NAMES, MBIT)
+    cluster.away = set(cluster.followers[:down])
+    node = cluster.followers[1] if forwarded else cluster.leader
+    assert cluster.write(node)["type"] == "write_ok"
+    assert len(cluster.call(node, "reader", {"type": "read", "key": "k"})["value"]) == SIZE
+    cluster.run(2000)
+    assert {core.term for core in cluster.cores.values()} == {cluster.term}
+    assert cluster.leaders() == [cluster.leader]
+    assert (
+        max(cluster.bytes[kind, name] for kind in (Append, Forward, Forwarded) for name in NAMES) < 1.1 * SIZE
+    )
+
+
+def test_lost_entries_are_sent_again_once_however_many_rejections_are_on_their_way():
+    cluster = Cluster(append_entries_max=1)
+    late = cluster.followers[0]
+    cluster.away = {late}
+    for key in "abc":
+        cluster.write(cluster.leader, key)
+    cluster.away, cluster.speeds = set(), dict.fromkeys(NAMES, MBIT)
+    cluster.give(
+        late, Request("c", 1, {"type": "echo", "echo": "v" * 50_000})
+    )  # its rejections queue behind this
+    commit = cluster.cores[cluster.leader].commit
+    assert cluster.run(60_000, lambda: cluster.cores[late].commit >= commit) < 4 * TRANSFER_MS
+
+
+def test_a_snapshot_arrives_although_a_chunk_takes_longer_than_the_leaders_patience():
+    cluster = Cluster(log_entries_max=2)
+    late = cluster.followers[0]
+    cluster.away = {late}
+    cluster.run(5000)
+    for key in "abcde":
+        cluster.write(cluster.leader, key)
+    cluster.away, cluster.speeds = set(), {late: MBIT}
+    commit = cluster.cores[cluster.leader].commit
+    assert cluster.run(60_000, lambda: cluster.cores[late].commit >= commit) < 6 * TRANSFER_MS
+    assert 5 * SIZE < cluster.bytes[InstallSnapshot, late] < 6 * SIZE
+
+
+@pytest.mark.parametrize("has_arrived", [False, True])
+def test_a_leader_that_is_cut_off_is_replaced_soon_unless_a_large_entry_is_on_its_way(has_arrived):
+    cluster = Cluster()
+    old = cluster.leader
+    if has_arrived:
+        cluster.write(old)
+        cluster.run(500)
+    cluster.away = {old}
+    if not has_arrived:
+        cluster.give(old, Request("c", 1, {"type": "write", "key": "k", "value": "v" * SIZE}))
+    assert cluster.run(60_000, lambda: set(cluster.leaders()) - {old}) < 1000
+    pause_ms = 0 if has_arrived else cluster.cores[old].config.transfer_ms(SIZE)
+    assert cluster.run(60_000, lambda: old not in cluster.leaders()) < pause_ms + 1000
