@@ -1,9 +1,10 @@
 """Measures the throughput and latency of a fleet's board, and the start-up time and memory of `splitbrain-mcp`.
 
     python benchmarks/board.py [--seconds 5] [--agents 1 20 100] [--members 1 3]
-    python benchmarks/board.py --commit ad3849b [--rounds 3]
+    python benchmarks/board.py --commit 4181557 [--rounds 3]
     python benchmarks/board.py --large
     python benchmarks/board.py --bft [--seconds 5] [--agents 1 20 100]
+    python benchmarks/board.py --footprint
 
 Members are processes on loopback, with fsync, authentication and TLS. Each agent is an `AsyncFleet` in this
 process and has one request in flight. "notes" writes 100 bytes to one of 64 keys. "claims" acquires and releases an
@@ -13,8 +14,8 @@ claim.
 The figures for `splitbrain-mcp` are medians of 20 starts, taken when it has answered `initialize`. The time to the
 first note includes `splitbrain fleet up` in an empty directory.
 
-`--commit` runs this benchmark and that commit's own in alternating rounds, and prints the medians. It exits with
-status 1 if a rate is more than 20 % lower than the commit's.
+`--commit` runs this benchmark and that commit's own in alternating rounds, with `--bft` too if the commit has it, and
+prints the medians and their ratios. It exits with status 1 if a rate is more than 20 % lower than the commit's.
 
 `--large` measures a node's CPU time per request on a board of 100,000 notes and 50,000 tasks, and on one a tenth of
 that size, in alternating rounds. It also times `splitbrain fleet add --file` with 1,000 tasks. It exits with status 1
@@ -22,6 +23,9 @@ if a request takes 20 ms or twice as long as on the small board, or if the file 
 
 `--bft` starts three Raft nodes and four Tendermint validators with `splitbrain fleet up`, one fleet after the other,
 and prints a Markdown table of the claims per second and their latency.
+
+`--footprint` gives both fleets 10,000 tasks, and overwrites a note of 1 MB 1,000 times. It prints the most resident
+memory and disk space that any node used. It exits with status 1 if a validator used over twice a Raft node's.
 """
 
 from __future__ import annotations
@@ -36,8 +40,8 @@ import sys
 import tempfile
 import time
 from collections import defaultdict
-from collections.abc import Awaitable, Callable
-from contextlib import ExitStack
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from statistics import median
 
@@ -56,6 +60,8 @@ NOTES, TASKS, IN_FILE = 100_000, 50_000, 1000
 ROUNDS, REQUESTS = 5, 20
 REQUEST_MS_MAX, GROWTH_MAX, FILE_S_MAX = 20.0, 2.0, 2.0
 RATE_RATIO_MIN = 0.8
+RAFT, BFT = ("--members", "3"), ("--strategy", "bft")
+FOOTPRINT_TASKS, OVERWRITES, NOTE_BYTES, FOOTPRINT_RATIO_MAX = 10_000, 1000, 1_000_000, 2.0
 PROBES: dict[str, Callable[[Fleet], object]] = {
     "a page of ten notes": lambda fleet: fleet.find_keys("note-", after="note-002000", limit=10),
     "a page of ten tasks": lambda fleet: fleet.find(after="task-002000", limit=10),
@@ -117,15 +123,57 @@ def measure(nodes: Running, key_file: Path, agent_counts: list[int], seconds: fl
             )
 
 
+@contextmanager
+def started(options: tuple[str, ...]) -> Iterator[Path]:
+    """Yield the directory of a new fleet, which `splitbrain fleet up` has started with these options."""
+    with tempfile.TemporaryDirectory(dir=".") as name, ExitStack() as stack:
+        folder = Path(name).absolute()
+        os.environ["XDG_CONFIG_HOME"] = str(folder / "config")  # for the operator's key
+        stack.callback(Local(folder).stop)
+        (folder / ".fleet").mkdir()
+        subprocess.run([*SPLITBRAIN, "up", *options], cwd=folder, stdout=subprocess.DEVNULL, check=True)
+        yield folder
+
+
+def disk_bytes(directory: Path) -> int:
+    """Return the size of the files of a running node, which may delete some meanwhile."""
+    total = 0
+    for path in directory.iterdir():
+        with suppress(FileNotFoundError):
+            total += path.stat().st_size
+    return total
+
+
+def peak_memory_bytes(pid: int) -> int:
+    (kilobytes,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
+    return 1024 * int(kilobytes)
+
+
+def footprint(options: tuple[str, ...]) -> tuple[int, int]:
+    """Fill a new fleet and overwrite a note. Return the most bytes of memory and of disk that a node used."""
+    with started(options) as folder, Fleet(str(folder), patience_s=120) as fleet:
+        asyncio.run(fill(folder, 0, FOOTPRINT_TASKS))
+        local, disk = Local(folder), 0
+        processes = local.processes
+        for number in range(OVERWRITES):
+            fleet.put("plan", str(number).ljust(NOTE_BYTES, "x"))
+            disk = max(disk, *(disk_bytes(local.root / name) for name in processes))
+        return max(peak_memory_bytes(process.pid) for process in processes.values()), disk
+
+
+def measure_footprint() -> bool:
+    """Print the footprints of a Raft node and of a validator. Return whether their ratios are within the limit."""
+    rows = list(zip(("memory", "disk"), footprint(RAFT), footprint(BFT), strict=True))
+    print(f"{'peak MB':8} {'Raft':>6} {'bft':>6}  ratio")
+    for name, raft, bft in rows:
+        print(f"{name:8} {raft / 1e6:6.0f} {bft / 1e6:6.0f} {bft / raft:6.2f}")
+    return all(bft <= FOOTPRINT_RATIO_MAX * raft for _, raft, bft in rows)
+
+
 def measure_bft(agent_counts: list[int], seconds: float) -> None:
     cells: dict[int, list[str]] = defaultdict(list)
-    for options in (["--members", "3"], ["--strategy", "bft"]):
-        with tempfile.TemporaryDirectory(dir=".") as name, ExitStack() as stack:
-            folder = Path(name).absolute()
-            os.environ["XDG_CONFIG_HOME"] = str(folder / "config")  # for the operator's key
-            stack.callback(Local(folder).stop)
-            (folder / ".fleet").mkdir()
-            subprocess.run([*SPLITBRAIN, "up", *options], cwd=folder, stdout=subprocess.DEVNULL, check=True)
+    for options in (RAFT, BFT):
+        with started(options) as folder:
             for agents in agent_counts:
                 m = asyncio.run(drive(claim, str(folder), None, agents, seconds))
                 p50, p99 = (percentile(m.latencies, percent) * 1e3 for percent in (50, 99))
@@ -235,13 +283,24 @@ def measure_large() -> bool:
     return within and wall < FILE_S_MAX
 
 
-def figures(source: Path, arguments: list[str]) -> dict[str, float]:
+def output_of(source: Path, arguments: list[str]) -> list[str]:
     """Run the benchmark of the project directory ``source``, with its data under the working directory."""
     environment = {**os.environ, "PYTHONPATH": str(source), "PYTHONDONTWRITEBYTECODE": ""}
     command = [sys.executable, str(source / "benchmarks" / "board.py"), *arguments]
     with tempfile.TemporaryDirectory(dir=".") as name:
-        output = subprocess.check_output(command, cwd=name, env=environment, text=True)
-    mcp, first, _, *rows = output.splitlines()
+        return subprocess.check_output(command, cwd=name, env=environment, text=True).splitlines()
+
+
+def bft_figures(source: Path, arguments: list[str]) -> dict[str, float]:
+    found = {}
+    for row in output_of(source, [*arguments, "--bft"])[2:]:
+        agents, _, bft = row.strip("| ").split(" | ")
+        found[f"bft, {agents} agents: claims/s"] = float(bft.split()[0].replace(",", ""))
+    return found
+
+
+def figures(source: Path, arguments: list[str]) -> dict[str, float]:
+    mcp, first, _, *rows = output_of(source, arguments)
     found = dict(
         zip(("mcp ms", "mcp CPU ms", "mcp MB"), map(float, re.findall(r"[\d.]+", mcp)), strict=False)
     )
@@ -256,9 +315,11 @@ def compare(commit: str, rounds: int, arguments: list[str]) -> bool:
     """Print the figures of a commit and of this tree. Return whether all rates are within their limit."""
     samples: dict[str, dict[Path, list[float]]] = defaultdict(lambda: defaultdict(list))
     with checkout(commit) as earlier:
+        has_bft = (earlier / "fleet" / "bft").is_dir()
         for number in range(rounds):
             for source in (ROOT, earlier) if number % 2 else (earlier, ROOT):
-                for name, figure in figures(source, arguments).items():
+                measured = figures(source, arguments) | (bft_figures(source, arguments) if has_bft else {})
+                for name, figure in measured.items():
                     samples[name][source].append(figure)
     print(f"{'':38} {commit:>9} {'now':>9}  ratio")
     within = True
@@ -278,6 +339,7 @@ def main() -> None:
     parser.add_argument("--members", type=int, nargs="+", default=[1, 3])
     parser.add_argument("--large", action="store_true", help="measure the costs on a large board instead")
     parser.add_argument("--bft", action="store_true", help="compare the strategies bft and raft instead")
+    parser.add_argument("--footprint", action="store_true", help="compare their memory and disk use instead")
     parser.add_argument("--commit", help="compare with this commit")
     parser.add_argument("--rounds", type=int, default=3, help="with --commit: how often each is measured")
     options = parser.parse_args()
@@ -287,6 +349,8 @@ def main() -> None:
     if options.bft:
         measure_bft(options.agents, options.seconds)
         return
+    if options.footprint:
+        sys.exit(0 if measure_footprint() else 1)
     if options.large:
         sys.exit(0 if measure_large() else 1)
     wall, ran, resident, private = (
