@@ -9,7 +9,7 @@ from nodes.description import Bug
 
 
 class AcceptsAnyTime(Validator):
-    def _is_timely(self, time: Stamp) -> bool:  # noqa: ARG002
+    def _is_timely(self, time: Stamp, size: int) -> bool:  # noqa: ARG002
         return True
 
 

@@ -3,8 +3,9 @@
 A proposer stamps a new block with its clock, and correct validators prevote it only if their own clocks agree.
 Differences from CometBFT's specification:
 
-- A stamp is an interval. Its end is ``delay_ms`` later for each round, which is how the accepted delay grows. Leases
-  start at the end and expire by the beginning, so a proposer cannot shorten one by backdating a late round.
+- A stamp is an interval. Its end is ``delay_ms`` later for each round, or late enough for the transfer of a large
+  block, which is how the accepted delay grows. Leases start at the end and expire by the beginning, so a proposer
+  cannot shorten one by backdating a late round or a large block.
 - A stamp need not exceed the previous one; the board's time just does not go back. So no proposer has to wait, and
   clocks that are set back stop neither the chain nor its leases.
 - A validator compares a stamp with its clock when it prevotes, not when the proposal arrives. That is later if it
@@ -18,15 +19,22 @@ import msgspec
 from fleet.bft.config import BoardConfig
 
 
-def stamp(clock_ms: int, round_: int, config: BoardConfig) -> tuple[int, int]:
-    return clock_ms, clock_ms + round_ * config.delay_ms
+def _length_ms(round_: int, config: BoardConfig, transfer_ms: int) -> int:
+    """Return the length of the stamp for a block that is new in this round, and may take so long to send."""
+    return max(round_ * config.delay_ms, transfer_ms - config.delay_ms)
 
 
-def is_timely(time: tuple[int, int], clock_ms: int, round_: int, config: BoardConfig) -> bool:
+def stamp(clock_ms: int, round_: int, config: BoardConfig, transfer_ms: int = 0) -> tuple[int, int]:
+    return clock_ms, clock_ms + _length_ms(round_, config, transfer_ms)
+
+
+def is_timely(
+    time: tuple[int, int], clock_ms: int, round_: int, config: BoardConfig, transfer_ms: int = 0
+) -> bool:
     """Return whether a validator whose clock shows ``clock_ms`` may prevote a block that is new in this round."""
     earliest, latest = time
     return (
-        latest - earliest <= round_ * config.delay_ms
+        latest - earliest <= _length_ms(round_, config, transfer_ms)
         and earliest - config.precision_ms <= clock_ms <= latest + config.delay_ms + config.precision_ms
     )
 

@@ -32,7 +32,10 @@ class BoardBlocks:
                 said = record.statement
                 if (said.kind, said.valid_round) == (PREVOTE, NO_ROUND) and said.value in core.values:
                     age_ms = now.wall_ns // MS - core.values[said.value][2][0]
-                    oldest_ms = (said.round + 1) * config.delay_ms + config.precision_ms
+                    sending_ms = (
+                        2 * core.transfers.ticks(core.sizes[said.value], said.round) * config.status_ms
+                    )
+                    oldest_ms = max((said.round + 1) * config.delay_ms, sending_ms) + config.precision_ms
                     assert -config.precision_ms <= age_ms <= oldest_ms, (
                         f"the node prevoted a new block whose time differed from its clock by {-age_ms} ms"
                     )

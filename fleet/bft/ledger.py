@@ -4,6 +4,9 @@ Reads are decided too. Their replies stay out of the replicated state, which the
 
 Each agent's request names the time at which it ``expires``, at most ``LIFETIME_MS`` ahead. So a session can be
 forgotten after that long, although a Byzantine validator may keep its signed requests for ever.
+
+The state keeps only the latest sessions of *strangers*, whose keys are unknown or revoked. Each validator remembers
+the evicted ones by itself, and votes against a replay, which would succeed if the key has been issued since.
 """
 
 from __future__ import annotations
@@ -11,23 +14,29 @@ from __future__ import annotations
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from fleet.bft import importing
 from fleet.bft.clock import Clock
 from fleet.bft.config import BoardConfig
 from fleet.board import Board
 from fleet.changes import IMPORTED
-from fleet.requests import OUTDATED, as_consistent, without
+from fleet.identities import denial
+from fleet.requests import OUTDATED, DeniedError, as_consistent, without
 from nodes import kernel
 from nodes.bft.ledger import FORMAT, Ledger
-from nodes.bft.messages import NUMBER_MAX, Batch, Certificate, Command, Stamp
-from nodes.bft.sessions import FORGOTTEN
+from nodes.bft.messages import NUMBER_MAX, Batch, BftRecord, Certificate, Checkpoint, Command, Stamp, size_of
+from nodes.bft.pool import SMALL_BYTES
+from nodes.bft.sessions import FORGOTTEN, LONG_AGO
 from nodes.machine import Body
 
 LIFETIME_MS = 3_600_000
 STRANGERS_MAX = 1024
-"""how many sessions of keys without rights are kept. A replay is denied again, unless the key was issued since"""
-SMALL_BYTES = 2048
+"""how many sessions of strangers the state keeps"""
+EVICTED_MAX = 16_384
+"""while a validator remembers this many evicted sessions, it accepts no request of a stranger"""
+UNKNOWN_KEY = kernel.error(kernel.TIMEOUT, "this key is unknown to this validator")
+"""Not definite: the key may have been issued in a block that this validator has yet to see."""
 EXPIRED = kernel.error(
     kernel.TIMEOUT,
     "the request has expired, or the clocks of the client and the validators differ by minutes",
@@ -52,6 +61,8 @@ class BoardLedger(Ledger):
         """client -> the Unix time at which its session ends; in that order, unless the clocks were set back"""
         self._strangers: dict[str, None] = {}
         """the sessions that only a key without rights has used, the oldest first"""
+        self._evicted: dict[str, tuple[int, int]] = {}
+        """client -> its last request in an evicted session, and the Unix time by which that has expired"""
         self._constant: dict[str, Any] = {
             "members": {name: {"state": "voter"} for name in members},
             OUTDATED: [],
@@ -68,9 +79,27 @@ class BoardLedger(Ledger):
         return None if is_constant else self.machine.refuse(for_board(body))
 
     def is_valid(self, batch: Batch, state: str, size_max: int, time: Stamp = None) -> bool:
+        return super().is_valid(batch, state, size_max, time) and not any(map(self.objection, batch))
+
+    def may_be_decided(self, batch: Batch, state: str, size_max: int, time: Stamp = None) -> bool:
         """No block rejects a request for overload: a Byzantine proposer could fill each with requests of its own."""
         fair = all(not c.refused and (c.body["by"] in self.machine.identities or is_small(c)) for c in batch)
-        return fair and super().is_valid(batch, state, size_max, time)
+        return fair and super().may_be_decided(batch, state, size_max, time)
+
+    def objection(self, command: Command) -> Body | None:
+        """Return the error for an undecided request that no new block may have; None for any other."""
+        body, identities = command.body, self.machine.identities
+        if command.client in self._evicted and command.msg_id <= self._evicted[command.client][0]:
+            return LONG_AGO
+        if self.agent(body) or (is_small(command) and len(self._evicted) < EVICTED_MAX):
+            return None
+        if body["by"] not in identities:
+            return UNKNOWN_KEY
+        return DeniedError(denial(identities, body["by"], body["type"])).reply  # a revocation is final
+
+    def has_expired(self, body: Body, clock_ms: int) -> bool:
+        """Return whether a request has expired by both the last block and the clock, which may have gone back."""
+        return bool(body.get("expires", NUMBER_MAX) < min(self.clock.wall, clock_ms))
 
     def agent(self, body: Body) -> str:
         """Return the name of a request's signer; "" for a stranger, whose key is unknown or revoked."""
@@ -85,7 +114,7 @@ class BoardLedger(Ledger):
         due, was_set_back = self.machine.due, clock_ms + self.config.slack_ms < self.clock.wall
         return due is not None and (was_set_back or due <= self.clock.passed(clock_ms, self.config))
 
-    def add(self, decided: Certificate) -> list[tuple[Command, Body]]:
+    def _begin(self, decided: Certificate) -> None:
         assert decided.time is not None
         clock = self.clock
         clock.advance(decided.time, self.config)
@@ -93,13 +122,24 @@ class BoardLedger(Ledger):
         self.machine.claims.now = clock.now
         while self._expiry and self._expiry[client := next(iter(self._expiry))] < clock.wall:
             del self._expiry[client], self.sessions[client]
+        while self._evicted and self._evicted[client := next(iter(self._evicted))][1] < clock.wall:
+            del self._evicted[client]
         while len(self._strangers) > STRANGERS_MAX:
             client = next(iter(self._strangers))
-            del self._strangers[client], self.sessions[client]
-        executed = super().add(decided)
-        if self.pending is not None and self.pending.height == self.height:
-            self.machine.graph.reindex()  # replies show the order of dependents, which a snapshot does not keep
-        return executed
+            del self._strangers[client]
+            earlier, _ = self._evicted.pop(client, (0, 0))
+            self._evicted[client] = max(earlier, self.sessions.pop(client).last), clock.wall + LIFETIME_MS
+
+    def _match_snapshot(self) -> None:
+        self.machine.graph.reindex()  # replies show the order of dependents, which a snapshot does not keep
+
+    def summary(self) -> tuple[BftRecord, ...]:
+        _, *decisions = super().summary()
+        return replace(self.certified[-1], evicted=dict(self._evicted) or None), *decisions
+
+    def load(self, checkpoint: Checkpoint) -> None:
+        super().load(checkpoint)
+        self._evicted |= checkpoint.evicted or {}
 
     def _execute(self, command: Command) -> Body:
         client, body, wall = command.client, for_board(command.body), self.clock.wall
@@ -157,7 +197,7 @@ class BoardLedger(Ledger):
 
 def is_small(command: Command) -> bool:
     """Return whether a request may get into a block although anybody can have made its key."""
-    return len(msgspec.json.encode(command)) <= SMALL_BYTES
+    return size_of(command) <= SMALL_BYTES
 
 
 def for_board(body: Body) -> Body:

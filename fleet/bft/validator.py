@@ -14,11 +14,11 @@ from typing import Any, NamedTuple
 
 from fleet.bft import clock
 from fleet.bft.config import BoardConfig
-from fleet.bft.ledger import BoardLedger, for_board, is_small
+from fleet.bft.ledger import EXPIRED, BoardLedger, for_board, is_small
 from nodes import kernel
-from nodes.bft.core import RESTING, Tendermint
-from nodes.bft.messages import Batch, BftRecord, Command, Stamp
-from nodes.bft.pool import POOL_MAX
+from nodes.bft.core import RESTING, SILENT_TICKS, Tendermint
+from nodes.bft.messages import Batch, BftRecord, Command, Stamp, size_of
+from nodes.bft.pool import FULL, POOL_MAX
 from nodes.bft.rules import MS
 from nodes.kernel import Effect, Record, Reply, Request, SetTimer
 
@@ -27,8 +27,12 @@ WAKE = "wake"
 """the timer for the end of a lease or of a wait"""
 SHARE_MAX = 256
 """how many requests of one agent may be queued, and how many may wait. All keys without rights have one share"""
-SILENT_TICKS = 5 * RESTING
-"""a peer counts as unreachable after this many ticks without a message"""
+SHARE_BYTES = 16 << 20
+"""once an agent's queued requests have this size, it may add only small ones"""
+TURN_MS = 250
+"""how long a client that got its turn has to acquire, before the next one gets a turn too"""
+BEHIND_MAX = 100
+"""a validator is unavailable while f+1 peers are more than this many heights ahead"""
 
 
 class Conflict(Record, frozen=True, tag="conflict"):
@@ -54,32 +58,51 @@ class Validator(Tendermint):
         self.proofs_of_lies: dict[str, Conflict] = {}
         """the first proof against each validator"""
         self._waiting: dict[tuple[str, int], Waiting] = {}
-        self._heard_ns: dict[str, int] = {}
+        self._served_ns = 0
+        """when this validator last decided, or had nothing to decide"""
 
     def _new_ledger(self) -> BoardLedger:
         return BoardLedger(self.config, self.members, self.operator)
 
     @property
     def unavailable(self) -> str:
-        since_ns = self._now.monotonic_ns - SILENT_TICKS * self.config.status_ms * MS
-        heard = {self.id, *(peer for peer, at_ns in self._heard_ns.items() if at_ns > since_ns)}
-        why = f"{self.id} hears {len(heard)} of the {self._quorum()} validators of a quorum"
-        return why if len(heard) < self._quorum() else ""
+        """Why this validator cannot serve; "" if it can."""
+        heard = sum(not self._is_silent(member) for member in self.members)
+        if heard < self._quorum():
+            return f"{self.id} hears {heard} of the {self._quorum()} validators of a quorum"
+        heights = sorted(self.reached.values(), reverse=True)
+        if len(heights) > self.liars_max and (behind := heights[self.liars_max] - self.height) > BEHIND_MAX:
+            return f"{self.id} is {behind} blocks behind"
+        stalled_ms = (self._now.monotonic_ns - self._served_ns) // MS
+        if stalled_ms > SILENT_TICKS * self.config.status_ms + self._transfer_ms():
+            return f"{self.id} has decided nothing for {stalled_ms // 1000} s; check the validators' disks and clocks"
+        return ""
 
     def _take(self, event: kernel.Event) -> bool:
-        if type(event) is kernel.Receive:
-            self._heard_ns[event.src] = self._now.monotonic_ns
-        elif type(event) is kernel.Timer and event.name in (WAKE, "status"):
+        if type(event) is kernel.Timer and event.name in (WAKE, "status"):
+            if not self._has_work():
+                self._served_ns = self._now.monotonic_ns
             self._wake()
         return super()._take(event)
 
     def _go_on(self, replies: list[Reply]) -> None:
-        super()._go_on(replies)
+        self._served_ns = self._now.monotonic_ns
+        # A block may have revoked a key. A proposal with a large request of that key would get no votes.
+        super()._go_on(replies + self.pool.dismiss(self.ledger.objection))
         self._wake()
 
+    def _objection(self, command: Command) -> dict[str, Any] | None:
+        """Keep out expired requests too: a Byzantine validator could fill an agent's share with its old ones."""
+        if self.ledger.has_expired(command.body, self._clock_ms):
+            return EXPIRED
+        return self.ledger.objection(command) or (None if self._has_room(command) else FULL)
+
     def _has_room(self, command: Command) -> bool:
-        if not self.ledger.agent(command.body) and not is_small(command):
-            return False
+        """Return whether the sender of a request may have it in the mempool, beside its others."""
+        if self.pool.bytes >= SHARE_BYTES and not is_small(command):
+            own = (other for other in self.pool if other.body["by"] == command.body["by"])
+            if self.pool.bytes_of(own) >= SHARE_BYTES:
+                return False
         return self._is_in_share(command.body, [other.body for other in self.pool])
 
     def _is_in_share(self, body: dict[str, Any], others: list[dict[str, Any]]) -> bool:
@@ -93,7 +116,8 @@ class Validator(Tendermint):
         Otherwise each request would wait until its client has given up, and the board would serve nobody.
         """
         is_overloaded = len(self.pool) > self._waiting_max()
-        return self.pool.next(self.config.batch_max, newest=is_overloaded and self.ledger.height % 2 == 1)
+        newest = is_overloaded and self.ledger.height % 2 == 1
+        return self.pool.next(self.config.batch_max, newest=newest, room=self._batch_bytes())
 
     # --- block time -----------------------------------------------------------------------------------------
 
@@ -101,11 +125,18 @@ class Validator(Tendermint):
     def _clock_ms(self) -> int:
         return self._now.wall_ns // MS
 
-    def _stamp(self) -> Stamp:
-        return clock.stamp(self._clock_ms, self.round, self.config)
+    def _stamp(self, batch: Batch = ()) -> Stamp:
+        return clock.stamp(self._clock_ms, self.round, self.config, self._sending_ms(size_of(batch)))
 
-    def _is_timely(self, time: Stamp) -> bool:
-        return time is not None and clock.is_timely(time, self._clock_ms, self.round, self.config)
+    def _is_timely(self, time: Stamp, size: int) -> bool:
+        """Allow twice this validator's own estimate of the transfer, since the proposer has measured other links."""
+        transfer_ms = 2 * self._sending_ms(size)
+        return time is not None and clock.is_timely(
+            time, self._clock_ms, self.round, self.config, transfer_ms
+        )
+
+    def _sending_ms(self, size: int) -> int:
+        return self.transfers.ticks(size, self.round) * self.config.status_ms
 
     def _has_work(self) -> bool:
         return super()._has_work() or self.ledger.is_due(self._clock_ms)
@@ -140,7 +171,21 @@ class Validator(Tendermint):
 
     def _wake(self) -> None:
         """Release the requests that need not wait any longer, and set the timer for the next reason to act."""
+        gave_turn = self._release_waiting()
+        delays_ns = [waiting.until_ns - self._now.monotonic_ns for waiting in self._waiting.values()]
+        if gave_turn and self._waiting:
+            delays_ns.append(TURN_MS * MS)  # its client may be dead
+        ledger = self.ledger
+        if (due := ledger.machine.due) is not None and not ledger.is_due(self._clock_ms):
+            delays_ns.append((due - ledger.clock.passed(self._clock_ms, self.config)) * MS)
+        # Each tick comes here too, so later times need no timer yet.
+        if delays_ns and (delay_ns := min(delays_ns)) < RESTING * self.config.status_ms * MS:
+            self._out.append(SetTimer(WAKE, delay_ns + MS, delay_ns + MS))
+
+    def _release_waiting(self) -> bool:
+        """Release the requests that can succeed or whose wait is over. Return whether a client got its turn."""
         ledger, now_ns = self.ledger, self._now.monotonic_ns
+        gave_turn = False
         ahead: list[str | None] = []
         # Requests arrive in another order at each validator, and a client needs f+1 of them to choose it.
         for identity in sorted(
@@ -155,14 +200,10 @@ class Validator(Tendermint):
             del self._waiting[identity]
             if body["type"] == "turn" and not is_over:
                 self._out.append(Reply(*identity, {"type": "turn_ok"}))
+                gave_turn = True
             else:
                 super()._on_request(request)
-        delays_ns = [waiting.until_ns - now_ns for waiting in self._waiting.values()]
-        if (due := ledger.machine.due) is not None and not ledger.is_due(self._clock_ms):
-            delays_ns.append((due - ledger.clock.passed(self._clock_ms, self.config)) * MS)
-        # Each tick comes here too, so later times need no timer yet.
-        if delays_ns and (delay_ns := min(delays_ns)) < RESTING * self.config.status_ms * MS:
-            self._out.append(SetTimer(WAKE, delay_ns + MS, delay_ns + MS))
+        return gave_turn
 
     # --- proofs of equivocation -----------------------------------------------------------------------------
 
@@ -177,6 +218,7 @@ class Validator(Tendermint):
 
     def _on_start(self, recovered: tuple[Any, ...]) -> None:
         self.proofs_of_lies = {record.proof["by"]: record for record in recovered if type(record) is Conflict}
+        self._served_ns = self._now.monotonic_ns
         super()._on_start(recovered)
 
     def _compact(self, summary: tuple[BftRecord, ...]) -> None:

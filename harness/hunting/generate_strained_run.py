@@ -10,6 +10,7 @@ from collections.abc import Container
 
 from msgspec.structs import replace
 
+from harness.hunting.generate_long_run import ROUNDS
 from harness.hunting.generate_short_run import ShortSchedule, cluster_size, short_run, short_settings
 from harness.hunting.space import SearchSpace, drifts_as_byzantine
 from harness.planning.random_streams import Stream, Streams
@@ -26,9 +27,9 @@ HEAVY_PPM, DRIFTING_PPM = 20_000, 60_000
 SIZES = (70_000, 150_000, 260_000)
 BANDWIDTHS = (1 << 16, 1 << 16, 1 << 17, 1 << 19)
 """the bytes that a link carries in one recovery time"""
-TRANSFERS = 4
-"""the times that a value may have to cross a link, one after the other, in a recovery"""
-LENGTH, OPERATIONS = 12, 16
+TRANSFERS = 6
+"""the values that may have to cross a link in a recovery: a snapshot, failed attempts and requests that queued up"""
+LENGTH, OPERATIONS = 8, 12
 """the recovery times and the requests of a run with large values"""
 
 
@@ -68,7 +69,7 @@ def heavy_run(space: SearchSpace, seed: int, stated: Container[str], draws: Stre
         quiet=0.0,
         rate=round(OPERATIONS * 1000 / limit_ms, 6),
         concurrency="1n",
-        op_timeout=round(min(600.0, max(answer_s, 2 * recovery_ms / 1000)), 3),
+        op_timeout=round(min(600.0, max(answer_s, ROUNDS * recovery_ms / 1000)), 3),
         options=options,
     )
 
@@ -76,7 +77,7 @@ def heavy_run(space: SearchSpace, seed: int, stated: Container[str], draws: Stre
 def drifting_run(spec: RunSpec, draws: Stream) -> RunSpec | None:
     """Return ``spec`` with drift throughout, on as many nodes as may be Byzantine; None if none may.
 
-    Their clocks stay wrong afterwards. So they are the run's Byzantine nodes if it has any, and no node fails for good.
+    Their clocks stay wrong. So they are the Byzantine nodes if the run has any, and no node fails for good.
     """
     liars = next((fault.target for fault in spec.faults if nemeses.get(fault.family).liars), None)
     chosen = draws.shuffle(spec.member_names())[: under_test(spec).may_lie(spec.nodes)]

@@ -10,6 +10,7 @@
 | `backlog` | buffers messages for future rounds and heights |
 | `ledger` | decided values, and the resulting state |
 | `state_sync` | fetches the state from others after a long absence |
+| `allowance`, `transfers` | what a peer can make a member send; the time and the repeats of large messages |
 | `pool`, `sessions` | the mempool; request deduplication |
 | `member` | wraps a core: verifies the messages that come in, signs those that go out |
 | `keys`, `ed25519` | the keys of members and clients; signatures |

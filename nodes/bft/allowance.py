@@ -5,7 +5,7 @@ A tick is ``status_ms``. This module limits responses; the table lists all limit
 | resource | limit |
 |---|---|
 | responses (decisions, snapshot offers, chunks, repeated votes and proposals) | each once per tick; 16 MiB per tick |
-| repeats of a large response, except chunks | one more tick of delay for each 64 KiB |
+| repeats of a large response | none while it is on its way; except for chunks, a tick of delay for each 64 KiB |
 | requests for missing decisions | one per tick or decision; f+1 peers are asked, so at least one is honest |
 | hashing | the message itself; the node's snapshot for its first offer only; a chunk only if it was requested |
 | signature checks per message | one per node and one per request |
@@ -15,9 +15,10 @@ A tick is ``status_ms``. This module limits responses; the table lists all limit
 | the current height | one vote of each kind per round, and one proposal in each of the peer's own rounds |
 | rounds | a round starts only after f+1 nodes have reached it, or a quorum has ended the previous one |
 | a batch | 4 MiB plus one request, including client names and signatures; an invalid batch is not kept |
-| forwarded requests | only those that a client signed, and 10,000 from all sources together |
+| forwarded requests | only those that a client signed; from all sources together 10,000, and 64 MiB of large ones |
 | evidence | 64 statements for each of 1,024 heights |
 | snapshot downloads | one certified snapshot at a time, and never an older one than f+1 peers have offered |
+| a snapshot that the peer downloads | one, until the decisions after it have twice the size that makes one due |
 | the log | only what a quorum signed, and the node's own votes and proposals |
 """
 
@@ -28,12 +29,11 @@ from collections.abc import Hashable
 import msgspec
 
 from nodes.bft.messages import Chunk
+from nodes.bft.transfers import LARGE_BYTES
 from nodes.kernel import Message
 
 TICK_BYTES = 16 << 20
 """a peer gets no more responses in a tick once it has got this many bytes"""
-REPEAT_BYTES = 64 << 10
-"""a message is not repeated for one more tick for each this many bytes, as it may still be in transit"""
 
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -58,7 +58,7 @@ class Allowance:
             return False
         size = len(_encode(message))
         # A download backs off by itself, and would give up on a peer that holds a chunk back.
-        self._sent[peer, name] = 0 if isinstance(message, Chunk) else size // REPEAT_BYTES
+        self._sent[peer, name] = 0 if isinstance(message, Chunk) else size // LARGE_BYTES
         self._bytes[peer] = spent + size
         return True
 

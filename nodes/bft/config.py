@@ -34,6 +34,8 @@ class BftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """the most characters of a snapshot in one message. The snapshot's digest depends on it"""
     page_heights: Count = 16
     """the most decisions that are sent at a time to a node that fell behind"""
+    snapshot_bytes: Count = 32 << 20
+    """a snapshot is also due once the batches since the last one have this many bytes, and half of its size"""
 
 
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
@@ -49,7 +51,8 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     # Limit queueing to half the recovery time, the shortest client timeout that the harness chooses. An
     # overloaded cluster then rejects requests before clients time out.
     patient_ms = max(1, int(500 * recovery_s(settings)))
-    return {**settings, "wait_ms": patient_ms, "snapshot_heights": settings["batch_max"] // 4}
+    snapshots = {"snapshot_heights": settings["batch_max"] // 4, "snapshot_bytes": 400_000}
+    return {**settings, "wait_ms": patient_ms, **snapshots}
 
 
 def small(draws: Draws, _config: Mapping[str, Any]) -> dict[str, Any]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from itertools import chain
 from typing import Any
 
@@ -18,6 +18,7 @@ from nodes.bft.messages import (
     PRECOMMIT,
     PREVOTE,
     PROPOSAL,
+    VERSION,
     BftRecord,
     Certificate,
     Checkpoint,
@@ -37,11 +38,16 @@ from nodes.bft.messages import (
 from nodes.bft.pool import Pool, is_admissible
 from nodes.bft.rules import MS, PROPOSE, RULES, Rules
 from nodes.bft.state_sync import StateSync
+from nodes.bft.transfers import LARGE_BYTES
 from nodes.bft.vote_log import decision
 from nodes.kernel import Effect, Now, Reply, Send, SetTimer
 
 RESTING = 10
 """a member without work waits this many times longer between two ticks"""
+SILENT_TICKS = 5 * RESTING
+"""a peer counts as unreachable after this many ticks without a message"""
+HELD_BYTES = 128 << 20
+"""up to this much history, a snapshot by size waits for peers that may run an earlier release"""
 
 
 class Tendermint(Rules):
@@ -60,7 +66,16 @@ class Tendermint(Rules):
         self.at_tick: tuple[int, int, str] | None = None
         self.resting = False
         """whether the next tick is far off, because there was nothing to do at the last one"""
-        self.sync = self.state_sync(tuple(peer for peer in self.members if peer != self.id), self.liars_max)
+        self.peers = tuple(peer for peer in self.members if peer != self.id)
+        self.sync = self.state_sync(self.peers, self.liars_max, config.chunk_chars // LARGE_BYTES)
+        self.marks_after: int | None = None
+        """the write that the latest large message had to wait for. No mark may overtake that message"""
+        self.deferred: dict[str, Status] = {}
+        """peer -> its latest status, if that calls for a large response at the next tick"""
+        self.heard_ns: dict[str, int] = {}
+        self.reached: dict[str, int] = {}
+        self.versions: dict[str, int] = {}
+        """peer -> when its latest message arrived, the height of its latest vote or status, and its version"""
         self.recovered: dict[int, list[Spoke | Locked]] = {}
         """height -> the votes and locks that the log had for it at the start, until this member gets there"""
         self.early: dict[int, tuple[Certificate, dict[str, None]]] = {}
@@ -91,12 +106,24 @@ class Tendermint(Rules):
                     break
         if self.resting and self._is_busy():
             self._set_tick()
+        self._mark_large_messages()
         return out
+
+    def _mark_large_messages(self) -> None:
+        """Follow the large messages of this step with a mark, by which their receivers confirm them."""
+        for effect in self._out:
+            if type(effect) is Send and effect.to != self.id and self.transfers.is_large(effect.message):
+                self.transfers.sent(effect.to, effect.message, self._now.monotonic_ns)
+                self.marks_after = effect.after or self.marks_after
+        for peer in self.transfers.unmarked:
+            self._out.append(Send(peer, self._status(mark=self.transfers.next_mark(peer)), self.marks_after))
+        self.transfers.unmarked.clear()
 
     def _take(self, event: kernel.Event) -> bool:
         """Dispatch one event. Return whether the consensus rules need to be re-evaluated."""
         match event:
             case kernel.Receive():
+                self.heard_ns[event.src] = self._now.monotonic_ns
                 return RECEIVERS[type(event.message)](self, event.src, event.message)
             case kernel.Request():
                 self._on_request(event)
@@ -133,7 +160,7 @@ class Tendermint(Rules):
         self.proposed = max((said.round for said in own if said.kind == PROPOSAL), default=NO_ROUND)
         self.kept.update(locks)
         for proof in locks.values():
-            self.values[proof.value] = content_of(proof)
+            self._keep(proof.value, content_of(proof))
             self._hold(proof)
         self.locked_round = self._valid_round()
         for said in votes:
@@ -146,22 +173,24 @@ class Tendermint(Rules):
         answer = self.ledger.refuse(body)
         if answer is None:
             command = Command(event.client, event.msg_id, body, signature)
-            answer = self.pool.ask(command, has_room=self._has_room(command))
+            answer = self.pool.ask(command, self._objection(command))
         if answer is not None:
             self._out.append(Reply(event.client, event.msg_id, answer))
 
     def _on_requests(self, src: str, m: Requests) -> bool:
         del src
-        for command in filter(self._has_room, m.batch):
-            if self.ledger.refuse(command.body) is None and is_admissible(command):
+        for command in m.batch:
+            is_well_formed = self.ledger.refuse(command.body) is None and is_admissible(command)
+            if is_well_formed and self._objection(command) is None:
                 self.pool.add(command)
         return True
 
-    def _has_room(self, command: Command) -> bool:  # noqa: ARG002
-        """Return whether the sender of a request may have one more in the mempool."""
-        return True
+    def _objection(self, command: Command) -> dict[str, Any] | None:  # noqa: ARG002
+        """Return the error for a well-formed request that must stay out of the mempool; None for any other."""
+        return None
 
     def _on_statement(self, src: str, m: Statement) -> bool:
+        self._note_height(src, m.height)
         if m.kind == PROPOSAL:
             return (
                 False  # without its batch it is useless, and would take the proposal's place in the backlog
@@ -190,6 +219,11 @@ class Tendermint(Rules):
 
     def _on_certificate(self, src: str, m: Certificate) -> bool:
         """Handle a quorum certificate of prevotes or precommits. ``Member`` has already verified its signatures."""
+        if m.bare:
+            if m.height != self.height or m.value not in self.values:
+                return False
+            batch, state, time = self.values[m.value]
+            m = replace(m, batch=batch, state=state, time=time, bare=False)
         # At the end of a page ask for the next one, even if another peer, maybe a Byzantine one, was faster.
         page = self.config.page_heights
         ends_page = m.kind == PRECOMMIT and m.height % page == 0
@@ -199,7 +233,7 @@ class Tendermint(Rules):
             return False
         if m.kind == PRECOMMIT and self.height < m.height <= self.height + page:
             self.early.setdefault(m.height, (m, {}))[1][src] = None
-        if m.height != self.height or not self._learn(m.value, *content_of(m)):
+        if m.height != self.height or not self._learn_certified(m):
             return False
         if m.kind == PRECOMMIT:
             self._decide(m)
@@ -216,45 +250,109 @@ class Tendermint(Rules):
     def _on_status(self, src: str, m: Status) -> bool:
         """Reply to a peer's status with the messages that the peer may have missed.
 
-        A peer at an earlier height gets the missing decisions. A peer at the same height gets the proposal, this
-        member's votes and the latest prevote quorum.
+        Large ones wait for the next tick. The status may have queued behind a transfer, and a newer one may follow.
         """
-        if m.height < self.height:
-            self._send_decisions(src, m.height)
-            return False
+        self._note_height(src, m.height)
+        self.versions[src] = m.version
+        self.transfers.confirm(src, m.echo, self._now.monotonic_ns)
+        if not m.version:
+            self.transfers.forget(src)
+        if m.mark:
+            self._out.append(Send(src, self._status(echo=m.mark)))
+        self.deferred.pop(src, None)
         if m.height > self.height:
             self._ask(src)
-            return False
-        proposal = self.proposals.get(m.round)
-        if proposal is not None and proposal.statement.value in self.values and not m.proposed:
-            self._respond(src, proposal.statement, proposal)
+        elif m.height < self.height and not self.ledger.since(m.height):
+            offer = self.ledger.offer(src)
+            if offer is not None and not (m.fetching and self.transfers.is_large(offer)):
+                self._offer(src)
+        for name, message in self._missed(src, m):
+            if self.transfers.is_large(message):
+                self.deferred[src] = m
+            else:
+                self._respond(src, name, message)
+        return False
+
+    def _missed(self, peer: str, m: Status) -> Iterator[tuple[Hashable, kernel.Message]]:
+        """Yield the messages that a peer with this status needs, each with its name for the allowance.
+
+        A peer at an earlier height needs decisions. One at the same height needs the proposal, this member's votes,
+        the latest prevote quorum and, if it is idle, a request.
+        """
+        if m.height < self.height:
+            for decided in self.ledger.since(m.height):
+                yield (
+                    ("decision", decided.height),
+                    self._bare(peer, decided) if decided.value in m.has else decided,
+                )
+        if m.height != self.height:
+            return
+        if not m.proposed and (proposal := self._proposal_to_repeat(m.round)) is not None:
+            yield proposal.statement, proposal
         for round_ in sorted({m.round, self.round}):
             for kind in (PREVOTE, PRECOMMIT):
-                for said in self.tally.said(round_, kind):
-                    if said.by == self.id:
-                        self._respond(src, said, said)
-        if self.valid is not None and self.valid.round > m.valid_round and self._shares_locks():
-            self._respond(src, ("valid", self.height, self.valid.round), self.valid)
-        return False
+                yield from ((said, said) for said in self.tally.said(round_, kind) if said.by == self.id)
+        if (valid := self.valid) is not None and valid.round > m.valid_round and self._shares_locks():
+            yield (
+                ("valid", self.height, valid.round),
+                self._bare(peer, valid) if valid.value in m.has else valid,
+            )
+        if not m.busy and (oldest := self.pool.for_idle_peer(self.config.batch_max)):
+            yield ("request", oldest[0].identity), Requests(oldest)
+
+    def _proposal_to_repeat(self, round_: int) -> Proposal | None:
+        """Return a round's valid proposal. Only its proposer repeats a large one, which may still be on its way."""
+        proposal = self.proposals.get(round_)
+        if proposal is None or (value := proposal.statement.value) not in self.values:
+            return None
+        return proposal if proposal.statement.by == self.id or self.sizes[value] < LARGE_BYTES else None
+
+    def _bare(self, peer: str, proof: Certificate) -> Certificate:
+        is_worth_it = self.versions.get(peer, 0) >= 1 and self.transfers.is_large(proof)
+        return replace(proof, batch=(), bare=True) if is_worth_it else proof
+
+    def _note_height(self, peer: str, height: int) -> None:
+        self.reached[peer] = height
+        self.ledger.end_loan(peer, height)
+
+    def _is_silent(self, peer: str, transfer_ticks: int = 0) -> bool:
+        since_ns = self._now.monotonic_ns - (SILENT_TICKS + transfer_ticks) * self.config.status_ms * MS
+        return peer != self.id and self.heard_ns.get(peer, since_ns) <= since_ns
+
+    def _certifies_early(self) -> bool:
+        """A member of an earlier release cannot follow a decision that certifies a snapshot by size.
+
+        So all peers must be upgraded. But a dead or Byzantine one must not prevent snapshots, so from ``HELD_BYTES``
+        on a quorum suffices.
+        """
+        if not self.ledger.is_overgrown:
+            return False
+        upgraded = 1 + sum(version >= 1 for version in self.versions.values())
+        return upgraded >= (len(self.members) if self.ledger.history_bytes < HELD_BYTES else self._quorum())
 
     def _respond(self, peer: str, name: Hashable, message: kernel.Message, after: int | None = None) -> None:
         """Send a message that a peer asked for, at most once per tick and within the peer's allowance.
 
         Otherwise duplicate requests, from a slow link or a Byzantine peer, would each repeat a large transfer.
         """
-        if self.allowance.spend(peer, name, message):
+        if not self.transfers.must_wait(peer, message) and self.allowance.spend(peer, name, message):
             self._out.append(Send(peer, message, after))
+            is_far_behind = (
+                type(message) is Certificate and self.height - message.height > self.config.page_heights
+            )
+            if is_far_behind or self.transfers.is_large(message):
+                self.transfers.sent(peer, message, self._now.monotonic_ns)
 
-    def _send_decisions(self, peer: str, height: int) -> None:
-        """Send a lagging peer the decisions from ``height`` on, or offer a snapshot if they have been pruned."""
-        decisions = self.ledger.since(height)
-        if not decisions:
-            self._offer(peer)
-        for decided in decisions:
-            self._respond(peer, ("decision", decided.height), decided)
+    def _send_deferred(self) -> None:
+        """Send the large responses that peers still need."""
+        for peer, status in self.deferred.items():
+            for name, message in self._missed(peer, status) if self.reached[peer] == status.height else ():
+                if self.transfers.is_large(message):
+                    self._respond(peer, name, message)
+        self.deferred.clear()
 
     def _offer(self, src: str) -> None:
-        offer = self.ledger.offer()
+        offer = self.ledger.offer(src)
         if offer is not None:
             self._respond(src, ("offer", offer.height), offer, self.compacted)
 
@@ -263,6 +361,7 @@ class Tendermint(Rules):
         return False
 
     def _on_chunk_request(self, src: str, m: ChunkRequest) -> bool:
+        self.ledger.lend(src, m.height)
         text = self.ledger.chunk(m.height, m.number)
         if text is None:
             self._offer(src)
@@ -305,19 +404,22 @@ class Tendermint(Rules):
         busy = self._is_busy()
         self.asked.clear()
         self.allowance.renew()
+        self._send_deferred()
         at = (self.height, self.round, self.step)
-        if at == self.at_tick:
-            self._send_to_peers(self._status())
+        # While a snapshot by size is due, the peers need to know this member's version.
+        tells_all = at == self.at_tick or self.ledger.is_overgrown
         self.at_tick = at
+        for peer in self.peers:
+            if (mark := self.transfers.next_mark(peer)) or tells_all:
+                self._out.append(Send(peer, self._status(mark=mark), self.marks_after if mark else None))
         self._out += self.sync.tick(self.height)
-        late = self.pool.late(self.config.batch_max)
-        if late:
+        if late := self.pool.late(self.config.batch_max):
             self._send_to_peers(Requests(late))
         self._set_tick(resting=not busy)
 
     def _is_busy(self) -> bool:
         """Return whether this member has pending consensus work, is lagging, or is helping a peer that is."""
-        return self._has_work() or bool(self.asked or self.allowance) or self.sync.fetches
+        return self._has_work() or bool(self.asked or self.allowance or self.deferred) or self.sync.fetches
 
     def _set_tick(self, *, resting: bool = False) -> None:
         self.resting = resting
@@ -330,8 +432,19 @@ class Tendermint(Rules):
             self.asked.add(src)
             self._out.append(Send(src, self._status()))
 
-    def _status(self) -> Status:
-        return Status(self.height, self.round, self._valid_round(), self.round in self.proposals)
+    def _status(self, *, mark: int = 0, echo: int = 0) -> Status:
+        return Status(
+            self.height,
+            self.round,
+            self._valid_round(),
+            proposed=self.round in self.proposals,
+            version=VERSION,
+            mark=mark,
+            echo=echo,
+            busy=self._has_work(),
+            fetching=self.sync.fetches,
+            has=tuple(value for value, size in self.sizes.items() if size >= LARGE_BYTES),
+        )
 
     # --- decisions ------------------------------------------------------------------------------------------
 
@@ -359,6 +472,7 @@ class Tendermint(Rules):
             self.early = {height: kept for height, kept in self.early.items() if height >= self.height}
         if self.height in self.recovered:
             self._resume()
+        self._digest_to_certify()  # all members take a snapshot that is due now, not one after the other
         self._start_round(self.round)
 
 

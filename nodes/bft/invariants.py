@@ -18,7 +18,6 @@ from zlib import crc32
 import msgspec
 
 from nodes import kernel
-from nodes.bft.allowance import REPEAT_BYTES
 from nodes.bft.messages import (
     NO_ROUND,
     PRECOMMIT,
@@ -44,6 +43,7 @@ from nodes.bft.messages import (
 from nodes.bft.pool import BACKOFF_MAX
 from nodes.bft.rules import MS, PROPOSE
 from nodes.bft.sessions import data_of
+from nodes.bft.transfers import LARGE_BYTES
 from nodes.kernel import Effect, Now, Persist, Receive, Reply, Send, SetTimer, Start, Stored, Timer, Trace
 from nodes.request_limits import rejection
 
@@ -240,7 +240,7 @@ class _Process:
             assert len(message.signatures) >= self.quorum, (
                 f"the node sent a {_name(message)} without a quorum"
             )
-            assert value_of(*content_of(message)) == message.value, (
+            assert message.bare or value_of(*content_of(message)) == message.value, (
                 f"the node sent the {_name(message)} with a batch that did not match the signed hash"
             )
 
@@ -331,6 +331,8 @@ class Execution:
         """client -> the number of its last request up to that height"""
         self._snapshot: str | None = ""
         """the digest that awaits certification after that height"""
+        self._early = ""
+        """the digest of the early snapshot that is due after that height"""
         self._valid: set[str] = set()
         """the values that were found valid for the next height"""
         self._states: dict[int, tuple[int | None, str]] = {}
@@ -382,6 +384,7 @@ class Execution:
         self._top, self._valid = height, set()
         # The same step may vote in the next height. If it has decided that one too, the snapshot is not known.
         self._snapshot = core.ledger.uncertified() if core.ledger.height == height else None
+        self._early = core.ledger.present().digest if core.ledger.is_overgrown else ""
         for command in batch:
             self._last[command.client] = command.msg_id
             if not command.refused:
@@ -419,7 +422,7 @@ class Execution:
         assert executed in (most, len(batch)), (
             f"{what}, although requests were marked as rejected in a batch that was not full"
         )
-        known = self._snapshot is None or state in ("", self._snapshot)
+        known = self._snapshot is None or state in ("", self._snapshot, self._early)
         assert known, (
             f"{what}, although the value's snapshot digest did not match the snapshot of the honest nodes"
         )
@@ -433,6 +436,7 @@ class Execution:
         snapshot = ledger.uncertified()
         if height == self._top and height not in self._states:
             self._states[height], self._snapshot = (checksum, snapshot), snapshot
+            self._early = ledger.present().digest if ledger.is_overgrown else ""
             self._states.pop(height - REMEMBERED, None)
         theirs, their_snapshot = self._states.get(height, (None, snapshot))
         assert checksum == theirs or None in (checksum, theirs), (
@@ -545,7 +549,11 @@ class CatchUp:
             )
         elif type(event) is Receive and type(m) is ChunkRequest and event.src not in lag.served:
             held = filter(None, (*core.ledger.certified, core.ledger.pending))
-            assert not any(s.height == m.height and 0 <= m.number < len(s.chunks) for s in held), (
+            chunks = [
+                s.chunks[m.number] for s in held if s.height == m.height and 0 <= m.number < len(s.chunks)
+            ]
+            # A large chunk is not repeated while it may be on its way.
+            assert not chunks or len(_encode(Chunk(m.height, m.number, chunks[0]))) >= LARGE_BYTES, (
                 f"the node did not send a requested chunk of its snapshot for height {m.height}"
             )
         elif ticks and lag.fetching >= core.height:
@@ -623,8 +631,9 @@ class Timeouts:
     @staticmethod
     def _tick(wait: _Wait, core: Any, effects: Sequence[Effect]) -> None:
         forwards = any(type(effect) is Send and type(effect.message) is Requests for effect in effects)
-        wait.ticks = 0 if forwards or wait.request is None or len(core.members) == 1 else wait.ticks + 1
-        assert wait.ticks <= BACKOFF_MAX or len(_encode(core.pool.next(1))) >= REPEAT_BYTES, (
+        may_wait = wait.request is None or len(core.members) == 1 or core.pool.bytes >= LARGE_BYTES // 2
+        wait.ticks = 0 if forwards or may_wait else wait.ticks + 1
+        assert wait.ticks <= BACKOFF_MAX, (
             f"the node did not forward any pending request for {wait.ticks} ticks"
         )
 
@@ -639,7 +648,13 @@ class Timeouts:
                 wait.must_grow = False
             elif type(effect) is Trace and effect.kind == "decide" and effect.data["height"] == wait.missed:
                 wait.must_grow |= wait.request is not None and effect.data["round"] > 0
-        if delay_ns is not None and core.step == PROPOSE:
+        # The timeout of a height with a large batch also allows for its transfer.
+        sizes = (
+            core.pool.bytes,
+            *core.sizes.values(),
+            *(len(_encode(d.batch)) for d in core.ledger.decisions[-1:]),
+        )
+        if delay_ns is not None and core.step == PROPOSE and max(sizes) < LARGE_BYTES:
             grown = (delay_ns // MS - config.propose_ms) // config.growth_ms - core.round
             assert wait.must_grow <= grown <= len(wait.expired), (
                 f"the node increased its timeout {grown} times before height {core.height}; expected "

@@ -4,7 +4,12 @@ Snapshots allow old decisions to be pruned. All honest members take a snapshot a
 includes the snapshot's digest, which voters check, so deciding that proposal *certifies* the snapshot. The next
 snapshot is due ``snapshot_heights`` heights later.
 
-The ledger keeps the last two certified snapshots and all decisions since the older one.
+A snapshot is also due once the batches since the last one have ``snapshot_bytes``. Such an *early* snapshot is of the
+state just before the decision that certifies it. Until then it has no effect on the ledger, so members need not agree
+on whether it is due, and can wait for peers of earlier releases, which know no early snapshots.
+
+The ledger keeps the last two certified snapshots and all decisions since the older one. It *lends* a snapshot to a
+peer that downloads it: that one and the decisions after it stay too, within a limit in bytes.
 
 Members agree on data only: a snapshot of format 2 has no error texts. Those of format 1 have them, and stored chains
 contain their digests. So a ledger takes each snapshot in both formats, and accepts either digest, until one of format
@@ -34,11 +39,14 @@ from nodes.bft.messages import (
     Stamp,
     chunk_digest,
     digest_of,
+    size_of,
 )
 from nodes.bft.sessions import REFUSED, Session, Sessions, data_of
 from nodes.kv import KeyValue
 
 FORMAT = 2
+CERTIFICATE_BYTES = 1000
+"""about the size of a decision without its batch"""
 
 _encode = msgspec.json.Encoder().encode
 
@@ -49,6 +57,8 @@ class State(msgspec.Struct, array_like=True):
     machine: Any
     sessions: dict[str, Session]
     format: int = 1
+    checksum: int | None = None
+    """the ledger's ``digest``, which only an early snapshot has: any other starts a new one"""
 
 
 class Snapshot(msgspec.Struct, frozen=True, gc=False):
@@ -77,7 +87,14 @@ class Ledger:
         """the same state in format 1"""
         self.certified: list[Checkpoint] = []
         """the last two snapshots that are certified: a later decision, signed by a quorum, has their digest"""
-        self._offer: Offer | None = None
+        self.history_bytes = 0
+        """the size of the batches since the decision that certified the latest snapshot"""
+        self._sizes: list[int] = []
+        """the size of the batch of each of ``decisions``"""
+        self._present: Snapshot | None = None
+        self._loans: dict[str, Checkpoint] = {}
+        """peer -> the snapshot that it downloads, or from which it is catching up"""
+        self._offers: dict[int, Offer] = {}
 
     def refuse(self, body: dict[str, Any]) -> dict[str, Any] | None:
         """Return an error reply for a request that cannot be executed, else None."""
@@ -85,7 +102,13 @@ class Ledger:
         return refusal
 
     def is_valid(self, batch: Batch, state: str, size_max: int, time: Stamp = None) -> bool:
-        """Return whether a proposed value is valid at the next height: valid(v) in the Tendermint paper.
+        """Return whether this member may prevote a new value. A subclass can be stricter than ``may_be_decided``."""
+        return self.may_be_decided(batch, state, size_max, time)
+
+    def may_be_decided(self, batch: Batch, state: str, size_max: int, time: Stamp = None) -> bool:
+        """Return whether a value is valid at the next height: valid(v) in the Tendermint paper.
+
+        No release may make this stricter, or it could not follow a quorum of an earlier one.
 
         ``batch`` may execute at most ``size_max`` requests, with no duplicates. Only a full batch may also reject
         requests for overload, so a Byzantine proposer cannot reject them needlessly. ``state`` must be empty or the
@@ -103,13 +126,13 @@ class Ledger:
             last[client] = msg_id
         executed = sum(not command.refused for command in batch)
         fits_in = executed == size_max or executed == len(batch) < size_max
-        return fits_in and self._is_right(state) and self._is_time(time)
+        return fits_in and self._is_time(time) and (self.expects(state) or state == self.present().digest)
 
     def _is_time(self, time: Stamp) -> bool:
         return time is None
 
-    def _is_right(self, state: str) -> bool:
-        """Return whether ``state`` is an acceptable snapshot digest for the next decision.
+    def expects(self, state: str) -> bool:
+        """Return whether ``state`` is an acceptable digest for the next decision, other than of an early snapshot.
 
         It must be empty or match the snapshot that awaits certification. A member that is catching up from a
         downloaded snapshot also accepts that snapshot's digest, at the height where it was certified.
@@ -126,23 +149,88 @@ class Ledger:
     def _uncertified(self) -> list[Snapshot]:
         return [snapshot for snapshot in (self.pending, self._pending_old) if snapshot is not None]
 
+    @property
+    def is_overgrown(self) -> bool:
+        """Whether an early snapshot is due."""
+        is_large = self.history_bytes >= self.config.snapshot_bytes
+        return is_large and self.pending is None and self.history_bytes >= self._history_bytes_max()
+
+    def _history_bytes_max(self) -> int:
+        """Return the history that is worth a snapshot. With less, a large state would be written too often."""
+        latest = sum(map(len, self.certified[-1].chunks)) if self.certified else 0
+        return max(self.config.snapshot_bytes, latest // 2)
+
+    def present(self) -> Snapshot:
+        """Return the early snapshot that the next decision may certify."""
+        if self._present is None:
+            self._present = self._snapshot(_encode((self._dump(), self.sessions.data(), FORMAT, self.digest)))
+        return self._present
+
     def add(self, decided: Certificate) -> list[tuple[Command, dict[str, Any]]]:
         """Execute the next height's batch. Returns each request with its answer."""
+        snapshot = next((s for s in self._uncertified() if s.digest == decided.state), None)
+        if not self.expects(decided.state) and decided.state == self.present().digest:
+            snapshot = self.present()
+            self._match_snapshot()
+        self._present = None
+        self._begin(decided)
         self.height += 1
         self.decisions.append(decided)
+        self._sizes.append(size_of(decided.batch))
         executed = [(command, self._execute(command)) for command in decided.batch]
-        if snapshot := next((s for s in self._uncertified() if s.digest == decided.state), None):
-            self.certified = [*self.certified[-1:], Checkpoint(snapshot.height, snapshot.chunks, decided)]
-            self.format = FORMAT if snapshot is self.pending else 1
-            self.pending = self._pending_old = None
-            if len(self.certified) == 2:
-                del self.decisions[: self.certified[0].height - self._forgotten()]
+        if snapshot is not None:
+            self._certify(snapshot, decided)
+        if self.height > self._certified_at():
+            self.history_bytes += self._sizes[-1]
         if self.pending is None and self.height >= self._certified_at() + self.config.snapshot_heights:
             text = self.state()
             self.pending, self.digest = self._snapshot(text), crc32(text)
             if self.format == 1:
                 self._pending_old = self._snapshot(_encode((self.machine.dump(), self.sessions)))
+            self._match_snapshot()
         return executed
+
+    def _begin(self, decided: Certificate) -> None:
+        """Do what precedes the requests of a decision."""
+
+    def _match_snapshot(self) -> None:
+        """Make the state behave exactly like one that was loaded from a snapshot of it."""
+
+    def _certify(self, snapshot: Snapshot, proof: Certificate) -> None:
+        self.certified = [*self.certified[-1:], Checkpoint(snapshot.height, snapshot.chunks, proof)]
+        self.format = 1 if snapshot is self._pending_old else FORMAT
+        self.pending = self._pending_old = None
+        self.history_bytes = 0
+        if len(self.certified) == 2:
+            self._prune()
+
+    def _prune(self) -> None:
+        """End the loans that have become too expensive, and delete what precedes every remaining snapshot."""
+        most = 2 * self._history_bytes_max()
+        self._loans = {
+            peer: lent for peer, lent in self._loans.items() if self._bytes_after(lent.height) <= most
+        }
+        heights = {checkpoint.height for checkpoint in (*self.certified, *self._loans.values())}
+        self._offers = {height: offer for height, offer in self._offers.items() if height in heights}
+        count = min(heights) - self._forgotten()
+        del self.decisions[:count], self._sizes[:count]
+
+    def _bytes_after(self, height: int) -> int:
+        sizes = self._sizes[height - self._forgotten() :]
+        return sum(sizes) + CERTIFICATE_BYTES * len(sizes)
+
+    def lend(self, peer: str, height: int) -> None:
+        """Keep the snapshot at ``height``, if this member has it, for a peer that downloads it, and no other."""
+        held = [*self.certified, *self._loans.values()]
+        self._loans.pop(peer, None)
+        for checkpoint in held:
+            if checkpoint.height == height:
+                self._loans[peer] = checkpoint
+
+    def end_loan(self, peer: str, height: int) -> None:
+        """End a peer's loan if, at ``height``, it is past the latest snapshot."""
+        if peer in self._loans and height > self.certified[-1].height:
+            del self._loans[peer]
 
     def _execute(self, command: Command) -> dict[str, Any]:
         reply = REFUSED if command.refused else self.machine.apply(command.body)
@@ -163,7 +251,7 @@ class Ledger:
 
     def state(self) -> bytes:
         """Return the text of a snapshot of the present state."""
-        return _encode(State(self._dump(), self.sessions.data(), FORMAT))
+        return _encode((self._dump(), self.sessions.data(), FORMAT))
 
     def _dump(self) -> Any:
         return [*self.machine.dump()[:-1], 0]  # the store's own checksum covers error texts
@@ -186,10 +274,13 @@ class Ledger:
             )
         self._load(state.machine)
         self.sessions, self.format = Sessions(state.sessions), state.format
-        self.digest, self._pending_old = crc32(self.state()), None
+        self.digest = crc32(self.state()) if state.checksum is None else state.checksum
         self.height = checkpoint.height
-        self.decisions = []
-        self.pending, self.certified = None, [checkpoint]
+        self.certified = [checkpoint]
+        self.pending = self._pending_old = self._present = None
+        self.history_bytes = 0
+        for kept in (self.decisions, self._sizes, self._loans, self._offers):
+            kept.clear()
 
     def since(self, height: int) -> list[Certificate]:
         """Return the decisions from ``height`` to the next multiple of ``page_heights``; none if it was pruned."""
@@ -197,14 +288,18 @@ class Ledger:
         page = self.config.page_heights
         return self.decisions[first : (height // page + 1) * page - self._forgotten()] if first >= 0 else []
 
-    def offer(self) -> Offer | None:
-        """Return a message that advertises the latest certified snapshot to a lagging peer; None if there is none."""
+    def offer(self, peer: str = "") -> Offer | None:
+        """Return a message that advertises a certified snapshot to a lagging peer; None if there is none.
+
+        It is the latest, unless the peer has one on loan. A newer one would make it start another download.
+        """
         if not self.certified:
             return None
-        latest = self.certified[-1]
-        if self._offer is None or self._offer.height != latest.height:
-            self._offer = Offer(latest.height, tuple(map(chunk_digest, latest.chunks)), latest.proof)
-        return self._offer
+        chosen = self._loans.get(peer, self.certified[-1])
+        if chosen.height not in self._offers:
+            digests = tuple(map(chunk_digest, chosen.chunks))
+            self._offers[chosen.height] = Offer(chosen.height, digests, chosen.proof)
+        return self._offers[chosen.height]
 
     def chunk(self, height: int, number: int) -> str | None:
         """Return part ``number`` of the snapshot at ``height``; None if this member does not have that snapshot.
@@ -212,7 +307,7 @@ class Ledger:
         One that awaits certification is served too: this member may have offered it, and then lost the certifying
         decision in a power loss.
         """
-        held: list[Checkpoint | Snapshot] = [*self.certified, *self._uncertified()]
+        held: list[Checkpoint | Snapshot] = [*self.certified, *self._loans.values(), *self._uncertified()]
         for checkpoint in held:
             if checkpoint.height == height and 0 <= number < len(checkpoint.chunks):
                 return checkpoint.chunks[number]

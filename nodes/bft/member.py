@@ -123,7 +123,9 @@ class Member:
                 if event.src == self._id or event.src not in self._public.members:
                     return False
                 try:
-                    heard = self._verified(event.message)
+                    message = event.message
+                    is_bare = type(message) is Certificate and message.bare
+                    heard = self._verified_votes(message) if is_bare else self._verified(message)
                 except UNWRITABLE:
                     heard = None
                 if heard is None:
@@ -145,6 +147,11 @@ class Member:
             case Timer():
                 self._tell_refused(out)
         return True
+
+    def _verified_votes(self, certificate: Certificate) -> Sequence[Statement] | None:
+        """Verify only the votes of a bare certificate, whose content the core ignores."""
+        said = statements(certificate)
+        return said if all(map(self._signed_by_member, said)) else None
 
     def _verified(self, message: Any) -> Sequence[Statement] | None:
         """Verify a message and return its signed statements; None if a signature or the batch's hash is invalid."""

@@ -28,8 +28,11 @@ NO_ROUND = -1
 NUMBER_MAX = 10**18 - 1
 """the greatest height or round that a valid statement may have"""
 REFUSAL = "refused:"
+VERSION = 1
+"""the version of the protocol: 1 brought the marks after large messages, bare certificates and early snapshots"""
 
 _canonical = msgspec.json.Encoder(order="deterministic").encode
+_write = msgspec.json.Encoder().encode
 _read = msgspec.json.Decoder().decode
 
 
@@ -76,6 +79,11 @@ def value_of(batch: Batch, state: str = "", time: Stamp = None) -> str:
     """Return the paper's id(v): the hex SHA-256 of the canonical JSON of the arguments, less trailing empty ones."""
     content = (batch, state, time) if time else (batch, state) if state else batch
     return sha256(_canonical(content)).hexdigest()
+
+
+def size_of(requests: Command | Batch) -> int:
+    """Return the size of a request or a batch in bytes of JSON, with the clients' names and signatures."""
+    return len(_write(requests))
 
 
 def content_of(m: Proposal | Certificate) -> Content:
@@ -135,9 +143,11 @@ class Certificate(Message, frozen=True, tag="certificate", gc=False, omit_defaul
     state: str = ""
     """the digest of the snapshot that the value certifies, as in ``Proposal``"""
     time: Stamp = None
+    bare: bool = False
+    """whether a large batch is left out, for a receiver that has the value. It uses its own copy, or nothing"""
 
 
-class Status(Message, frozen=True, tag="status", gc=False):
+class Status(Message, frozen=True, tag="status", gc=False, omit_defaults=True):
     """A height and round, which prompt peers to resend missed messages. Unsigned: forging it is harmless."""
 
     height: int
@@ -145,6 +155,16 @@ class Status(Message, frozen=True, tag="status", gc=False):
     valid_round: int
     proposed: bool = False
     """whether the member has the proposal of its present round"""
+    version: int = 0
+    """the sender's ``VERSION``; 0 from earlier releases"""
+    mark: int = 0
+    echo: int = 0
+    """a number that the receiver should send back, and the one that is sent back (transfers.py); 0: none"""
+    busy: bool = False
+    fetching: bool = False
+    """whether the member has something to decide, and whether it is downloading a snapshot"""
+    has: tuple[str, ...] = ()
+    """the ids of the large values that it knows at this height"""
 
 
 class Requests(Message, frozen=True, tag="requests", gc=False):
@@ -197,12 +217,14 @@ class Decided(Record, frozen=True, tag="decided", gc=False):
     certificate: Certificate
 
 
-class Checkpoint(Record, frozen=True, tag="checkpoint", gc=False):
+class Checkpoint(Record, frozen=True, tag="checkpoint", gc=False, omit_defaults=True):
     """A log record with the snapshot at ``height`` and its quorum certificate. It supersedes all earlier records."""
 
     height: int
     chunks: tuple[str, ...]
     proof: Certificate
+    evicted: dict[str, tuple[int, int]] | None = None
+    """what this member remembers of sessions that the snapshot lacks (fleet/bft/ledger.py); not certified"""
 
 
 BftRecord: TypeAlias = Spoke | Locked | Decided | Checkpoint

@@ -1,29 +1,29 @@
 """The mempool: undecided requests in arrival order, and the clients that await a reply from this member.
 
-A request that stays undecided is forwarded to the peers after 1, 2, 4 and 8 ticks, and then every 16 ticks. Large
-requests wait longer. A node neither queues nor votes for a request that its host would reject, but it accepts a
-quorum's certificate whatever the batch's size, because earlier releases had other limits.
+A request that stays undecided is forwarded to the peers after 1, 2, 4 and 8 ticks, and then every 16. Of a large
+batch, only the oldest request is forwarded, and only to peers without work. A node neither queues nor votes for a
+request that its host would reject, but it accepts a quorum's certificate whatever the batch's size, because earlier
+releases had other limits.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, TypeAlias
 
-import msgspec
-
 from nodes import kernel
-from nodes.bft.allowance import REPEAT_BYTES
-from nodes.bft.messages import REFUSAL, Batch, Command
+from nodes.bft.messages import REFUSAL, Batch, Command, size_of
 from nodes.bft.sessions import Sessions
+from nodes.bft.transfers import LARGE_BYTES
 from nodes.kernel import Reply
 from nodes.request_limits import rejection
 
 POOL_MAX = 10_000
+POOL_BYTES = 64 << 20
+SMALL_BYTES = 2048
+"""a pool that holds ``POOL_BYTES`` takes only requests up to this size, so that large ones keep no renewal out"""
 BACKOFF_MAX = 16
 """the most ticks between two times that a request is forwarded"""
-PAUSES_MAX = 4
-"""the pause that a large request adds between two forwards doubles up to this factor"""
 BATCH_BYTES = 4 << 20
 """a batch is full once its requests, with names and signatures, have this many bytes of JSON. With one more request
 and a quorum's signatures it still fits into a frame, although msgpack can take 9 bytes for 4 of JSON
@@ -39,8 +39,6 @@ FULL = kernel.error(
 liar may do so although it has answered with this error.
 """
 
-_encode = msgspec.json.Encoder().encode
-
 
 def is_admissible(command: Command) -> bool:
     """Return whether a host would have passed this request to its core.
@@ -54,14 +52,14 @@ def is_admissible(command: Command) -> bool:
 
 def fits(batch: Batch) -> bool:
     """Return whether a batch and its requests respect the limits. Only the last may take it past ``BATCH_BYTES``."""
-    size = sum(len(_encode(command)) for command in batch[:-1])
+    size = sum(map(size_of, batch[:-1]))
     return size < BATCH_BYTES and all(map(is_admissible, batch))
 
 
 class Pool:
     """The mempool of undecided requests. ``sessions`` is used to filter out those already executed."""
 
-    __slots__ = ("_held", "_owed", "_sessions", "_ticks", "_waiting")
+    __slots__ = ("_owed", "_sessions", "_sizes", "_ticks", "_waiting", "bytes")
 
     def __init__(self, sessions: Sessions) -> None:
         self._sessions = sessions
@@ -70,8 +68,9 @@ class Pool:
         """requests that clients sent to this member, which owes each one answer; ``_waiting`` has them, too"""
         self._ticks: dict[Identity, int] = {}
         """request -> how often ``late`` was called since the request came"""
-        self._held: dict[Identity, int] = {}
-        """large request that was forwarded -> the calls of ``late`` for which its count in ``_ticks`` stands still"""
+        self._sizes: dict[Identity, int] = {}
+        self.bytes = 0
+        """the size of all requests"""
 
     def __len__(self) -> int:
         return len(self._waiting)
@@ -82,22 +81,54 @@ class Pool:
     def oldest(self) -> Identity | None:
         return next(iter(self._waiting), None)
 
-    def ask(self, command: Command, *, has_room: bool = True) -> dict[str, Any] | None:
-        """Queue a client's request. Return the reply if one can be given immediately, else None."""
+    def bytes_of(self, commands: Iterable[Command]) -> int:
+        """Return the size of some of the queued requests."""
+        return sum(self._sizes[command.client, command.msg_id] for command in commands)
+
+    def next_bytes(self, size: int, room: int = BATCH_BYTES) -> int:
+        """Return the size of the next batch of at most ``size`` requests, or 0 if it is certainly small."""
+        return self.bytes_of(self.next(size, room=room)) if self.bytes >= LARGE_BYTES else 0
+
+    def ask(self, command: Command, objection: dict[str, Any] | None = None) -> dict[str, Any] | None:
+        """Queue a client's request. Return the reply if one can be given immediately, else None.
+
+        With an ``objection``, that is the reply to a request which is neither decided nor queued.
+        """
         identity = (command.client, command.msg_id)
         answer = self._sessions.answer(*identity)
         if answer is None:
-            if has_room:
+            if objection is None:
                 self.add(command)
             if identity not in self._waiting:
-                return FULL
+                return objection or FULL
             self._owed[identity] = None
         return answer
 
     def add(self, command: Command) -> None:
         """Queue a request, unless it is a duplicate, it is obsolete, or the pool is full."""
-        if len(self._waiting) < POOL_MAX and not self._sessions.has_seen(command.client, command.msg_id):
-            self._waiting.setdefault((command.client, command.msg_id), command)
+        identity = (command.client, command.msg_id)
+        if len(self._waiting) >= POOL_MAX or identity in self._waiting or self._sessions.has_seen(*identity):
+            return
+        size = size_of(command)
+        if self.bytes < POOL_BYTES or size <= SMALL_BYTES:
+            self._waiting[identity] = command
+            self._sizes[identity] = size
+            self.bytes += size
+
+    def _remove(self, identity: Identity) -> None:
+        del self._waiting[identity]
+        self.bytes -= self._sizes.pop(identity)
+
+    def dismiss(self, objection: Callable[[Command], dict[str, Any] | None]) -> list[Reply]:
+        """Drop the requests to which there is an objection. Return it as the reply to those that are owed one."""
+        replies = []
+        for identity, command in list(self._waiting.items()):
+            if (answer := objection(command)) is not None:
+                self._remove(identity)
+                if identity in self._owed:
+                    del self._owed[identity]
+                    replies.append(Reply(*identity, answer))
+        return replies
 
     def settle(self, executed: Iterable[tuple[Command, dict[str, Any]]] = ()) -> list[Reply]:
         """Drop the ``executed`` requests and their clients' older ones. Return the replies owed for them."""
@@ -108,7 +139,8 @@ class Pool:
                 del self._owed[identity]
                 replies.append(Reply(*identity, answer))
         seen = self._sessions.has_seen
-        self._waiting = {key: command for key, command in self._waiting.items() if not seen(*key)}
+        for identity in [key for key in self._waiting if seen(*key)]:
+            self._remove(identity)
         for identity in [key for key in self._owed if key not in self._waiting]:
             del self._owed[identity]
             fate = self._sessions.answer(*identity)
@@ -121,22 +153,25 @@ class Pool:
         self._sessions = sessions
         return self.settle()
 
-    def next(self, size: int, waiting_max: int = POOL_MAX, *, newest: bool = False) -> Batch:
+    def next(
+        self, size: int, waiting_max: int = POOL_MAX, *, newest: bool = False, room: int = BATCH_BYTES
+    ) -> Batch:
         """Return the next batch: the oldest or ``newest`` ``size`` requests, each client's in ``msg_id`` order.
 
-        To shed load, a full batch also includes the requests queued beyond ``waiting_max``, marked as rejected.
+        It ends with the request that takes it to ``room`` bytes. To shed load, a batch of ``size`` requests also
+        includes those queued beyond ``waiting_max``, marked as rejected.
         """
         # Of the newest, take only each client's latest, so that no request overtakes its own withdrawal.
         last = {client: msg_id - 1 for client, msg_id in sorted(self._waiting)} if newest else {}
         chosen: list[Command] = []
-        room = BATCH_BYTES
+        room = min(room, BATCH_BYTES)
         for command in reversed(self._waiting.values()) if newest else self._waiting.values():
             if len(chosen) == size or room <= 0:
                 break
             if command.msg_id > last.get(command.client, command.msg_id - 1):
                 last[command.client] = command.msg_id
                 chosen.append(command)
-                room -= len(_encode(command))
+                room -= self._sizes[command.client, command.msg_id]
         if len(chosen) == size and len(self._waiting) > waiting_max:
             chosen += self._excess(last, waiting_max, room)
         return tuple(chosen)
@@ -156,28 +191,31 @@ class Pool:
             elif room > 0 and command.client not in waiting:
                 waiting.add(command.client)
                 refused = command.refuse()
-                room -= len(_encode(refused))
+                room -= size_of(refused)
                 yield refused
+
+    def for_idle_peer(self, size: int) -> Batch:
+        """Return the oldest request if it has waited a tick, but ``late`` holds it back.
+
+        A peer needs only one to take part in the rounds. This member proposes the others in its turn.
+        """
+        oldest = self.oldest()
+        is_due = oldest is not None and self._ticks.get(oldest) and self.next_bytes(size) >= LARGE_BYTES
+        return self.next(1) if is_due else ()
 
     def late(self, size: int) -> Batch:
         """Return up to ``size`` of the oldest requests that are due to be forwarded to peers.
 
-        Call this once per tick. Each request backs off exponentially, so that large ones do not flood the network.
-        The backoff is capped, or a long outage would be followed by an equally long wait. A large request
-        waits longer, in proportion to its size.
+        Call this once per tick. Each request backs off exponentially. The backoff is capped, or a long outage would
+        be followed by an equally long wait. A large batch is not forwarded: its copies would hold up the votes.
         """
-        held = self._held
-        self._held = {key: ticks - 1 for key, ticks in held.items() if ticks > 1 and key in self._waiting}
-        self._ticks = {key: self._ticks.get(key, -1) + (key not in held) for key in self._waiting}
+        self._ticks = {key: self._ticks.get(key, -1) + 1 for key in self._waiting}
+        if self.next_bytes(size) >= LARGE_BYTES:
+            return ()
         due = {
             key
             for key, ticks in self._ticks.items()
-            if ticks and key not in held and (ticks.bit_count() == 1 or ticks % BACKOFF_MAX == 0)
+            if ticks and (ticks.bit_count() == 1 or ticks % BACKOFF_MAX == 0)
         }
         next_ = self.next(size) if due else ()
-        late = tuple(command for command in next_ if (command.client, command.msg_id) in due)
-        for command in late:
-            if pause := len(_encode(command)) // REPEAT_BYTES:
-                key = command.client, command.msg_id
-                self._held[key] = pause * min(self._ticks[key], PAUSES_MAX)
-        return late
+        return tuple(command for command in next_ if (command.client, command.msg_id) in due)

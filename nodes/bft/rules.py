@@ -10,6 +10,9 @@ Differences from the paper:
 - The propose and prevote timeouts go on growing from height to height until the member's oldest waiting request is
   decided. Otherwise, on slow links, a Byzantine proposer could win every height with an empty batch, before honest
   proposals arrive in time. The precommit timeout depends on the round alone, so that members enter rounds together.
+- The propose and prevote timeouts also allow for the transfer of a large batch (transfers.py).
+- A member prevotes a new value only within further limits, which a quorum's certificate overrides. Each of these only
+  turns a vote into nil, as a timeout may, so safety does not depend on them.
 - A locked member prevotes a proposal only if the proposal's ``valid_round`` is at least the locked round. This
   applies even to the locked value (lines 23 and 29).
 - Prevotes include the proposal's ``valid_round``, and a quorum must agree on it.
@@ -41,11 +44,13 @@ from nodes.bft.messages import (
     Statement,
     content_of,
     identities,
+    size_of,
     value_of,
 )
 from nodes.bft.pace import Pace
-from nodes.bft.pool import POOL_MAX, Pool, fits
+from nodes.bft.pool import BATCH_BYTES, POOL_MAX, Pool, fits
 from nodes.bft.tally import Tally
+from nodes.bft.transfers import LARGE_BYTES, Transfers
 from nodes.bft.vote_log import lock
 from nodes.kernel import Compaction, Effect, Persist, Send, SetTimer, Trace
 
@@ -66,6 +71,7 @@ class Rules:
         self.pool = Pool(self.ledger.sessions)
         self.pace = Pace()
         self.backlog = Backlog()
+        self.transfers = Transfers(self.liars_max, config.status_ms * MS)
         self.token = 0
         self.carried = 0
         """the rounds that timed out here at earlier heights, while the oldest waiting request was not decided;
@@ -87,6 +93,8 @@ class Rules:
         self.proposals: dict[int, Proposal] = {}
         self.values: dict[str, Content] = {}
         """the valid values that are known at this height, by id"""
+        self.sizes: dict[str, int] = {}
+        """the size of each one's batch in bytes"""
         self.proofs: dict[int, Certificate] = {}
         """round -> the quorum of prevotes for a value in that round"""
         self.kept: set[str] = set()
@@ -104,17 +112,29 @@ class Rules:
     def _decide(self, decided: Certificate) -> None:
         raise NotImplementedError
 
+    def _is_silent(self, peer: str, transfer_ticks: int = 0) -> bool:
+        """Return whether a peer seems to be down, even if a transfer held up its messages for so long."""
+        raise NotImplementedError
+
+    def _bare(self, peer: str, proof: Certificate) -> Certificate:
+        """Return a certificate for a peer that has its value: without the batch, if that is large."""
+        raise NotImplementedError
+
+    def _certifies_early(self) -> bool:
+        """Return whether a new value may certify a snapshot of the present state, because of the history's size."""
+        raise NotImplementedError
+
     # --- what a chain with another state machine, or with block time, overrides ---------------------------
 
     def _new_ledger(self) -> Ledger:
         return Ledger(self.config)
 
-    def _stamp(self) -> Stamp:
-        """Return the time for a new value."""
+    def _stamp(self, batch: Batch = ()) -> Stamp:  # noqa: ARG002
+        """Return the time for a new value with this batch."""
         return None
 
-    def _is_timely(self, time: Stamp) -> bool:
-        """Return whether this member's clock allows it to prevote a new value with this time."""
+    def _is_timely(self, time: Stamp, size: int) -> bool:  # noqa: ARG002
+        """Return whether this member's clock allows it to prevote a new value with this time and size."""
         return time is None
 
     # --- protocol rules, which bugs.py overrides to plant bugs --------------------------------------------
@@ -174,11 +194,14 @@ class Rules:
         self.proposed = self.round
         if self.valid is not None:
             batch, state, time = content_of(self.valid)
-            if self._shares_locks():
-                self._send_to_peers(self.valid)
+            if (
+                self._shares_locks()
+            ):  # a peer that lacks the value gets it with the proposal, and then asks again
+                self._out += [Send(m, self._bare(m, self.valid)) for m in self.members if m != self.id]
         else:
             batch = self._next_batch()
-            state, time = self.ledger.uncertified() if self._certifies() else "", self._stamp()
+            state = self._digest_to_certify() if self._certifies() else ""
+            time = self._stamp(batch)
         value = value_of(batch, state, time)
         said = Statement(self.id, PROPOSAL, self.height, self.round, value, self._valid_round())
         token = self._persist((Spoke(said),))
@@ -197,7 +220,10 @@ class Rules:
             said.value in self.values
             and self._may_prevote(said.valid_round)
             # An earlier quorum of prevotes shows that the value was timely then.
-            and (said.valid_round != NO_ROUND or self._is_timely(self.values[said.value][2]))
+            and (
+                said.valid_round != NO_ROUND
+                or self._is_timely(self.values[said.value][2], self.sizes[said.value])
+            )
         ):
             self._vote(PREVOTE, said.value, said.valid_round)
         else:
@@ -248,7 +274,9 @@ class Rules:
         self.shared = self.round, self.valid.round
         to = self._proposer(self.height, self.round + 1)
         if to != self.id and not any(s.by == to and s.value == self.valid.value for s in said):
-            self._out.append(Send(to, self.valid))
+            self._out.append(
+                Send(to, self._bare(to, self.valid) if to in self.valid.signatures else self.valid)
+            )
         return True
 
     def _waits(self) -> bool:
@@ -301,9 +329,7 @@ class Rules:
             self.speakers.add(said.by)
             if said.round not in self.proposals:
                 # An invalid batch is neither kept nor passed on: it may be huge, or impossible to encode.
-                # Only proposals must fit, not certificates: earlier releases had other limits.
-                small = said.value in self.values or fits(m.batch)
-                valid = small and self._learn(said.value, *content_of(m))
+                valid = self._learn_proposed(m)
                 self.proposals[said.round] = m if valid else Proposal(said, ())
             return True
         self.speakers.add(m.by)
@@ -316,13 +342,34 @@ class Rules:
         said = Statement(self.id, kind, self.height, self.round, value, valid_round)
         self._broadcast(said, self._persist((*records, Spoke(said))))
 
-    def _learn(self, value: str | None, batch: Batch, state: str, time: Stamp = None) -> bool:
-        """Return whether a proposal's content is valid, and if so cache it under its hash, ``value``."""
-        known, size_max = value in self.values, self.config.batch_max
-        if value is not None and not known and self.ledger.is_valid(batch, state, size_max, time):
-            self.values[value] = (batch, state, time)
-            return True
-        return known
+    def _learn_proposed(self, m: Proposal) -> bool:
+        """Return whether a proposed value is known, or is valid and within all limits. If so, keep it."""
+        value = m.statement.value
+        if value is None or value in self.values:
+            return value is not None
+        if not (
+            fits(m.batch)
+            and (self.ledger.expects(m.state) or self._certifies_early())
+            and self.ledger.is_valid(m.batch, m.state, self.config.batch_max, m.time)
+        ):
+            return False
+        self._keep(value, content_of(m))
+        return True
+
+    def _learn_certified(self, m: Certificate) -> bool:
+        """Return whether a value that a quorum voted for is valid. If so, keep it.
+
+        The limits on proposals do not apply, because members of earlier releases had others.
+        """
+        if m.value not in self.values:
+            if not self.ledger.may_be_decided(m.batch, m.state, self.config.batch_max, m.time):
+                return False
+            self._keep(m.value, content_of(m))
+        return True
+
+    def _keep(self, value: str, content: Content) -> None:
+        self.values[value] = content
+        self.sizes[value] = size_of(content[0])
 
     def _hold(self, proof: Certificate) -> None:
         self.proofs.setdefault(proof.round, proof)
@@ -343,6 +390,10 @@ class Rules:
         """
         return self.round == 0 or (self.height + self.round) % 2 == 0
 
+    def _digest_to_certify(self) -> str:
+        """Return the digest of the snapshot that is due, or "" if none is."""
+        return self.ledger.present().digest if self._certifies_early() else self.ledger.uncertified()
+
     def _has_work(self) -> bool:
         """Return whether there is something to decide: a request is pending, or f+1 members are active at this
         height.
@@ -350,7 +401,7 @@ class Rules:
         return len(self.speakers) > self.liars_max or len(self.pool) > 0
 
     def _next_batch(self) -> Batch:
-        return self.pool.next(self.config.batch_max, self._waiting_max())
+        return self.pool.next(self.config.batch_max, self._waiting_max(), room=self._batch_bytes())
 
     def _waiting_max(self) -> int:
         """Return how many requests can be decided before their clients give up."""
@@ -371,10 +422,30 @@ class Rules:
         if self.timed.get(name) == self.round:
             return False
         self.timed[name] = self.round
-        carried = 0 if name == PRECOMMIT else self.carried
-        delay_ns = (base_ms + (carried + self.round) * self.config.growth_ms) * MS
-        self._out.append(SetTimer(name, delay_ns, delay_ns))
+        delay_ms = base_ms + self.round * self.config.growth_ms
+        if name != PRECOMMIT:
+            delay_ms += self.carried * self.config.growth_ms + self._transfer_ms(name)
+        self._out.append(SetTimer(name, delay_ms * MS, delay_ms * MS))
         return True
+
+    def _transfer_ms(self, step: str = PROPOSE) -> int:
+        """Return the time to allow for sending the largest batch that this round's proposal is likely to have.
+
+        There is none if the step waits only for members that seem to be down, or every round would cost that time.
+        """
+        size = max([self.pool.next_bytes(self.config.batch_max, self._batch_bytes()), *self.sizes.values()])
+        if not (ticks := self.transfers.ticks(size, self.carried + self.round)):
+            return 0
+        if step == PROPOSE:
+            awaited = {self._proposer(self.height, self.round)}
+        else:
+            awaited = set(self.members) - {said.by for said in self.tally.said(self.round, PREVOTE)}
+        return 0 if all(self._is_silent(m, 2 * ticks) for m in awaited) else ticks * self.config.status_ms
+
+    def _batch_bytes(self) -> int:
+        """Return the size at which a batch is full: less on slow links, where a round that fails costs much."""
+        slowdown = self.transfers.ticks(LARGE_BYTES, self.round)
+        return max(LARGE_BYTES, BATCH_BYTES // slowdown**2)
 
     def _broadcast(self, message: Statement | Proposal, after: int | None = None) -> None:
         """Send a vote or proposal to all members, including this one, so that it is also counted locally."""

@@ -5,7 +5,8 @@ chunks, one at a time each, and checks each chunk against its digest. Once all m
 free peers are asked for them too. So the fastest peers set the pace, and a slow or Byzantine one holds up nothing.
 
 A late response still counts, and a peer's timeout grows each time it expires, so the download ends however slow the
-links are.
+links are. Peers keep the snapshot meanwhile (ledger.py). If the node must still change to another one, it keeps
+the chunks that are the same in both.
 
 A node keeps the last two snapshots and the decisions since the older one. If a power loss leaves a downloaded
 snapshot partly written, the node restarts from its previous state and still honors its logged votes.
@@ -37,10 +38,14 @@ class _Source(msgspec.Struct, gc=False):
 
 
 class StateSync:
-    """Fetches one snapshot at a time from ``peers``, of which ``liars_max`` may be Byzantine."""
+    """Fetches one snapshot at a time from ``peers``, of which ``liars_max`` may be Byzantine.
+
+    ``chunk_ticks`` is how long a chunk of the full size is expected to take.
+    """
 
     __slots__ = (
         "_abandoned",
+        "_chunk_ticks",
         "_chunks",
         "_liars_max",
         "_missing",
@@ -51,7 +56,8 @@ class StateSync:
         "_sources",
     )
 
-    def __init__(self, peers: tuple[str, ...], liars_max: int) -> None:
+    def __init__(self, peers: tuple[str, ...], liars_max: int, chunk_ticks: int = 0) -> None:
+        self._chunk_ticks = chunk_ticks
         self._peers = peers
         self._liars_max = liars_max
         self._offers: dict[str, Offer] = {}
@@ -84,6 +90,8 @@ class StateSync:
         known = self._offers.get(src)
         if (known is None or offer.height > known.height) and self._is_certified(offer, quorum):
             self._offers[src] = offer
+        if not self.fetches and offer.height < height:
+            return []  # it answers an earlier status, so its sender may well have the decisions that follow
         if self.fetches and sum(source.failing for source in self._sources.values()) <= self._liars_max:
             return []
         current = self._offer.height if self._offer else -1
@@ -97,14 +105,26 @@ class StateSync:
         if self.fetches:
             self._abandoned[self._offerer] += 1
         self._offerer = min(peers, key=lambda peer: (self._abandoned[peer], -self._offers[peer].height))
-        chosen = self._offers[self._offerer]
-        self._offer, self._chunks, self._missing = chosen, {}, dict.fromkeys(range(len(chosen.chunks)))
-        self._sources = {
-            peer: _Source(patience=self._sources.get(peer, _Source()).patience) for peer in self._peers
-        }
+        self._begin(self._offers[self._offerer])
         return self._request(
-            sorted(self._peers, key=lambda peer: peer != self._offerer)[: len(chosen.chunks)]
+            sorted(self._peers, key=lambda peer: peer != self._offerer)[: len(self._missing)]
         )
+
+    def _begin(self, offer: Offer) -> None:
+        """Change to another snapshot. Its last chunk is always fetched, since only a chunk ends a download."""
+        known = {self._offer.chunks[n]: text for n, text in self._chunks.items()} if self._offer else {}
+        self._offer = offer
+        self._chunks = {n: known[digest] for n, digest in enumerate(offer.chunks[:-1]) if digest in known}
+        self._missing = dict.fromkeys(n for n in range(len(offer.chunks)) if n not in self._chunks)
+        self._sources = {
+            peer: _Source(patience=max(self._step(), self._sources.get(peer, _Source()).patience))
+            for peer in self._peers
+        }
+
+    def _step(self) -> int:
+        """Return the first timeout in ticks, by which it also grows. A snapshot's only chunk may be of any size."""
+        has_full_chunks = self._offer is not None and len(self._offer.chunks) > 1
+        return max(1, self._chunk_ticks) if has_full_chunks else 1
 
     def take_chunk(self, src: str, chunk: Chunk) -> list[Effect]:
         """Verify and store a snapshot chunk, then ask its sender for another one, if any is missing."""
@@ -141,7 +161,7 @@ class StateSync:
         for source in self._sources.values():
             source.waited += 1
             if source.number is not None and source.waited > source.patience:
-                source.patience += 1
+                source.patience += self._step()
                 source.failing = True
                 source.waited = 0
         return self._request(

@@ -7,11 +7,12 @@ from collections import defaultdict
 import pytest
 
 from fleet.bft.clock import Clock, is_timely, stamp
+from fleet.bft.ledger import LIFETIME_MS
 from fleet.session import NO_OP
 from nodes.bft import keys
 from nodes.bft.messages import Command, Requests
 from nodes.kernel import ABORT, Receive
-from tests.fleet.test_validators import AGENT, CONFIG, LOCK, OTHER, PUT, START, Validators
+from tests.fleet.test_validators import AGENT, CONFIG, LOCK, OPERATOR, OTHER, PUT, START, Validators
 
 STRANGER = keys.derived_key(CONFIG.chain, "n3")
 
@@ -193,3 +194,102 @@ def test_a_proposer_cannot_shorten_a_lease_by_exaggerating_how_far_the_clocks_we
     clock.advance(backdated(set_back, 1), CONFIG)
     clock.advance(stamp(set_back + 4999 + CONFIG.precision_ms, 0, CONFIG), CONFIG)
     assert clock.passed(clock.wall, CONFIG) < until
+
+
+def forward(chain, *requests):
+    """Let n3 forward requests to the other validators."""
+    for name in chain.names[:3]:
+        chain.give(name, Receive("n3", Requests(tuple(map(command, requests)))))
+
+
+def test_expired_requests_take_no_room_in_their_agents_share(monkeypatch):
+    monkeypatch.setattr("fleet.bft.validator.SHARE_MAX", 3)
+    chain = Validators()
+    old = [chain.signed(PUT, AGENT) for _ in range(3)]
+    chain.ms += 3_600_000
+    chain.call({"type": "locks"})
+    chain.away = {"n3"}
+    forward(chain, *old)
+    assert chain.call(PUT, AGENT)["type"] == "put_ok"
+    chain.send(old[0])
+    assert "expired" in chain.replies[old[0].client, old[0].msg_id]["n0"]["text"]
+
+
+def test_a_revoked_keys_large_request_is_denied_and_gets_no_vote_but_a_decision_with_it_is_followed():
+    chain = Validators()
+    chain.call({"type": "revoke", "name": "a"})
+    large, height = chain.signed({**PUT, "value": "x" * 3000}, AGENT), chain.ledger().height
+    assert not is_valid(chain, command(large))
+    reply = chain.reply(chain.send(large))
+    assert reply["denied"]
+    assert "revoked" in reply["text"]
+    assert chain.ledger().height == height
+    chain.give("n0", Receive("n1", chain.decision((command(large),), "", (chain.ms, chain.ms))))
+    assert chain.ledger().height == height + 1, "validators of 0.5.0 decide such blocks"
+
+
+def test_a_large_request_leaves_the_pool_when_its_key_is_revoked():
+    chain = Validators(batch_max=1)
+    large = chain.signed({**PUT, "value": "x" * 3000}, AGENT)
+    for request in (chain.signed({"type": "revoke", "name": "a"}), large):
+        for name in chain.names:
+            chain.give(name, request)
+    chain.settle()
+    assert chain.reply(large)["denied"]
+    assert not any(member.core.pool.bytes for member in chain.members.values())
+
+
+@pytest.mark.parametrize("limit", ["nodes.bft.pool.POOL_BYTES", "fleet.bft.validator.SHARE_BYTES"])
+def test_large_requests_fill_a_limited_part_of_the_pool_and_keep_no_small_one_out(limit, monkeypatch):
+    monkeypatch.setattr(limit, 25_000)
+    chain = Validators()
+    chain.lost = lambda *_: True
+    large, pool = {**PUT, "value": "x" * 10_000}, chain.members["n0"].core.pool
+    for _ in range(10):
+        chain.send(chain.signed(large, AGENT))
+    assert len(pool) == 3
+    chain.send(chain.signed(PUT, AGENT))
+    assert len(pool) == 4
+    chain.send(chain.signed(large, OTHER))
+    assert len(pool) == 4 + limit.endswith("SHARE_BYTES")
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("issued", ["before the flood", "after it"])
+def test_a_denied_request_is_never_executed_although_its_session_is_evicted(issued, restarts, monkeypatch):
+    monkeypatch.setattr("fleet.bft.ledger.STRANGERS_MAX", 2)
+    chain, late = Validators(snapshot_heights=2), keys.derived_key(CONFIG.chain, "late")
+    denied = chain.send(chain.signed(PUT, late))
+    assert chain.reply(denied)["denied"]
+    steps = [({"type": "locks"}, STRANGER)] * 8
+    issue = {"type": "issue", "name": "late", "key": denied.body["by"]}, OPERATOR
+    for step in [issue, *steps] if issued == "before the flood" else [*steps, issue]:
+        chain.call(*step)
+    for name in chain.names if restarts else ():
+        chain.start(name)
+    assert not is_valid(chain, command(denied))
+    forward(chain, denied)
+    chain.wait(0)
+    assert chain.call({"type": "get", "key": "k"})["value"] is None
+    assert chain.call(PUT, late)["type"] == "put_ok"
+
+
+def test_strangers_wait_while_too_many_of_their_sessions_are_remembered(monkeypatch):
+    monkeypatch.setattr("fleet.bft.ledger.STRANGERS_MAX", 1)
+    monkeypatch.setattr("fleet.bft.ledger.EVICTED_MAX", 2)
+    chain = Validators()
+    assert [bool(chain.call(PUT, STRANGER)) for _ in range(6)] == [True] * 4 + [False] * 2
+    assert chain.call(PUT, AGENT)["type"] == "put_ok"
+    chain.ms += LIFETIME_MS + 1
+    chain.call(PUT, AGENT)
+    assert chain.call(PUT, STRANGER)["denied"]
+
+
+def test_a_proposer_cannot_shorten_a_lease_by_backdating_a_large_block():
+    transfer_ms = 12_000
+    earliest, latest = time = stamp(START, 0, CONFIG, transfer_ms)
+    last_ms = latest + CONFIG.delay_ms + CONFIG.precision_ms
+    assert last_ms - earliest > 10_000
+    assert is_timely(time, last_ms, 0, CONFIG, transfer_ms)
+    assert not is_timely((earliest, latest - 1), last_ms, 0, CONFIG, transfer_ms)
+    assert not is_timely(time, earliest, 0, CONFIG, transfer_ms // 2)

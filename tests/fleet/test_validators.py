@@ -12,13 +12,12 @@ from fleet.bft.config import BoardConfig
 from fleet.bft.ledger import LIFETIME_MS
 from fleet.bft.member import BoardMember
 from fleet.quorum import agreed
-from harness.hunting.space import never_generated, search_space
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nodes.bft import ed25519, keys
-from nodes.bft.messages import PREVOTE, Statement, command_bytes, reply_bytes, signed_bytes
+from nodes.bft.messages import PREVOTE, Proposal, Statement, command_bytes, reply_bytes, signed_bytes
 from nodes.kernel import Now, Receive, Request
-from tests.nodes.bft.chain import Chain
+from tests.nodes.bft.chain import Chain, nothing
 
 START = 1_800_000_000_000
 CONFIG = BoardConfig()
@@ -230,6 +229,26 @@ def test_a_validator_without_a_quorum_says_so():
     assert chain.members["n0"].unavailable
 
 
+@pytest.mark.parametrize("fault", ["votes", "clocks"])
+def test_validators_that_hear_one_another_but_decide_nothing_say_so(fault):
+    chain = Validators()
+    chain.wait(60_000)
+    assert not chain.members["n0"].unavailable, "an idle board is healthy"
+    if fault == "votes":  # as if two disks hung
+        chain.lost = lambda src, _, m: src in ("n2", "n3") and isinstance(m, Statement | Proposal)
+    else:
+        chain.skew.update(n2=30_000, n3=30_000)
+    request = chain.send(chain.signed(PUT))
+    for _ in range(6):
+        chain.wait(1000)
+    assert "decided nothing" in chain.members["n0"].unavailable
+    chain.lost, chain.skew = nothing, defaultdict(int)
+    for _ in range(3):
+        chain.wait(100)
+    assert chain.reply(request)
+    assert not chain.members["n0"].unavailable
+
+
 def error(text, code=22):
     return {"type": "error", "code": code, "text": text}
 
@@ -260,9 +279,3 @@ def test_the_harness_accepts_one_byzantine_validator_of_four_but_not_two(liars, 
     fields = {"nodes": 4, "liars": liars, "nemesis": ["byzantine:equivocate"], "interval": 0.5, "rate": 30}
     spec = RunSpec(system="fleet-bft", workload="tasks", time_limit=2, seed=1, **fields)
     assert execute(spec, tmp_path / "run", report=False).verdict == verdict
-
-
-def test_hunts_make_the_validators_clocks_jump_but_not_drift_apart_for_good():
-    space = search_space(RunSpec(system="fleet-bft"))
-    assert space.faults["clock"] == ["clock:jump", "clock:strobe"]
-    assert any(line.startswith("clock:drift") for line in never_generated(space))

@@ -6,6 +6,7 @@ from collections import deque
 
 from nodes.bft.config import BftConfig
 from nodes.bft.member import Member
+from nodes.bft.messages import NO_ROUND, PRECOMMIT, Certificate, Statement, value_of
 from nodes.bft.system import sign
 from nodes.kernel import Now, Persist, Receive, Reply, Request, Send, SetTimer, Start, Stored, Timer, Trace
 
@@ -91,6 +92,15 @@ class Chain:
                 self.give(name, Request(client, msg_id, signed))
         self.settle()
         return self.replies.get((client, msg_id), {})
+
+    def decision(self, batch, state="", time=None):
+        """Return a decision of the first member's height, signed by all others, whatever their rules say."""
+        height, value = self.members[self.names[0]].core.height, value_of(batch, state, time)
+        signatures = {
+            name: self.members[name]._sign_statement(Statement(name, PRECOMMIT, height, 0, value)).signature
+            for name in self.names[1:]
+        }
+        return Certificate(PRECOMMIT, height, 0, value, NO_ROUND, signatures, batch, state, time)
 
     def told(self, name, kind):
         return [data for k, data in self.traces[name] if k == kind]

@@ -168,7 +168,7 @@ def test_large_requests_are_spread_over_batches():
     chain = Chain()
     for number in range(5):
         chain.ask(f"c{number}", 1, write("v" * (3 << 20)), "n0")
-    for timer in TIMERS * 6:
+    for timer in TIMERS * 12:
         chain.pass_time(timer)
     sizes = [len(decided["value"]) for decided in chain.told("n2", "decide")]
     assert sum(sizes) == 5

@@ -87,9 +87,9 @@ def test_a_broken_rule_is_reported(monkeypatch, owner, name, broken, why):
 
 @pytest.mark.parametrize(("timer", "must_grow"), [(PROPOSE, True), ("wake", False)])
 def test_only_the_timer_of_a_step_times_a_round_out(timer, must_grow):
-    config, pool = BftConfig(), SimpleNamespace(oldest=lambda: ("c1", 1))
+    config, pool = BftConfig(), SimpleNamespace(oldest=lambda: ("c1", 1), bytes=0)
     core = SimpleNamespace(height=1, round=0, step=PROPOSE, speakers={"n1", "n2"}, liars_max=1)
-    core.config, core.pool = config, pool
+    core.config, core.pool, core.sizes, core.ledger = config, pool, {}, SimpleNamespace(decisions=[])
     timeouts, member = Timeouts(), SimpleNamespace(core=core)
     timeouts("n0", member, Start(()), [], NOW)
     timeouts("n0", member, Timer(timer), [SetTimer(timer, 1, 1)], NOW)

@@ -6,15 +6,26 @@ import heapq
 from itertools import count
 
 import pytest
+from msgspec.structs import replace
 
 from nodes.bft.config import BftConfig
 from nodes.bft.core import Tendermint
 from nodes.bft.member import Member
-from nodes.bft.messages import PRECOMMIT, PROPOSAL, Offer, Proposal, Requests, Statement, Status, value_of
+from nodes.bft.messages import (
+    PRECOMMIT,
+    PROPOSAL,
+    Certificate,
+    Offer,
+    Proposal,
+    Requests,
+    Statement,
+    Status,
+    value_of,
+)
 from nodes.bft.rules import MS
 from nodes.bft.system import sign
 from nodes.kernel import Now, Persist, Receive, Reply, Request, Send, SetTimer, Start, Stored, Timer
-from tests.nodes.bft.chain import NOW, Chain, write
+from tests.nodes.bft.chain import NOW, Chain, nothing, write
 
 NAMES = ("n0", "n1", "n2", "n3")
 
@@ -101,8 +112,8 @@ def test_members_leave_a_round_together_although_their_timeouts_have_grown_diffe
     assert chain.timers["n2", PRECOMMIT] == chain.timers["n0", PRECOMMIT] == chain.config.vote_ms * MS
 
 
-@pytest.mark.parametrize(("size", "proposals", "forwards"), [(1, 20, 5), (256 << 10, 4, 3)])
-def test_large_messages_are_repeated_less_often(size, proposals, forwards):
+@pytest.mark.parametrize(("size", "proposals", "forwards"), [(1, 20, 5), (256 << 10, 4, 4)])
+def test_large_messages_are_repeated_less_often_for_a_peer_that_confirms_none(size, proposals, forwards):
     chain = Chain(lost=lambda *_: True)
     chain.ask("c", 1, write("v" * size), "n1")
     chain.said.clear()
@@ -132,3 +143,35 @@ def test_a_snapshot_is_offered_only_once_its_certificate_is_durable():
     (compaction,) = (e for e in effects if isinstance(e, Persist) and e.compacts)
     (offer,) = (e for e in effects if isinstance(e, Send) and isinstance(e.message, Offer))
     assert offer.after == compaction.token
+
+
+def with_lost_precommits():
+    """Return a chain whose node n0 knows a large value, but not that the others have decided it."""
+    chain = Chain(lost=lambda _, dst, m: dst == "n0" and getattr(m, "kind", "") == PRECOMMIT)
+    chain.ask("c", 1, write("v" * 100_000))
+    assert chain.heights() == {"n0": 1, "n1": 2, "n2": 2, "n3": 2}
+    return chain
+
+
+def test_a_peer_that_has_a_large_value_gets_its_decision_without_the_batch():
+    chain = with_lost_precommits()
+    chain.lost = nothing
+    chain.said.clear()
+    for _ in range(3):
+        chain.pass_time("status")
+    assert {m.batch for _, _, m in chain.said if isinstance(m, Certificate)} == {()}
+    chain.start("n0")
+    assert chain.members["n0"].core.ledger.state() == chain.members["n1"].core.ledger.state()
+
+
+@pytest.mark.parametrize("lie", ["content", "unknown value", "signature"])
+def test_a_bare_certificate_proves_only_its_votes(lie):
+    chain = with_lost_precommits()
+    (decided,) = chain.members["n1"].core.ledger.decisions
+    false = {
+        "content": replace(decided, batch=(), state="5" * 64),
+        "unknown value": chain.decision(()),
+        "signature": replace(decided, signatures=dict.fromkeys(decided.signatures, "5" * 128)),
+    }[lie]
+    chain.give("n0", Receive("n3", replace(false, bare=True)))
+    assert chain.members["n0"].core.ledger.decisions == ([decided] if lie == "content" else [])

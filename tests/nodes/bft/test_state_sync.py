@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from nodes.bft.messages import PRECOMMIT, Certificate, Chunk, Offer, chunk_digest, digest_of
 from nodes.bft.state_sync import StateSync
@@ -62,3 +63,19 @@ def test_a_snapshot_is_not_chosen_if_an_honest_peer_offers_a_newer_one():
     assert asked_for(sync.take_offer("n0", offer(4), 1, 3)) == {SERVED}
     time_out(sync)
     assert asked_for(sync.take_offer("n0", offer(6), 1, 3)) == {20}
+
+
+def test_a_change_to_another_snapshot_keeps_the_chunks_that_both_have():
+    def offer_of(height, texts):
+        chunks = tuple(map(chunk_digest, texts))
+        return Offer(height, chunks, replace(offer(height).proof, state=digest_of(height, chunks)))
+
+    sync = StateSync(PEERS, 1)
+    sync.take_offer("n0", offer_of(SERVED, "abc"), 1, 3)
+    sync.take_chunk("n0", Chunk(SERVED, 0, "a"))
+    time_out(sync)
+    requests = sync.take_offer("n1", offer_of(20, "xay"), 1, 3)
+    assert sorted(sent.message.number for sent in requests) == [0, 2]
+    for sent in requests:
+        sync.take_chunk(sent.to, Chunk(20, sent.message.number, "xay"[sent.message.number]))
+    assert sync.fetched().chunks == tuple("xay")

@@ -1,0 +1,78 @@
+"""The short runs with large values on slow links, and with drift on the nodes that may be Byzantine."""
+
+from __future__ import annotations
+
+import pytest
+
+from harness.diagnosis.severity import signs
+from harness.hunting.generate_strained_run import strained_run
+from harness.hunting.space import never_generated, search_space, tried
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.running.run import Recording
+from tests.sample_size import sized
+
+
+def strained(system, is_wanted, count):
+    space = search_space(RunSpec(system=system))
+    found = (spec for seed in range(100_000) if (spec := strained_run(space, seed, ())) and is_wanted(spec))
+    return [next(found) for _ in range(count)]
+
+
+def is_heavy(spec):
+    return "value_bytes" in spec.options
+
+
+def drifts(spec):
+    return not is_heavy(spec)
+
+
+def recorded(spec):
+    recording = Recording(make_plan(spec), None)
+    recording.make(None)
+    return recording
+
+
+@pytest.mark.parametrize("system", ["raft", "fleet", "bft", "fleet-bft"])
+def test_a_protocol_serves_large_values_on_slow_links(system):
+    for spec in strained(system, is_heavy, sized(1, 40)):
+        assert not [*signs(recorded(spec).results())], spec.seed
+
+
+def test_a_write_takes_the_transfer_of_its_value_and_the_history_has_the_small_one():
+    options = {"value_bytes": 10_000, "link_bytes_s": 200_000, "workload": {"keys": 1}}
+    history = recorded(RunSpec(nodes=3, seed=1, rate=3, time_limit=5, nemesis=[], options=options)).history
+    began, written = {}, set()
+    for op in history:
+        if op.type == "invoke":
+            began[op.process] = op.time
+        elif op.type == "ok" and op.f in ("write", "cas"):
+            assert op.time - began[op.process] >= 50_000_000
+            written.add(op.value if op.f == "write" else op.value[1])
+    read = {op.value for op in history if (op.type, op.f) == ("ok", "read")} - {None}
+    assert read
+    assert read <= written
+
+
+def test_clocks_drift_only_on_the_nodes_that_may_be_byzantine():
+    for spec in strained("fleet-bft", drifts, 30):
+        (drift,) = (fault for fault in spec.faults if fault.family == "clock")
+        faulty = {
+            node for fault in spec.faults if fault.family in ("clock", "byzantine") for node in fault.target
+        }
+        assert drift.shape == "drift"
+        assert len(faulty) == (spec.nodes - 1) // 3
+        assert not any(fault.permanent for fault in spec.faults)
+
+
+def test_the_board_serves_while_clocks_drift_and_the_hunt_counts_that():
+    for spec in strained("fleet-bft", drifts, sized(2, 100)):
+        assert not [*signs(recorded(spec).results())], spec.seed
+    space = search_space(RunSpec(system="fleet-bft"))
+    assert "clock:drift" in tried(space, []).shapes
+    assert not any("clock:drift" in line for line in never_generated(space))
+
+
+def test_other_systems_get_neither_kind_of_run():
+    space = search_space(RunSpec(system="gossip"))
+    assert not any(strained_run(space, seed, ()) for seed in range(300))
