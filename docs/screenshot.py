@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 
 RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 1"
-RUN_SIZE, CAMPAIGN_SIZE = "1100,810", "1100,542"
+RUN_SIZE, CAMPAIGN_SIZE = "1280,994", "1100,542"
 SPLITBRAIN = (sys.executable, "-m", "harness.cli")
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 FLAGS = (

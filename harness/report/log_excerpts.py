@@ -20,7 +20,7 @@ LEADING_MAX, AROUND_MAX, TEXT_MAX, FRAMES_MAX = 5, 20, 320, 60
 PASSING_BYTES = 1 << 19
 """how much is read of the logs of a run without anomalies"""
 REACH_NS, MARGIN_NS = 10 * prose.SECOND, prose.SECOND // 4
-"""how far from the damage an excerpt follows a fault or the evidence, and what it adds on both sides"""
+"""how far from the damage an excerpt goes back for a fault, and what it adds on both sides"""
 LEVELS = (
     re.compile(
         rb'\b(?:ERROR|FATAL|PANIC|CRIT|panic:|E \|)|(?:level|"s")\W+(?:error|fatal|[EF]\b)|^[EF]\d{4} '
@@ -86,8 +86,7 @@ def _window(found: Findings) -> tuple[int, int]:
     worst = found.incidents[0]
     first = min(worst.start, worst.damage.start)
     starts = [max(fault.start or 0, first - REACH_NS) for fault in found.blamed]
-    last = min(max(worst.stop, worst.seen), worst.damage.stop + REACH_NS)
-    return max(0, min([first, *starts]) - MARGIN_NS), last + MARGIN_NS
+    return max(0, min([first, *starts]) - MARGIN_NS), max(worst.stop, worst.seen) + MARGIN_NS
 
 
 def excerpts(folder: Path, found: Findings, lines: Sequence[LogLine], redactor: Redactor) -> Excerpts | None:
@@ -115,7 +114,9 @@ def excerpts(folder: Path, found: Findings, lines: Sequence[LogLine], redactor: 
     telling = leading[0] if nearest and shared[nearest[0].template] == len(failing) > 1 else None
     errors = sorted((line for line in lines if not level(line)), key=lambda e: (e.time or 0, e.number))
     for fault in found.blamed[:1] if telling is None else ():
-        new = (e for e in first_of_each(errors) if e.time is None or e.time >= (fault.start or 0))
+        new = (
+            e for e in first_of_each(errors) if e.time is None or (fault.start or 0) <= e.time <= window[1]
+        )
         telling = next(
             (row(e, "an error on a target of the fault") for e in new if e.node in fault.targets), None
         )

@@ -60,7 +60,7 @@ def entries(
     """Choose the entries around ``moments``, which are those of the failure; none if the run has not failed."""
     stretches, is_whole = _steps(case, moments)
     timed = [line for line in lines if line.time is not None]
-    logged = [] if redactor is None else _log_entries(timed, min(moments, default=case.end), redactor)
+    logged = [] if redactor is None else _log_entries(timed, moments or [case.end], redactor)
     steps = [entry for stretch in stretches for entry in stretch]
     return Entries(
         sorted([*steps, *logged], key=attrgetter("time")),
@@ -136,9 +136,9 @@ def _of_activity(one: Activity | list[Activity]) -> Entry:
     return Entry(one.time_ns, one.dst, look, title, detail, one.src, one.sent_ns)
 
 
-def _log_entries(lines: Sequence[LogLine], moment: int, redactor: Redactor) -> list[Entry]:
-    """Return the lines nearest to ``moment``, and of the others one of each template, errors first."""
-    by_distance = sorted(lines, key=lambda line: abs((line.time or 0) - moment))
+def _log_entries(lines: Sequence[LogLine], moments: Sequence[int], redactor: Redactor) -> list[Entry]:
+    """Return the lines nearest to ``moments``, and of the others one of each template, errors first."""
+    by_distance = sorted(lines, key=lambda line: min(abs((line.time or 0) - moment) for moment in moments))
     notable = sorted(first_of_each(by_distance[NEAREST_LINES:]), key=level)[:NOTABLE_LINES]
     chosen = by_distance[:NEAREST_LINES] + notable
     unfolded = frozenset([line for line in chosen if line.frames][:TRACES_MAX])

@@ -237,7 +237,7 @@ def _marks(incident: Incident) -> list[Mark]:
     last = incident.events[-1] if incident.events and incident.type not in SILENCES else None
     return [
         Mark(event.index, event.time, event.node, prose.cut(trace_words(event), LABEL_CHARS), event is last)
-        for event in (*incident.context, *incident.events)[-MARKS_MAX:]
+        for event in incident.events[-MARKS_MAX:]
     ]
 
 

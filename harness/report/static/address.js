@@ -31,7 +31,7 @@ function address() {
     ...(V.item && partsOf(V.item)),
     ...(V.key !== null && { key: V.key }),
     ...(V.nodes.length && { nodes: V.nodes.join(",") }),
-    ...(V.lane !== null && { client: D.processes[D.rows.indexOf(V.lane)] }),
+    ...(V.client !== null && { client: V.client }),
     from: inSeconds(V.from),
     to: inSeconds(V.to),
   });
@@ -45,7 +45,7 @@ async function showAddress(parts) {
   for (const part of document.querySelectorAll("[data-run]")) part.hidden = part.dataset.run !== run;
   V.key = parts.get("key");
   V.nodes = parts.get("nodes")?.split(",").filter(Boolean) ?? [];
-  V.lane = D.rows[D.processes.indexOf(parts.get("client"))] ?? null;
+  V.client = D.processes.includes(parts.get("client")) ? parts.get("client") : null;
   const number = legalOrder()?.anomaly ?? numberIn(parts, "anomaly");
   V.anomaly = D.anomalies[number - 1] ? number - 1 : Math.min(0, D.anomalies.length - 1);
   V.item = itemAt(parts);

@@ -19,11 +19,9 @@ function keyOptions() {
 
 function showFilters() {
   D.keyOptions ??= keyOptions();
-  const firstProcess = (lane) => D.processes[D.rows.indexOf(lane)];
-  const clients = [...new Set(D.rows)].sort((a, b) => a - b).slice(0, OPTIONS_MAX).map(firstProcess);
   fillSelect("key", D.keyOptions, V.key || null);
   fillSelect("node", D.roles.map(([node]) => [node, node]), V.nodes.join(",") || null);
-  fillSelect("client", clients.map((process) => [process, process]), V.lane === null ? null : firstProcess(V.lane));
+  fillSelect("client", D.processes.slice(0, OPTIONS_MAX).map((process) => [process, process]), V.client);
   if ($("run")) $("run").value = V.run;
   $("failure").hidden = !evidence();
 }

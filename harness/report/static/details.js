@@ -62,7 +62,7 @@ function anomalyDetails() {
 
 function orderDetails(order) {
   const row = (o, ...result) => {
-    const meta = element("span", "meta", `${period(O.start[o], O.stop[o])} · process ${processOf(o)}`, O.type[o] >= INFO && " · outcome unknown");
+    const meta = element("span", "meta", `${period(O.start[o], O.stop[o])} · client ${processOf(o)}`, O.type[o] >= INFO && " · outcome unknown");
     return element("li", "", link({ op: D.index[O.invoke[o]] }, meta, outcomeDot(o), shortOf(o), ...result));
   };
   const steps = order.steps.map(([index, state]) => row(operationOf(index), element("span", "note", ` leaves ${state}`)));
@@ -102,14 +102,13 @@ function operationFields(o) {
   const index = D.index[O.invoke[o]];
   const cites = D.anomalies.flatMap((one, n) => (one.ops.includes(index) ? [link({ anomaly: n + 1 }, `anomaly ${n + 1}`)] : []));
   const latency = D.has.times && O.type[o] !== OPEN ? ` (${took(O.stop[o] - O.start[o])})` : "";
-  const process = `client ${processOf(o)}` === laneName(O.lane[o]) ? "" : `, as process ${processOf(o)}`;
   return [
     ["Outcome", element("span", "", outcomeDot(o), outcomeOf(o))],
     ["When", period(O.start[o], O.stop[o]) + latency],
     ["Request", asked && !shortOf(o).includes(asked) && element("code", "", asked)],
     ["Response", answer && O.type[o] === OK && (!shortOf(o).includes(answer) || answer.length > 300) && element("code", "", answer)],
     ["Key", spaced(keysOf(o).map((key) => link({ key }, key)))],
-    ["Client", element("span", "", link({ client: processOf(o) }, laneName(O.lane[o])), process)],
+    ["Client", link({ client: processOf(o) }, processOf(o))],
     ["Sent to", nodeOf(o) !== responderOf(o) && nodeOf(o)],
     ["Index", indexOf(o)],
     ["Evidence of", spaced(cites.slice(0, 5))],

@@ -39,6 +39,7 @@ function drawTimeline() {
   drawAxis(g);
   drawBackdrop(g);
   drawPins(g);
+  nameClients(seen);
   for (const track of layout.tracks) drawName(g, track);
   for (const track of layout.tracks) track.draw?.(g, track, seen);
   drawOperations(g, seen);
@@ -88,7 +89,9 @@ function drawName(g, track) {
   const colour = track.tag ? ink.proof : track.isRole ? ink.ink : ink.soft;
   const x = track.isMinor ? 10 : 0;
   const y = track.y + track.height / 2;
-  write(g, track.name, x, y, { room: g.left - x - 4, font, colour });
+  const room = g.left - x - 4;
+  const isTooLong = track.isClient && widthOf(track.name, font) > room;
+  write(g, isTooLong ? track.name.replace("client ", "") : track.name, x, y, { room, font, colour });
   const tagX = widthOf(track.name, font) + 5;
   if (track.tag && tagX + widthOf(track.tag, SMALL) < g.left) write(g, track.tag, tagX, y, { font: SMALL, colour });
 }
@@ -222,6 +225,8 @@ function drawLegend() {
     ...LOOKS.map((look, n) => [look, D.looks[n], has(look)]),
     ["struck", "target of a fault", D.faults.some((fault) => !fault.is_byzantine && fault.nodes.length)],
     ["byzantine", "Byzantine", D.faults.some((fault) => fault.is_byzantine)],
+    ["message", "message", D.records.entries.some((entry) => entry.look === "message")],
+    ["lost", "lost message", D.records.entries.some((entry) => entry.look === "lost")],
     ["ok", "ok", O.n],
     ["fail", "failed", O.n],
     ["info", "outcome unknown", O.n],

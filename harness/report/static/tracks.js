@@ -107,7 +107,7 @@ const ENTRY_INK = { error: "proof", warning: "info", lost: "proof", message: "ok
 // One track for a node's log lines, and one for its events and the messages that it received.
 function entryTracks(node, ids) {
   const kinds = grouped(ids, (id) => (isLogged(D.records.entries[id]) ? "log" : "events"));
-  return [...kinds].map(([name, own]) => {
+  return [...kinds].sort(([a], [b]) => (a === "log") - (b === "log")).map(([name, own]) => {
     const items = own.map(entryItem);
     const hasArrows = D.roles.length <= 7 && own.some((id) => D.records.entries[id].sender);
     return {
@@ -159,7 +159,12 @@ function evidencePieces() {
     pieces.push({ item: opItem(o), text, isWrong: o === wrong });
   };
   for (const [index, label] of shown.labels) add(operationOf(index), label);
-  for (const { item } of pins()) if (item.kind === "op") add(item.id, "");
+  for (const { item } of pins()) {
+    if (item.kind === "op") add(item.id, "");
+    if (item.kind !== "moment" || !item.node) continue;
+    const role = roleAt(item.node, item.start + 1e6); // the time in a link may be cut to milliseconds
+    pieces.push({ item, text: role && role[0] >= item.start ? roleText(role) : "" });
+  }
   for (const [node, text] of shown.notes) pieces.push({ item: momentItem(shown.moment, node), text, isNote: true });
   return pieces.sort((a, b) => a.item.start - b.item.start);
 }
@@ -208,7 +213,7 @@ function drawPiece(g, track, piece) {
 const SINGLE_MAX = 3000;
 const CLIENT_ROWS_MAX = 100;
 
-// One track for each client. If there are too many, several share one.
+// One track for each client thread. If there are too many, several share one.
 function clientTracks() {
   const used = new Set();
   for (let i = 0; i < filtered.length; i++) used.add(O.lane[filtered[i]]);
@@ -216,7 +221,7 @@ function clientTracks() {
   const count = Math.min(lanes.length, CLIENT_ROWS_MAX);
   const height = Math.max(3, Math.min(count > 10 ? 15 : 17, Math.floor(260 / count)));
   const tracks = Array.from({ length: count }, (_, row) => ({
-    name: laneName(lanes[Math.ceil((row * lanes.length) / count)]),
+    name: `client ${D.processes[D.rows.indexOf(lanes[Math.ceil((row * lanes.length) / count)])]}`,
     isClient: true,
     height,
     items: (from, to) => Array.from(visible(from, to).filter((o) => layout.rowOfLane[O.lane[o]] === row), opItem),
@@ -224,6 +229,15 @@ function clientTracks() {
   const rowOfLane = new Int32Array(D.lanes);
   lanes.forEach((lane, n) => (rowOfLane[lane] = Math.floor((n * count) / lanes.length)));
   return { tracks, rowOfLane };
+}
+
+// After an unknown outcome, a thread goes on as a new client. Its track is named after the one that matters in the range.
+function nameClients(seen) {
+  const first = new Int32Array(layout.clients.length).fill(-1);
+  for (let i = seen.length - 1; i >= 0; i--) first[layout.rowOfLane[O.lane[seen[i]]]] = seen[i];
+  const selected = V.item?.kind === "op" ? [V.item.id] : [];
+  for (const o of [...layout.cited, ...selected]) if (passes(o) && isInView(opItem(o))) first[layout.rowOfLane[O.lane[o]]] = o;
+  first.forEach((o, row) => o >= 0 && (layout.clients[row].name = `client ${processOf(o)}`));
 }
 
 function operationBox(g, o, least = 2) {
@@ -238,7 +252,8 @@ function drawOperations(g, seen) {
   const shown = (o) => passes(o) && isInView(opItem(o));
   for (const o of layout.writes.filter(shown)) {
     const { x, y, w, h } = operationBox(g, o);
-    fill(g, ink.proof, x, y, w, h, w > 44 ? 0.2 : 0.7);
+    const top = w > 44 ? h - 3 : 0; // a bar with a label is only underlined
+    fill(g, ink.proof, x, y + top, w, h - top, 0.7);
   }
   for (const o of layout.cited.filter(shown)) {
     const box = operationBox(g, o, 3);

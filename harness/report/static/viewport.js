@@ -1,5 +1,5 @@
 // The state of the timeline: the run, the range [from, to) in ns, the filters and the selection.
-const V = { run: "", from: 0, to: 1, anomaly: -1, item: null, key: null, nodes: [], lane: null, brush: null };
+const V = { run: "", from: 0, to: 1, anomaly: -1, item: null, key: null, nodes: [], client: null, brush: null };
 const SPAN_MIN = 1000;
 const span = () => V.to - V.from;
 const middle = () => (V.from + V.to) / 2;
@@ -105,12 +105,12 @@ let buffer = null;
 const hasNode = (node) => !V.nodes.length || V.nodes.includes(node);
 
 function passes(o) {
-  if (V.lane !== null && O.lane[o] !== V.lane) return false;
+  if (V.client !== null && processOf(o) !== V.client) return false;
   return (hasNode(nodeOf(o)) || hasNode(responderOf(o))) && (!V.key || keysOf(o).includes(V.key));
 }
 
 function applyFilters() {
-  const isAll = !V.key && V.lane === null && !V.nodes.length;
+  const isAll = !V.key && V.client === null && !V.nodes.length;
   const kept = new Int32Array(O.n);
   let count = 0;
   for (let o = 0; o < O.n; o++) if (isAll || passes(o)) kept[count++] = o;

@@ -31,10 +31,10 @@ const fOf = (o) => D.fs[D.f[O.invoke[o]]];
 const processOf = (o) => D.processes[D.process[O.invoke[o]]];
 const indexOf = (o) => D.index[O.invoke[o]] + (O.complete[o] >= 0 ? `–${D.index[O.complete[o]]}` : "");
 const outcomeOf = (o) => OUTCOME[O.type[o]] + (errorOf(o) ? ` (${errorOf(o)})` : "");
-const laneName = (lane) => `client ${D.processes[D.rows.indexOf(lane)]}`;
 
-// Long lists keep only their ends: [1,2,…,8,9].
-const abridged = (text) => text.replace(/\[((?:[^[\],]+,){2})(?:[^[\],]+,){4,}((?:[^[\],]+,){2}[^[\],]+)\]/g, "[$1…,$2]");
+// Long lists keep only their ends, [1,2,…,8,9], or their start if the payload lacks the rest.
+const TRUNCATED_LIST = /\[((?:[^[\],]+,){3})[^[\]]*… \(\d+ characters\)$/;
+const abridged = (text) => text.replace(TRUNCATED_LIST, "[$1…]").replace(/\[((?:[^[\],]+,){2})(?:[^[\],]+,){4,}((?:[^[\],]+,){2}[^[\],]+)\]/g, "[$1…,$2]");
 
 // "write key 3: 7", "read key 3 = 7". A write keeps its own value if the response is only a receipt.
 function shortOf(o) {

@@ -134,14 +134,14 @@ def test_the_timeline_opens_at_the_failure_and_works_by_mouse_and_keyboard(page,
     cited = witnesses(run)
     start, stop = page.eval("splitbrain.stretch()")
     assert start <= cited[0].time < cited[-1].time <= stop < run.end / 2
-    assert {*synthetic.NODES, "partition", "log", "client 0", "latency"} <= set(texts(page))
+    assert {*synthetic.NODES, "partition", "log", f"client {cited[0].process}", "latency"} <= set(texts(page))
     assert sum("key 3" in text for text in texts(page)) >= len(cited) // 2
     assert "nonlinearizable" in details(page)
     assert page.eval("document.documentElement.scrollHeight") < (2000 if width > 1000 else 3500)
     assert_tidy(page)
 
     first = cited[0]
-    page.mouse(*point(page, f"client {first.process % 10}", first.time + 1_000_000))
+    page.mouse(*point(page, f"client {first.process}", first.time + 1_000_000))
     assert address(page)["op"] == str(first.index)
     assert mentions(details(page), first.f, first.node, "cut off", "anomaly 1")
     page.key("n")
@@ -195,9 +195,9 @@ def test_filters_narrow_the_operations_and_the_address_keeps_the_view(page, fail
     run, path = failed
     page.open(path, 1366)
     page.click("#all")
-    for name, value in (("key", "2"), ("node", "n1"), ("client", "4")):
+    for name, value in (("key", "2"), ("node", "n1"), ("client", "24")):
         page.type(f"#{name}", value)
-    wanted = [op.index for op in run.ops if (op.key, op.node, op.process % 10) == (2, "n1", 4)]
+    wanted = [op.index for op in run.ops if (op.key, op.node, op.process) == (2, "n1", 24)]
     assert page.eval("splitbrain.visibleOps()") == wanted != []
     page.click("#operations summary")
     assert page.eval("rows.children.length") == len(wanted) // 2
@@ -226,6 +226,16 @@ def test_links_lead_into_the_timeline_and_back_returns(page, failed):
     page.eval("new Promise((done) => (addEventListener('hashchange', () => done()), history.back()))")
     page.settle()
     assert page.eval("splitbrain.stretch()") == before
+
+
+def test_the_summarys_events_are_numbered_in_the_timeline_and_select_what_they_name(page, failed):
+    page.open(failed[1], 1366)
+    links = page.eval("[...document.querySelectorAll('header a.event')].map((link) => link.hash.slice(1))")
+    numbers = {label["badge"] for label in page.eval("splitbrain.picture().labels")}
+    assert numbers - {0} == set(range(1, len(links) + 1)) != set()
+    page.click("header li:last-child a.event")
+    assert dict(parse_qsl(links[-1]))["op"] == address(page)["op"]
+    assert details(page).startswith("Operation")
 
 
 def test_a_key_shows_its_legal_order_and_what_cannot_follow(page, tmp_path):
