@@ -75,7 +75,7 @@ class Bug(msgspec.Struct, forbid_unknown_fields=True):
     checks: str | None = None
     """the file with the drivers and checks of a Compose stack"""
     other_defects: dict[str, str] = {}
-    """fault -> the defect that it exposes in both versions, with the same symptoms. That is no find, and no alarm."""
+    """pattern of a fault -> the defect that it exposes in both versions. That is no find, and no false alarm."""
 
 
 class Hunt(msgspec.Struct):
@@ -190,11 +190,10 @@ def _hits(runs: Sequence[dict[str, Any]], bug: Bug, symptoms: Sequence[str]) -> 
 
 
 def _other_defect(run: dict[str, Any], bug: Bug) -> str:
-    """Return the other defect that can explain every anomaly of a failed run; "" if there is none."""
-    anomalies = _anomalies([run])
-    if not anomalies or not all(_matches(one, bug.symptoms) for one in anomalies):
-        return ""
-    return next((bug.other_defects[fault] for fault in run["nemesis"] if fault in bug.other_defects), "")
+    """Return the other defect that can explain why a run failed; "" if there is none."""
+    faults = run["nemesis"] if run["verdict"] == "invalid" else []
+    defects = bug.other_defects.items()
+    return next((defect for pattern, defect in defects for fault in faults if fnmatch(fault, pattern)), "")
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:

@@ -163,6 +163,7 @@ deltalake-0.22.3:
   install: {pip: [pyarrow==18.1.0]}
   buggy: {install: {pip: [deltalake==0.22.3]}}
   fixed: {install: {pip: [deltalake==1.2.1]}}
+  other_defects: {"*power-loss*": files on a local disk are not synced}
 
 # Applications, as Compose stacks.
 

@@ -44,7 +44,8 @@ def serve(address: str, folder: str) -> None:
 
     path = f"{folder}/table"
     schema = pyarrow.schema({"key": pyarrow.int64(), "value": pyarrow.int64()})
-    DeltaTable.create(path, schema, mode="ignore")
+    # Overwrites conflict through the files that they remove, so two overwrites of an empty table would both commit.
+    write_deltalake(path, pyarrow.table({"key": [-1], "value": [0]}, schema), mode="ignore")
 
     def transact(op: dict[str, Any]) -> Any:
         table = DeltaTable(path)
