@@ -77,14 +77,15 @@ senders = st.sampled_from(["operator"] * 4 + ["", "alice", "bob", "eve"])
 
 @st.composite
 def edited_exports(draw):
-    """Return an export whose tasks have any states and counts. Most depend on the one before."""
+    """Return the export of a half-finished project, in which some states were changed. Its counts are arbitrary."""
+    done = draw(st.sampled_from([2, 3, 0]))
+    edits = draw(st.sampled_from([{"a": "ready"}, {}]) | st.dictionaries(names, st.sampled_from(STATES)))
+    chained = draw(st.booleans())
     tasks = [
         SavedTask(
             name,
-            after=tuple(
-                other for other in NAMES[:place] if draw(st.booleans()) != (other == NAMES[place - 1])
-            ),
-            state=draw(st.sampled_from(["ready", "done"]) | st.sampled_from(STATES)),
+            after=tuple(other for other in NAMES[:place] if chained or draw(st.booleans())),
+            state=edits.get(name, "done" if place < done else "ready"),
             tries=draw(st.sampled_from([0, 1, backups.REVISION_MAX // 2])),
             deaths=draw(st.sampled_from([0, 5])),
             result=draw(values),
@@ -160,18 +161,22 @@ class AnyRequests(RuleBasedStateMachine):
     def any_request(self, sender, kind, data):
         self.send(sender, kind, **data.draw(BODIES[kind]))
 
-    @rule(sender=senders, name=names, confirm=st.booleans())
-    def claim(self, sender, name, confirm):
-        self.send(sender, "claim", name=name, holder="w", lease_ms=1000, confirm=confirm)
-
-    @rule(name=names)
-    def cancel_dependents(self, name):
-        self.send("operator", "cancel", name=name, dependents=True)
-
-    @rule()
-    def retry_all(self):
+    @rule(sender=senders, confirm=st.booleans())
+    def claim_all(self, sender, confirm):
         for name in NAMES:
-            self.send("operator", "edit", name=name, retry=True)
+            self.send(sender, "claim", name=name, holder="w", lease_ms=1000, confirm=confirm)
+
+    @rule(name=names, retry=st.booleans())
+    def cancel_dependents(self, name, retry):
+        self.send("operator", "cancel", name=name, dependents=True)
+        for other in NAMES if retry else ():
+            self.send("operator", "edit", name=other, retry=True)
+
+    @precondition(lambda self: self.board.claims.on_tasks)
+    @rule()
+    def fail_all(self):
+        for name, claim in sorted(self.board.claims.on_tasks.items()):
+            self.send(getattr(claim, "by", "") or "operator", "fail", name=name, token=claim.token)
 
     @precondition(lambda self: self.board.claims.on_tasks)
     @rule(kind=st.sampled_from(["fail", "done", "renew", "release", "postpone"]), data=st.data())
@@ -206,4 +211,4 @@ class AnyRequests(RuleBasedStateMachine):
 
 
 TestAnyRequests = AnyRequests.TestCase
-TestAnyRequests.settings = settings(max_examples=sized(25, 3000), stateful_step_count=sized(25, 50))
+TestAnyRequests.settings = settings(max_examples=sized(40, 2000), stateful_step_count=sized(25, 50))
