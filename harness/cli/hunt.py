@@ -122,13 +122,17 @@ def _command(request: HuntRequest, fields: Fields) -> str:
     return command_line(["hunt"], [*arguments(stated), *own], joined=True)
 
 
-def _say_result(result: HuntResult) -> None:
-    """Write the hunt's report, and print its totals and its last line."""
+def _say_result(result: HuntResult, *, verbose: bool) -> None:
+    """Write the hunt's report, and print its totals and its last line. Coverage would bury a failure's summary."""
     hunter = result.hunter
     runs = hunter.state.runs
     page = campaign_report(hunter.folder)
     tried = hunter.tried()
-    for line in display.lines(runs, replace(tried, first_pass=None)):  # the last line has that
+    totals = replace(tried, first_pass=None)  # the last line has that
+    is_brief = result.judgement.code == INVALID and not verbose
+    for line in (
+        display.verdict_lines(runs, totals, together=False) if is_brief else display.lines(runs, totals)
+    ):
         say(line)
     say_known(hunter.state, hunter.folder)
     outcome = outcome_line(result.judgement.code, runs, unconfirmed=bool(tried.unconfirmed))
@@ -214,6 +218,9 @@ def hunt(
             metavar="N",
         ),
     ] = None,
+    verbose: Annotated[
+        bool, typer.Option("--verbose", "-v", help="Print what was and was not tested even after a failure.")
+    ] = False,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     began = time.monotonic()
@@ -258,5 +265,5 @@ def hunt(
         shrink=not no_shrink,
     )
     result = orchestration.hunt(request, open_store(store), _Printer(seed, _command(request, fields)))
-    _say_result(result)
+    _say_result(result, verbose=verbose)
     return result.judgement.code

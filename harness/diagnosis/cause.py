@@ -41,6 +41,8 @@ def _replayed(experiments: Experiments) -> str:
     tested = [name for name in remaining if experiments.without(name)]
     untested = [name for name in remaining if name not in tested]
     dropped = [name for name in experiments.types if name not in remaining]
+    if len(tested) == 1 and not dropped and not untested:
+        return f"Replays point to the {_types(tested)}: without them, {_outcome(experiments, tested)}."
     sentences = [f"Replays point to the {_types(tested)}."] if tested else []
     if dropped:
         sentences.append(f"The failure still occurs without the {_types(dropped)}.")
@@ -52,14 +54,18 @@ def _replayed(experiments: Experiments) -> str:
 
 
 def _absence(experiments: Experiments, tested: Sequence[str], as_well: str) -> str:
-    """Say what became of the replays that lacked one of the ``tested`` types."""
-    replays = min((experiments.without(name) for name in tested), key=len)
-    outcome = f"it did not recur in {prose.count(len(replays), 'replay')}"
+    outcome = _outcome(experiments, tested)
     if len(tested) > 1:
         return f"Without any one of those types{as_well}, {outcome}; some may matter only for the timing."
-    if others := sum(replay.outcome == "other failure" for replay in replays):
-        outcome += f" ({others} had other anomalies)"
     return f"Without the {_types(tested)}{as_well}, {outcome}."
+
+
+def _outcome(experiments: Experiments, tested: Sequence[str]) -> str:
+    """Say what became of the replays that lacked one of the ``tested`` types."""
+    replays = min((experiments.without(name) for name in tested), key=len)
+    outcome = f"this anomaly did not recur in {prose.count(len(replays), 'replay')}"
+    others = sum(replay.outcome == "other failure" for replay in replays)
+    return f"{outcome} ({others} had other anomalies)" if others and len(tested) == 1 else outcome
 
 
 def _types(names: Sequence[str]) -> str:

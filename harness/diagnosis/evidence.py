@@ -50,7 +50,7 @@ def evidence(case: Case, found: Findings) -> Evidence:
     if worst.damage.loss is not None:
         return _of_loss(worst, worst.damage.loss)
     if transactions := _transactions(worst):
-        return _of_transactions(worst, transactions)
+        return _of_transactions(worst, transactions, len(found.blamed))
     if worst.events:
         return _of_trace(worst)
     if worst.operations:
@@ -153,7 +153,7 @@ def _transactions(worst: Incident) -> dict[str, Operation]:
     }
 
 
-def _of_transactions(worst: Incident, transactions: dict[str, Operation]) -> Evidence:
+def _of_transactions(worst: Incident, transactions: dict[str, Operation], faults: int) -> Evidence:
     events = [
         at_operation(one, transaction_words(name, one, worst.keys)) for name, one in transactions.items()
     ]
@@ -171,7 +171,7 @@ def _of_transactions(worst: Incident, transactions: dict[str, Operation]) -> Evi
         details = "".join(worst.anomaly.explanation.splitlines()[-1:])  # the others list the transactions
     further = events[ESSENTIAL_MAX:]
     name, first = min(transactions.items(), key=lambda pair: pair[1].invoke.index)
-    if len(events) < 3 and first.stop is not None:
+    if len(events) + faults < 3 and first.stop is not None:
         further = [at_invocation(first, name)]
     return Evidence(events[:ESSENTIAL_MAX], further, details)
 

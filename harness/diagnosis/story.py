@@ -59,14 +59,15 @@ def story(case: Case, found: Findings) -> Story:
     worst = found.incidents[0]
     essential, further, details = evidence(case, found)
     faults = [of_fault(fault, found) for fault in found.blamed]
-    types = len({fault.type for fault in found.blamed})
+    # Every fault of a minimized run, and the nearest of each type, counts for more than context does.
+    leading = len(faults) if case.is_shrunk else max(2, len({fault.type for fault in found.blamed}))
     since = min(event.time for event in essential)
     exception, time = _logged_exception(case, worst, essential)
     until = max(event.time for event in essential)
     is_near = time is not None and since - NEAR_NS <= time <= until + LOG_LAG_NS
     logged = [exception] if exception is not None and is_near else []
     elections = _elections(case, found, min([since, *(fault.time for fault in faults[:1])]), essential)
-    ranked = [*essential, *faults[:1], *logged, *faults[1 : max(types, 2)], *elections, *further, *faults[2:]]
+    ranked = [*essential, *faults[:1], *logged, *faults[1:leading], *elections, *further, *faults[leading:]]
     chosen = list(dict.fromkeys(ranked))[:EVENTS_MAX]
     context = list(islice(_context(case, worst, chosen), max(0, EVENTS_MIN - len(chosen))))
     chosen = [*reversed(context), *chosen]
