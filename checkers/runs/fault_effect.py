@@ -7,6 +7,7 @@ The verdict is unknown if no fault of a planned type had an effect, because the 
 meant to. It is also unknown if more than half of the faults of one type had no effect, not counting those masked by
 another fault. Fault A masks fault B if A had an effect, was active on B's targets at the same time, and ``takes``
 what B ``needs`` (docs/formats.md). For example, a clock fault cannot be observed on a node that has been killed.
+The pauses of ``pause:stutter`` are short by design, so those without an effect do not count either.
 """
 
 from __future__ import annotations
@@ -31,6 +32,8 @@ _WORDS = {
 }
 ON_LINKS = ("partition", "link")
 """fault types that take effect only if a message is sent while they are active"""
+STUTTER = "pause:stutter"
+"""a series of pauses that begins with very short ones, which are not expected to have an effect"""
 REMEDY = (
     "; a fault must last longer than the gaps between messages: increase `interval` (--interval) or `recovery_s` "
     "(--recovery-s)"
@@ -117,10 +120,13 @@ class FaultEffect:
         }
         if not found and not families:
             return Result("valid", self.name, why="no faults were planned", coverage=coverage)
+        expected = {"pause": shapes.get(STUTTER, {}).get(MISSED, 0)}
         reasons = [
             reason
             for family in sorted(counts)
-            for reason in _complaints(family, counts[family], families, last.get(family))
+            for reason in _complaints(
+                family, counts[family], families, last.get(family), expected.get(family, 0)
+            )
         ]
         if coverage["bit"] and record.options.get("any_fault"):
             reasons = []
@@ -128,8 +134,13 @@ class FaultEffect:
         return Result(verdict, self.name, missed, "; ".join(reasons), coverage)
 
 
-def _complaints(family: str, row: dict[str, int], planned: list[str], last: Fault | None) -> list[str]:
-    """Say why a family's faults tested too little. ``last`` is the latest of those that had no effect."""
+def _complaints(
+    family: str, row: dict[str, int], planned: list[str], last: Fault | None, expected: int
+) -> list[str]:
+    """Say why a family's faults tested too little.
+
+    ``last`` is the latest of those that had no effect. Of these, so many are ``expected`` to have none.
+    """
     applied = row[EFFECTIVE] + row[MISSED]
     idle = "" if last is None else last.idle
     # A longer fault cannot help if the nodes do not talk to each other at all.
@@ -141,7 +152,7 @@ def _complaints(family: str, row: dict[str, int], planned: list[str], last: Faul
             or "none was injected; increase `time_limit` or decrease `interval` so that a fault fits into the run"
         )
         return [f"no {family} fault took effect ({rest}){idle and f': {idle}'}{remedy}"]
-    if row[MISSED] * 2 > applied:
+    if row[MISSED] - (expected if row[EFFECTIVE] else 0) > row[EFFECTIVE]:
         return [f"{row[MISSED]} of {plural(applied, f'{family} fault')} had no effect{remedy}"]
     return []
 

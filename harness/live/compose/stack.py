@@ -15,7 +15,7 @@ from typing import Any
 import docker.errors
 import msgspec
 
-from harness.live.compose import cleanup, rewrite, sharing
+from harness.live.compose import cleanup, injected, rewrite, sharing
 from harness.live.compose.images import Images
 from harness.live.compose.rewrite import Private, Replica, pod_of
 from harness.live.compose.two_versions import TwoVersions
@@ -170,11 +170,13 @@ class Stack:
         """Give a node that is down a new container, with the same volumes. It does not start. Raises StartError."""
         old, name = self.containers[node], self.replicas[node].name
         await asyncio.to_thread(self._mark_anonymous_volumes, old)
+        files = await asyncio.to_thread(injected.read_files, old, self._model, name)
         await self._compose(
             self._model, "up", "--no-start", "--no-deps", "--no-build", "--force-recreate", name
         )
         own = {"label": [f"{cleanup.PROJECT}={self._run.name}", f"{SERVICE}={name}"]}
         [self.containers[node]] = await asyncio.to_thread(self._client.containers.list, all=True, filters=own)
+        await asyncio.to_thread(injected.add_missing, self.containers[node], files)
 
     def _mark_anonymous_volumes(self, container: Any) -> None:
         """Have them removed with the stack. The next container mounts them by name, so they would outlive it."""

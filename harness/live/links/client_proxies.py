@@ -56,8 +56,8 @@ class ClientProxies:
         self._listeners: dict[tuple[str, int], socket.socket] = {}
         self._servers: list[asyncio.Server] = []
         self._writers: set[asyncio.StreamWriter] = set()
-        self._relays: dict[asyncio.Future[Any], str] = {}
-        """the copying of each open connection -> its node"""
+        self._relays: dict[asyncio.Future[Any], tuple[str, asyncio.StreamReader]] = {}
+        """the copying of each open connection -> its node, and that node's replies"""
         self._silences: dict[str, _Silence] = {}
 
     def endpoint(self, node: str, port: int) -> tuple[str, int]:
@@ -74,7 +74,11 @@ class ClientProxies:
 
     def silence(self, node: str) -> None:
         """Leave the connections to a node half open, and hold new ones until ``end_silence``."""
-        relays = [relay for relay, server in self._relays.items() if server == node]
+        relays = [
+            relay
+            for relay, (server, replies) in self._relays.items()
+            if server == node and not replies.at_eof()
+        ]
         self._silences[node] = _Silence(asyncio.Event(), len(relays))
         for relay in relays:
             del self._relays[relay]
@@ -110,13 +114,12 @@ class ClientProxies:
 
         self._writers.add(client)
         try:
-            await self._outlast_silence(node)
-            replies, server = await self._dial(node, port)
+            replies, server = await self._connect(node, port)
             writers.append(server)
             relay = asyncio.gather(
                 _copy(requests, server, exchange.asked), _copy(replies, client, check_reply)
             )
-            if await self._is_silenced(node, relay):
+            if await self._is_silenced(node, relay, replies):
                 await requests.read(CHUNK)  # only a client that sends something learns of the loss
                 await self._outlast_silence(node)
                 raise ConnectionResetError
@@ -128,9 +131,25 @@ class ClientProxies:
             for writer in writers:
                 writer.close()
 
-    async def _is_silenced(self, node: str, relay: asyncio.Future[Any]) -> bool:
+    async def _connect(self, node: str, port: int) -> Streams:
+        """Dial a node. An attempt that its silence overtakes gets no answer either, and is repeated afterwards."""
+        while True:
+            await self._outlast_silence(node)
+            try:
+                streams = await self._dial(node, port)
+            except (OSError, EOFError):
+                if node not in self._silences:
+                    raise
+            else:
+                if node not in self._silences:
+                    return streams
+                _reset(streams[1])
+
+    async def _is_silenced(
+        self, node: str, relay: asyncio.Future[Any], replies: asyncio.StreamReader
+    ) -> bool:
         """Wait for the end of a connection's copying, and return whether ``silence`` ended it."""
-        self._relays[relay] = node
+        self._relays[relay] = (node, replies)
         try:
             await relay
         except asyncio.CancelledError:

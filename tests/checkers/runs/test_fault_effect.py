@@ -200,6 +200,16 @@ def test_at_most_half_may_miss(missed: int, verdict: str) -> None:
     assert len(result.anomalies) == missed
 
 
+@pytest.mark.parametrize(
+    ("shape", "hits", "verdict"), [("stutter", 1, "valid"), ("stutter", 0, "unknown"), ("one", 1, "unknown")]
+)
+def test_the_short_pauses_of_a_stutter_may_miss(shape: str, hits: int, verdict: str) -> None:
+    h = History()
+    for i in range(4):
+        add(h, i, "pause", {"bit": i >= 4 - hits}, {"shape": shape})
+    assert h.judge(FaultEffect(), nemesis=["pause"]).verdict == verdict
+
+
 def test_a_start_is_no_evidence() -> None:
     h = History()
     evidence = {"refused": {"n0>n1": 3}}

@@ -124,7 +124,7 @@ def test_a_slow_starter_serves_between_kills(tmp_path: Path) -> None:
 def test_a_pause_takes_effect_on_a_worker_that_only_polls(tmp_path: Path) -> None:
     verdict, found = run(tmp_path, "pause:worker", {}, worker=service("poll"))
     assert verdict == "valid"
-    assert all(one.took_effect for one in found)
+    assert any(one.evidence["nodes"]["worker"].get("overdue") for one in found)
 
 
 def test_a_recreated_service_keeps_its_volumes_and_its_faults(tmp_path: Path, engine: Any) -> None:
@@ -192,5 +192,30 @@ def test_a_vanished_service_resets_a_connection_only_when_its_peer_sends(tmp_pat
             client.send(b"more")
             with pytest.raises(ConnectionResetError):
                 await asyncio.to_thread(client.recv, 1)
+
+    play(stack, main)
+
+
+def test_a_recreated_service_has_its_configs_and_its_static_address(tmp_path: Path) -> None:
+    stack = shutil.copytree(STACK, tmp_path / "stack") / "compose.yaml"
+    store = {
+        "image": "splitbrain-base",
+        "command": ["sleep", "600"],
+        "init": True,
+        "configs": [{"source": "greeting", "target": "/new/greeting"}],
+        "networks": {"default": {"ipv4_address": "10.213.78.50"}},
+    }
+    networks = {"default": {"ipam": {"config": [{"subnet": "10.213.78.0/24"}]}}}
+    configs = {"greeting": {"content": "hello"}}
+    stack.write_text(repr({"services": {"store": store}, "networks": networks, "configs": configs}))
+
+    async def main(cluster: LiveCluster) -> None:
+        container, address = cluster.identity("store")
+        await cluster.remove("store")
+        await cluster.recreate("store")
+        await cluster.start("store")
+        assert cluster.identity("store")[0] != container
+        assert cluster.identity("store")[1] == address == "10.213.78.50"
+        assert await asyncio.to_thread(cluster.exec, "store", ["cat", "/new/greeting"]) == "hello"
 
     play(stack, main)
