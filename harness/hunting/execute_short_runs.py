@@ -89,7 +89,12 @@ def batch(
         for seed in seeds:
             draws = Streams(seed).stream("derive")
             dense = made.frontier.recoveries > 0 and Streams(seed).stream("kind").chance(dense_ppm)
-            focused = focused_run(space, stated, seed, made.frontier, draws, dense=dense)
+            strained = strained_run(space, seed, stated)  # not watched, since no run may be derived from it
+            focused = (
+                (strained, None)
+                if strained
+                else focused_run(space, stated, seed, made.frontier, draws, dense=dense)
+            )
             spec, new_ms = focused or _usual_run(space, stated, seed, made.frontier, draws, dense=dense)
             watched = base is not None and not focused and is_watched(made.frontier, draws)
             spec.faults = [fault for fault in spec.faults if space.allows(fault)]
@@ -115,9 +120,7 @@ def batch(
 def _usual_run(
     space: SearchSpace, stated: frozenset[str], seed: int, frontier: Frontier, draws: Stream, *, dense: bool
 ) -> tuple[RunSpec, int | None]:
-    """Return a strained, dense, derived or fresh run, and the time from which it is new; None for the first two."""
-    if strained := strained_run(space, seed, stated):
-        return strained, None
+    """Return a dense, derived or fresh run, and the time from which it is new; None for a dense one."""
     if dense:
         return dense_run(space, seed, stated, frontier.rates), None
     start = frontier.choose(draws) if draws.chance(DERIVED_PPM) else None
