@@ -80,3 +80,19 @@ def test_each_version_begins_with_a_summary_and_its_upgrade_steps():
 
 def test_the_readme_is_short():
     assert len(pages.text("../README.md").splitlines()) < 130
+
+
+def test_the_hand_written_pages_are_short():
+    """Leave things out, or move a maintainer's rules beside their code (CONTRIBUTING.md)."""
+    written = [page for page in pages.DOCS.glob("*.md") if not page.name.endswith("-reference.md")]
+    assert sum(len(page.read_text(encoding="utf-8").split()) for page in written) < 45_000
+
+
+def test_no_page_names_a_commit():
+    texts = {page: page.read_text(encoding="utf-8") for page in (*MANUAL, ROOT / "CHANGELOG.md")}
+    assert [f"{page}: {commit}" for page, text in texts.items() for commit in COMMIT.findall(text)] == []
+
+
+def test_only_the_page_of_measurements_names_hardware():
+    found = [page.name for page in MANUAL if HARDWARE.search(page.read_text(encoding="utf-8"))]
+    assert found == ["measurements.md"]
