@@ -12,12 +12,9 @@ from pytest_splitbrain import PACKAGES
 from tests.docs import pages
 
 
-def test_concepts(tmp_path):
-    assert pages.follow("concepts.md", tmp_path) == 1
-
-
-def test_campaigns(tmp_path):
-    assert pages.follow("campaigns.md", tmp_path) == 1
+@pytest.mark.parametrize("page", ["concepts.md", "campaigns.md", "reports.md"])
+def test_the_first_command(tmp_path, page):
+    assert pages.follow(page, tmp_path) == 1
 
 
 @pytest.mark.nightly
