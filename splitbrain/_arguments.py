@@ -37,12 +37,18 @@ def brief_errors(function: Callable[P, T]) -> Callable[P, T]:
         __tracebackhide__ = True
         try:
             return function(*arguments, **keywords)
-        except UserCodeError:
-            raise
         except UsageError as e:
+            if isinstance(e, UserCodeError) and _has_other_cause(e):
+                raise
             raise e.with_traceback(None) from None
 
     return call
+
+
+def _has_other_cause(error: BaseException) -> bool:
+    """Return whether an error was caused by one that the user's code has raised."""
+    cause = error.__cause__
+    return cause is not None and (not isinstance(cause, UserCodeError) or _has_other_cause(cause))
 
 
 def expect(where: str, value: object, kind: Kind, *, optional: bool = False) -> None:

@@ -144,9 +144,10 @@ def commands(run: Run) -> list[tuple[str, str]]:
         found.append((what, replay))
     if repeating := _repeating_command(run):
         found.append(("Repeat the run from the command line", repeating))
-    found.append(
-        ("Check the recorded history again", f"splitbrain check {path}/history.jsonl --workload {workload}")
-    )
+    # The checker of drivers and checks belongs to no workload, so only the run's directory names it.
+    spec = _spec_of(run)
+    checked = path if spec is not None and spec.functions else f"{path}/history.jsonl --workload {workload}"
+    found.append(("Check the recorded history again", f"splitbrain check {checked}"))
     return found
 
 
