@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from harness.hunting.space import SearchSpace, runnable
 from harness.planning.system_registry import under_test
+from harness.planning.upgrades import is_upgrade
 from nemeses import upgrade
 from nemeses.aiming import kind_of
 
@@ -131,10 +132,10 @@ def aimed(space: SearchSpace, connections: Iterable[Sequence[str]]) -> SearchSpa
     if space.nemesis:
         turns = _limited(space.nemesis, turns)
         first = [turn for turn in turns if turn in first or turn in space.nemesis]
-        return replace(space, turns=list(dict.fromkeys([*first, *turns])), first_pass=len(first))
+        turns = list(dict.fromkeys([*first, *turns]))
     faults: dict[str, list[str]] = {}
-    for variant in sorted({_variant(turn) for turn in turns if turn != upgrade.NAME}):
+    for variant in sorted({_variant(turn) for turn in turns if not is_upgrade(turn)}):
         faults.setdefault(variant.partition(":")[0], []).append(variant)
-    if upgrade.NAME in turns:
+    if any(map(is_upgrade, turns)):
         faults[upgrade.NAME] = space.faults.get(upgrade.NAME, [])
     return replace(space, turns=turns, first_pass=len(set(first).intersection(turns)), faults=faults)
