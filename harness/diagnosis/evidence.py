@@ -155,7 +155,8 @@ def _transactions(worst: Incident) -> dict[str, Operation]:
 
 def _of_transactions(worst: Incident, transactions: dict[str, Operation], faults: int) -> Evidence:
     events = [
-        at_operation(one, transaction_words(name, one, worst.keys)) for name, one in transactions.items()
+        at_operation(one, transaction_words(f"transaction {name}", one, worst.keys))
+        for name, one in transactions.items()
     ]
     cycle = worst.anomaly.data.get("cycle")
     edges = [edge for edge in cycle if isinstance(edge, dict)] if isinstance(cycle, list) else []
@@ -172,7 +173,7 @@ def _of_transactions(worst: Incident, transactions: dict[str, Operation], faults
     further = events[ESSENTIAL_MAX:]
     name, first = min(transactions.items(), key=lambda pair: pair[1].invoke.index)
     if len(events) + faults < 3 and first.stop is not None:
-        further = [at_invocation(first, name)]
+        further = [at_invocation(first, f"transaction {name}")]
     return Evidence(events[:ESSENTIAL_MAX], further, details)
 
 
@@ -203,7 +204,10 @@ def _of_assertion(worst: Incident) -> Evidence:
     events = [at_operation(call, _call_words(call)) for call in worst.operations[:2]]
     if worst.silence is not None:
         events += _beginning(worst.silence)
-    events.append(at_moment(worst.seen, prose.cut(prose.quote(worst.anomaly), 200) or worst.type))
+    failure = prose.cut(prose.for_summary(prose.quote(worst.anomaly)), 200) or worst.type
+    if "since_ns" in worst.anomaly.data:  # the checker's words are about its deadline
+        failure = "from this time on, the check failed"
+    events.append(at_moment(worst.seen, failure))
     details = str(worst.anomaly.data["assertion"])
     if worst.anomaly.data["undated"] and len(events) == 1:
         details = f"{details.rstrip('.')}. The record does not show when the damage began.".lstrip(". ")

@@ -16,7 +16,7 @@ from harness.diagnosis.roles import ENDS
 from harness.storage import messages_file as kinds
 from harness.storage.messages_file import Activity, read_messages
 
-ATTRIBUTES_MAX = 6
+ATTRIBUTES_MAX = 4
 STEPS = kinds.TIMER, kinds.STATE, kinds.WRITE
 
 

@@ -21,7 +21,9 @@ from harness.diagnosis.console import run_headline
 from harness.diagnosis.findings import findings
 from harness.diagnosis.roles import LOOKS
 from harness.hunting.display import lines as hunt_summary
+from harness.report.tested import tested as describe_system
 from harness.storage import run_reader
+from harness.storage.redaction import Redactor
 from nemeses import registry as families
 from nemeses.links import idle
 from nemeses.phrases import Phrase
@@ -135,3 +137,14 @@ def test_a_request_is_explained_once_with_the_nodes_that_got_and_served_it():
     text = "\n".join(line for line, _ in checker_lines([result]))
     assert text.count("n0 differs") == text.count("n1 differs") == 1
     assert len(re.findall(r"key 0: process 2 .* n1 at 1.000000 s.* n2", text)) == 1
+
+
+def test_the_last_word_of_a_log_line_is_not_the_name_of_a_version_on_the_next(tmp_path):
+    odd(Run(), tmp_path)
+    (tmp_path / "run.yaml").write_text("{nodes: 1, system: db, env: process}")
+    (directory := tmp_path / "nodes/n0").mkdir(parents=True)
+    (directory / "stderr.log").write_text(
+        "Starting MariaDB 10.11.19\nready for connections.\nVersion: '10.11.19'\n"
+    )
+    version = describe_system(run_reader.read(tmp_path), Redactor([])).version
+    assert (mentions(version, "MariaDB 10.11.19"), "connections" in version) == (True, False)
