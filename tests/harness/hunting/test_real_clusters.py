@@ -242,8 +242,8 @@ def test_a_fault_type_under_which_nothing_starts_is_dropped_after_two_tries(
 
     side_by_side(monkeypatch)
     made = install(monkeypatch, judge)
-    code, out = hunted(call, monkeypatch, "--runs", "15", *flags)
-    assert (code, len(tries), len(made)) == (0, 2, 15), out
+    code, out = hunted(call, monkeypatch, "--runs", "40", *flags)
+    assert (code, len(tries), len(made)) == (0, 2, 40), out
     assert ["init_timeout_s" in spec.options for spec in tries] == [False, True]
     assert mentions(out, "stopped injecting clock", "does not listen")
 
