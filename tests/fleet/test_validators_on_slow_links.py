@@ -134,9 +134,11 @@ def test_each_dead_waiter_delays_the_next_by_a_fraction_of_a_second():
     board, dead = Board(), 8
     board.call({"type": "lock", "name": "l", "holder": "h", "lease_ms": 60_000})
     token = board.replies["caller", 1].popitem()[1]["token"]
+    board.run(100)  # until every validator knows the lock
     turn = {"type": "turn", "name": "l", "lock": True, "wait_ms": 30_000}
     turns = [board.send({**turn, "holder": f"w{number}"}, f"w{number}") for number in range(dead + 1)]
     board.run(2000)
+    assert not any(has_turn() for has_turn in turns)
     board.call({"type": "release", "name": "l", "token": token})
     assert board.run(30_000, turns[-1]) <= 300 * dead
 
