@@ -271,6 +271,9 @@ class Local:
         from fleet import offline  # noqa: PLC0415  most commands do not need the protocols
 
         stored = self.latest()
+        if stored.damaged and stored.backup.strategy == "gossip":
+            why = "use `fleet export --local`, and import the file into a new fleet"
+            raise Refused(MALFORMED, f"{why}: {stored.damage}")
         intact = [name for name in stored.voters if name not in stored.damaged]
         if stored.damaged and 2 * len(intact) <= len(stored.voters):
             why = (
@@ -303,7 +306,9 @@ class Local:
         if not found:
             kind = "bft validator" if self.strategy == "bft" else "node"
             raise Refused(UNREACHABLE, f"{self.root} has no {kind}")
-        return max(found, key=lambda stored: stored.position)._replace(damaged=damaged)
+        # All gossip nodes have the same position, also one without a log.
+        best = max(found, key=lambda stored: (stored.position, not stored.damaged))
+        return best._replace(damaged=damaged)
 
     def create_board(
         self,

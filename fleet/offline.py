@@ -87,16 +87,22 @@ def read(directory: Path, process: Process) -> Stored:
 
 
 def _read_validator(directory: Path, process: Process) -> Stored:
-    from fleet.bft.stored import verified_ledger  # noqa: PLC0415  needs the cryptography package
+    from fleet.bft.stored import has_gap, verified_ledger  # noqa: PLC0415  needs the cryptography package
     from fleet.bft.system import SYSTEM  # noqa: PLC0415
 
+    records = _records(directory, SYSTEM.records)
     try:
-        ledger = verified_ledger(directory, _records(directory, SYSTEM.records), process.config)
+        ledger = verified_ledger(directory, records, process.config)
     except ValueError as e:
         raise Refused(MALFORMED, str(e)) from e
     board = ledger.machine
     backup = assemble("bft", board.changes.revision, _plain(board.rows()), [], {"requires_tls": True})
-    return Stored(backup, (1, ledger.height), list(process.first), process.first)
+    stored = Stored(backup, (1, ledger.height), list(process.first), process.first)
+    if not has_gap(records, ledger):
+        return stored
+    why = f"the log in {directory} has a gap after height {ledger.height}, because a snapshot is damaged"
+    position = stored.position if ledger.height else (0, 0)
+    return stored._replace(position=position, damaged={directory.name: why})
 
 
 def _read_node(directory: Path, process: Process) -> Stored:

@@ -13,7 +13,7 @@ from fleet.bft.ledger import BoardLedger
 from fleet.bft.member import BoardMember
 from nodes.bft import keys
 from nodes.bft.ledger import recover
-from nodes.bft.messages import PRECOMMIT, Certificate, digest_of
+from nodes.bft.messages import PRECOMMIT, Certificate, Decided, digest_of
 
 
 class _Verifier(BoardMember):
@@ -39,3 +39,8 @@ def verified_ledger(directory: Path, records: Iterable[Any], settings: Mapping[s
         if not verifier.is_decided(decided):
             raise ValueError(f"{directory}: no quorum has signed the block at height {decided.height}")
     return ledger
+
+
+def has_gap(records: Iterable[Any], ledger: BoardLedger) -> bool:
+    """Return whether the log has decisions that its replay skipped: they follow a lost snapshot."""
+    return any(type(record) is Decided and record.certificate.height > ledger.height for record in records)

@@ -85,7 +85,8 @@ def export(
 def _read_here(local: Local) -> Backup:
     """Return the board in this machine's files, and warn of what it may lack."""
     stored = local.latest()
-    if stored.damaged and stored.position == (0, 0) and stored.backup.strategy in WITHOUT_GOSSIP:
+    has_gossiped_notes = stored.backup.strategy not in WITHOUT_GOSSIP and stored.backup.notes
+    if stored.damaged and stored.position == (0, 0) and not has_gossiped_notes:
         raise Refused(MALFORMED, stored.damage)
     if stored.damaged:
         say_error(f"warning: {stored.damage}; changes that were stored only there are missing")

@@ -16,8 +16,10 @@ from msgspec.structs import replace
 from fleet import backup as backups
 from fleet import offline
 from fleet.bft.stored import verified_ledger
+from fleet.bft.system import SYSTEM
 from fleet.hybrid.messages import HybridRecord
 from fleet.local import Local
+from fleet.process import BFT, Process
 from nodes.bft import keys
 from nodes.bft.messages import Checkpoint, Decided
 from nodes.files import RealFiles
@@ -33,13 +35,14 @@ from tests.text import mentions
 __all__ = ["machines"]
 
 
-def stopped_board(directory):
-    """Create three Raft nodes that have stopped gracefully, without running them."""
+def stopped_board(directory, strategy="raft"):
+    """Create three nodes that have stopped gracefully, without running them."""
     directory.mkdir()
     local = Local(directory)
     local.create()
     nodes = {f"n{number}": f"127.0.0.1:{3 * number}" for number in (1, 2, 3)}  # privileged, so nobody listens
-    local.create_board(backups.converted(decoded(), "raft"), 1000, nodes, {})
+    content = replace(decoded(), tasks=[], consistent_notes=[]) if strategy == "gossip" else decoded()
+    local.create_board(backups.converted(content, strategy), 1000, nodes, {})
     for name in nodes:
         replace(local.roster(name), stopped=True).save(local.root / name)
     return local
@@ -76,6 +79,20 @@ def test_a_damaged_node_is_named_and_counts_towards_no_majority(call, tmp_path, 
     refused(call("fleet", "export", "--local"), "/n1")
 
 
+def test_a_gossip_node_without_a_log_does_not_hide_the_notes_of_the_others(call, tmp_path, monkeypatch):
+    shutil.copytree(stopped_board(tmp_path / "original", "gossip").root, root := tmp_path / "copy/.fleet")
+    monkeypatch.chdir(root.parent)
+    damage(root / "n1", "no log")
+    assert "/n1" in call("fleet", "export", "--local", "backup.json").err
+    saved = Path("backup.json").read_bytes()
+    assert len(backups.decode(saved, "export").notes) == len(decoded().notes) > 0
+    refused(call("fleet", "up"), "n1", "export --local")
+    for name in ("n2", "n3"):
+        damage(root / name, "no log")
+    refused(call("fleet", "export", "--local", "backup.json"), "/n3")
+    assert Path("backup.json").read_bytes() == saved
+
+
 @pytest.mark.nightly
 def test_recover_does_not_send_the_operator_to_a_machine_whose_snapshots_are_damaged(machines):
     machines.found("raft", "abc")
@@ -110,6 +127,27 @@ def test_a_validators_log_counts_only_as_far_as_a_quorum_has_signed_it(tmp_path)
     for forged in ([altered, *rest], [checkpoint, *unsigned]):
         with pytest.raises(ValueError, match="quorum"):
             verified_ledger(tmp_path / "n0", forged, {})
+
+
+def test_a_validator_that_has_lost_its_snapshot_is_not_exported_as_an_empty_board(tmp_path):
+    chain = Validators(snapshot_heights=4)
+    while type(chain.disks["n0"][0]) is not Checkpoint:
+        chain.call(PUT)
+    directory = tmp_path / "n0"
+    keys.write(directory, keys.derived(CONFIG.chain, chain.names), keys.derived_key(CONFIG.chain, "n0"))
+    checkpoint, *rest = chain.disks["n0"]
+    with closing(RealFiles(directory)) as files:  # as after a download of the snapshot
+        wal = Wal(files, SYSTEM.records)
+        wal.recover()
+        wal.compact([checkpoint])
+        wal.append(rest)
+        wal.sync()
+        wal.mark_synced()
+    process = Process(0, "", address="127.0.0.1:3", first={}, system=BFT, config={})
+    assert offline.read(directory, process).backup.notes
+    (directory / "summary.1").write_bytes(b"damaged")
+    stored = offline.read(directory, process)
+    assert (stored.position, list(stored.damaged)) == ((0, 0), ["n0"])
 
 
 @pytest.fixture
