@@ -585,7 +585,7 @@ class Raft:
             for _ in range(2):
                 if progress.next <= self.log.last_index and self._may_send(src):
                     self._replicate(src)
-        elif progress.repair_round is None and progress.reject(m.rejected, self._retry_after(m)):
+        elif progress.reject(m.rejected, self._retry_after(m)):
             self._repair(src)
         if self.lacks_state:
             self._pass_on_to(src)
@@ -595,7 +595,7 @@ class Raft:
     def _repair(self, peer: str) -> None:
         """Send the entries that a follower lacks. If they are large, further rejections must not repeat them."""
         log, progress = self.log, self.followers[peer]
-        prev = progress.next - 1
+        prev = progress.repair_prev = progress.next - 1
         self._replicate(peer)
         if prev >= log.start and self.config.transfer_ms(log.bytes_between(prev, progress.next - 1)):
             progress.repair_round = self.rounds.number

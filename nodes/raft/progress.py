@@ -23,6 +23,7 @@ class Progress:
         "match",
         "next",
         "probed",
+        "repair_prev",
         "repair_round",
         "transfer",
         "version",
@@ -45,9 +46,9 @@ class Progress:
         self._busy_round = 0
         """until when large messages may delay its responses, and the heartbeat round in which the last one left"""
         self.repair_round: int | None = None
-        """the round in which large entries were sent after a rejection, until the follower responds to a later one.
-        Rejections before that refer to earlier messages
-        """
+        """the round in which large entries were sent after a rejection, until the follower responds to a later one"""
+        self.repair_prev = 0
+        """the entry before those that were sent after the last rejection"""
         self.lacked_ns = LONG_AGO
         """when the follower last asked for a snapshot in place of its damaged ones, as it does at each heartbeat"""
         self.version = 0
@@ -80,6 +81,13 @@ class Progress:
         self.next = max(self.next, index + 1)
         return True
 
+    def is_repairing(self, hint: int) -> bool:
+        """Return whether large entries are on their way that begin as early as a rejection's ``hint`` asks for.
+
+        An earlier hint means that the follower cannot append them, as when its log diverges over several terms.
+        """
+        return self.repair_round is not None and max(hint, self.match) >= self.repair_prev
+
     def reject(self, rejected: int, hint: int) -> bool:
         """Rewind after a failed consistency check at index ``rejected``. Return False if the rejection is stale.
 
@@ -87,6 +95,8 @@ class Progress:
         it can be below the match index even if the rejection is not stale (etcd's ``MaybeDecrTo``). Earlier
         releases do not say what they rejected, so the first rejection after a probe always counts.
         """
+        if self.is_repairing(hint):
+            return False
         resume = max(hint, self.match) + 1
         if (rejected <= self.match and hint < self.match and not self.probed) or resume >= self.next:
             return False

@@ -46,12 +46,13 @@ def repairs(core: Raft, peer: str, m: Appended, effects: Sequence[Any]) -> None:
     """Check that a leader goes back after a rejection, unless the follower has acknowledged that entry since."""
     progress = core.followers[peer]
     sent = [e.message for e in effects if type(e) is Send and e.to == peer and type(e.message) is Append]
-    if progress.repair_round is not None and not sent:
-        return  # large entries are on their way, and the rejection may predate them
-    resumes = min([progress.next - 1, *(append.prev_index for append in sent)])
     earliest = core.log.start if core.lacks_state else 0  # it has no snapshot to send for earlier entries
     # The follower's hint only saves time. Any point before the rejected entry leads to a match.
-    if m.rejected > progress.match and resumes > max(m.index, m.rejected - 1, progress.match, earliest):
+    latest = max(m.index, m.rejected - 1, progress.match, earliest)
+    resumes = min([progress.next - 1, *(append.prev_index for append in sent)])
+    if progress.repair_round is not None and not sent:
+        resumes = min(resumes, progress.repair_prev)  # large entries are on their way from there
+    if m.rejected > progress.match and resumes > latest:
         why = f"{core.id} resumed replication after entry {resumes}, although {peer} had rejected entry {m.rejected}"
         raise ViolationError("RepairAdvances", why)
 

@@ -65,6 +65,22 @@ def test_lost_entries_are_sent_again_once_however_many_rejections_are_on_their_w
     assert cluster.run(60_000, lambda: cluster.cores[late].commit >= commit) < 4 * TRANSFER_MS
 
 
+def test_a_follower_that_rejects_the_large_entries_of_a_repair_gets_earlier_ones():
+    cluster = Cluster()
+    late = cluster.leader
+    cluster.away = {late}
+    for client in ("c1", "c2"):
+        cluster.give(late, Request(client, 1, {"type": "write", "key": "k", "value": "uncommitted"}))
+    cluster.run(5000)
+    (leader,) = cluster.leaders()
+    for key in "abc":
+        cluster.write(leader, key)
+    # The first hint is the end of the follower's log. Only the second leads to before its uncommitted entries.
+    cluster.away, cluster.speeds = set(), {late: MBIT}
+    commit = cluster.cores[leader].commit
+    assert cluster.run(60_000, lambda: cluster.cores[late].commit >= commit) < 6 * TRANSFER_MS
+
+
 def test_a_snapshot_arrives_although_a_chunk_takes_longer_than_the_leaders_patience():
     cluster = Cluster(log_entries_max=2)
     late = cluster.followers[0]
