@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-from checkers.declarations import FRACTION, Anomalies, Option
+from checkers.declarations import FRACTION, TEXT, Anomalies, Option
 from checkers.faults import LIFE, faults
 from checkers.formatting import quantiles_ms
 from checkers.history import Op
@@ -71,6 +71,7 @@ class Stats:
             "the verdict is unknown if fewer operations got a response",
             MIN_OK_FRACTION,
         ),
+        Option("workload", TEXT, "the name of the run's workload", hidden=True),
     )
     anomalies = Anomalies()
 

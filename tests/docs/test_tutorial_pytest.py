@@ -26,5 +26,5 @@ def test_the_gate_fails_until_the_service_is_fixed(tmp_path: Path, backup_reads:
     # One seed is not enough: if the killed backup restarts slowly, it may serve no stale read in that run.
     out = pytest_in(tmp_path, "--exitfirst")
     assert summary in out, out
-    assert ("invalid linearizability" in out) == backup_reads, out
-    assert ("later n1 returned" in out) == backup_reads, out
+    assert ("linearizability:nonlinearizable" in out) == backup_reads, out
+    assert ("on n1 returned" in out) == backup_reads, out

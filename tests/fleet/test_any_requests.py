@@ -115,9 +115,16 @@ def is_accepted(backup):
     return True
 
 
+def without_format(board, table, name, value):
+    """Return a row as format 2 has it. Any request of that format moves the board there, even a rejected one."""
+    if table == "locks":
+        value = msgspec.structs.replace(value, reserves_name=board.claims.is_reserved(name))
+    return table, name, value
+
+
 def content(board):
     """Return all that a rejected request must leave alone: not the counts of denials and late results."""
-    rows = [row for row in board.rows() if row[0] != "keys"]
+    rows = [without_format(board, *row) for row in board.rows() if row[0] != "keys"]
     keys = {
         key_id: (key.name, key.revoked) for key_id, key in board.identities.items() if key_id not in STRANGERS
     }
@@ -211,4 +218,4 @@ class AnyRequests(RuleBasedStateMachine):
 
 
 TestAnyRequests = AnyRequests.TestCase
-TestAnyRequests.settings = settings(max_examples=sized(40, 2000), stateful_step_count=sized(25, 50))
+TestAnyRequests.settings = settings(max_examples=sized(40, 2000), stateful_step_count=sized(25, 50), derandomize=sized(small=True, large=False))
