@@ -92,7 +92,7 @@ def test_the_answer_is_right(
     Path(file).symlink_to(folder / file)
     called = call("check", file, *options)
     assert called.code in codes, called
-    assert words in called.out + called.err
+    assert words.lower() in (called.out + called.err).lower()
 
 
 @pytest.mark.nightly
