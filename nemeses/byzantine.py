@@ -78,7 +78,7 @@ def _by_all(family: str, shape: Shape, slot: Slot) -> list[Fault]:
 
 # Byzantine behaviour -> its description in reports; {} stands for the deceived nodes.
 _LIES = {
-    "equivocate": "sent conflicting messages to {} and to the other nodes",
+    "equivocate": "sent different messages to {} than to the other nodes",
     "withhold": "withheld messages from {}",
     "delay": "delayed outgoing messages",
     "replay": "replayed old messages",

@@ -37,8 +37,8 @@ SIGNS = {"add": 1, "increment": 1, "inc": 1, "decrement": -1, "dec": -1}
 SPAN_MAX = 1 << 22
 """The widest range of sums that is tracked exactly, as a bitmap. Beyond it, only a read's bounds are checked."""
 OUT_OF_BOUNDS = {
-    "counter-overshoot": "a counter was higher than the sum of all attempted increments",
-    "counter-undershoot": "a counter was lower than the sum of the acknowledged increments",
+    "counter-overshoot": "a counter was higher than its updates can explain",
+    "counter-undershoot": "a counter was lower than its updates can explain",
 }
 BOUNDS_ONLY = "a read was compared only with bounds, because the possible sums were too far apart to list"
 INDEX = OptionType("the index of an op", lambda value: type(value) is int and value >= 0)

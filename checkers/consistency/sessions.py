@@ -232,8 +232,12 @@ class Sessions(Running):
             "writes-follow-reads",
             "the results order a client's write before a write that it had already seen",
         ),
-        AnomalyType("read-your-writes", "a client read a value that the results order before its own write"),
-        AnomalyType("monotonic-reads", "a client read a value that the results order before one it had read"),
+        AnomalyType(
+            "read-your-writes", "the results imply that a client read a value older than its own write"
+        ),
+        AnomalyType(
+            "monotonic-reads", "the results imply that a client read a value older than one it had read"
+        ),
     )
 
     def __init__(self, options: Any = None) -> None:

@@ -96,8 +96,8 @@ class Crdt(Running):
             "a read returned a value that was never added or written",
             guarantee="Nodes hold only the values that clients have sent.",
         ),
-        AnomalyType("counter-overshoot", "a counter was higher than the sum of all attempted increments"),
-        AnomalyType("counter-undershoot", "a counter was lower than the sum of the acknowledged increments"),
+        AnomalyType("counter-overshoot", "a counter was higher than its updates can explain"),
+        AnomalyType("counter-undershoot", "a counter was lower than its updates can explain"),
         AnomalyType("lww-wrong-winner", "a read of a register did not return the last value written to it"),
         AnomalyType(
             "lost-update",

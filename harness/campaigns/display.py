@@ -16,6 +16,7 @@ from rich.text import Text
 
 from harness.campaigns.fault_table import Cell, FaultTable
 from harness.campaigns.journal_entry import Entry, Figures, figures
+from harness.diagnosis import prose
 from nemeses.phrases import count
 from splitbrain_io.printable import printable
 
@@ -46,7 +47,8 @@ def run_line(entry: Entry) -> str:
         text += f"  faults injected up to {entry.late_s:.0f} s late"
     if not surprising(entry):
         return text
-    return "\n         ".join(line for line in (text, entry.why, entry.also, entry.replay) if line)
+    lines = (text, prose.for_summary(entry.why), entry.also, entry.replay)
+    return "\n         ".join(line for line in lines if line)
 
 
 def surprising(entry: Entry) -> bool:

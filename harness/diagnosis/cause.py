@@ -10,7 +10,7 @@ from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.nearby_faults import period, preceding
-from harness.storage.experiments import Experiments
+from harness.storage.experiments import Experiments, Replay
 from nemeses.family import HONESTY
 from nemeses.phrases import were
 
@@ -41,31 +41,33 @@ def _replayed(experiments: Experiments) -> str:
     tested = [name for name in remaining if experiments.without(name)]
     untested = [name for name in remaining if name not in tested]
     dropped = [name for name in experiments.types if name not in remaining]
-    if len(tested) == 1 and not dropped and not untested:
-        return f"Replays point to the {_types(tested)}: without them, {_outcome(experiments, tested)}."
-    sentences = [f"Replays point to the {_types(tested)}."] if tested else []
-    if dropped:
-        sentences.append(f"The failure still occurs without the {_types(dropped)}.")
+    sentences = []
     if tested:
-        sentences.append(_absence(experiments, tested, as_well=" as well" if dropped else ""))
+        sentences.append(f"Replays point to the {_types(tested)}: {_absence(experiments, tested)}.")
+    if dropped:
+        sentences.append(f"The anomaly did recur without the {_types(dropped)}{_other_seed(experiments)}.")
     if untested:
         sentences.append(f"There was no time to replay it without the {_types(untested)}.")
+    if tested:
+        sentences.append("A fault may matter only for the timing.")
     return " ".join(sentences)
 
 
-def _absence(experiments: Experiments, tested: Sequence[str], as_well: str) -> str:
-    outcome = _outcome(experiments, tested)
-    if len(tested) > 1:
-        return f"Without any one of those types{as_well}, {outcome}; some may matter only for the timing."
-    return f"Without the {_types(tested)}{as_well}, {outcome}."
-
-
-def _outcome(experiments: Experiments, tested: Sequence[str]) -> str:
+def _absence(experiments: Experiments, tested: Sequence[str]) -> str:
     """Say what became of the replays that lacked one of the ``tested`` types."""
     replays = min((experiments.without(name) for name in tested), key=len)
-    outcome = f"this anomaly did not recur in {prose.count(len(replays), 'replay')}"
+    counted = prose.count(len(replays), "replay")
+    if len(tested) > 1:
+        return f"with each type removed in turn, this anomaly did not recur in at least {counted} each"
+    outcome = f"without them, this anomaly did not recur in {counted}"
     others = sum(replay.outcome == "other failure" for replay in replays)
-    return f"{outcome} ({others} had other anomalies)" if others and len(tested) == 1 else outcome
+    return f"{outcome} ({others} had other anomalies)" if others else outcome
+
+
+def _other_seed(experiments: Experiments) -> str:
+    """Say so if the fewest types failed only with a seed other than the run's, which the first replay has."""
+    recurred = Replay(experiments.remaining, experiments.replays[0].seed, "same failure")
+    return "" if recurred in experiments.replays else ", with another seed"
 
 
 def _types(names: Sequence[str]) -> str:
@@ -74,7 +76,7 @@ def _types(names: Sequence[str]) -> str:
 
 def _inventory(before: Sequence[Fault], worst: Incident, listed: int) -> str:
     """Count the faults before the anomaly, and for a lost write those while it disappeared."""
-    anomaly = "the failure" if worst.damage.loss is None else "this loss"
+    anomaly = "the failure" if worst.damage.loss is None else "the read that missed the write"
     if len(before) == 1:
         return f"Only one fault preceded {anomaly}."
     types = list(dict.fromkeys(fault.type for fault in before))
@@ -82,7 +84,7 @@ def _inventory(before: Sequence[Fault], worst: Incident, listed: int) -> str:
     during = sum(fault.active(*period(worst)) for fault in before)
     if worst.damage.loss is not None and during:
         share = {len(before): "all", 1: "only one"}.get(during, f"{during:,}")
-        counted += f", {share} of them between the write's last confirmation and the read that missed it"
+        counted += f", {share} of them active since the write was last confirmed"
         before = before[:during]
     return f"{counted}. {_unlisted(before, listed)}".strip()
 
@@ -113,6 +115,7 @@ def byzantine(case: Case, faults: Sequence[Fault]) -> str:
     named = f"{prose.listing(nodes, 12)} {were(nodes)} Byzantine"
     if case.tolerance is None:
         return f"{named}. The run does not record how many such nodes the system tolerates."
-    verdict = "exceeds" if len(nodes) > case.tolerance else "is within"
-    tolerated = case.tolerance or "none"
-    return f"{named}. That {verdict} the tolerance: this cluster of {len(case.nodes)} tolerates {tolerated}."
+    limit = f"this cluster of {len(case.nodes)} tolerates {case.tolerance or 'none'}"
+    if len(nodes) > case.tolerance:
+        return f"{named}. That exceeds the tolerance: {limit}, so its guarantees need not hold."
+    return f"{named}. That is within the tolerance: {limit}."

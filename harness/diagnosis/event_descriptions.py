@@ -49,7 +49,7 @@ def _role(data: dict[str, Any]) -> str:
 
 
 def _started(data: dict[str, Any]) -> str:
-    begun = f"started (incarnation {data.get('incarnation', '?')})"
+    begun = f"started (incarnation {data['incarnation']})" if "incarnation" in data else "started"
     if "last_index" not in data:
         return begun
     return (
@@ -105,6 +105,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
         f"held {d['data_bytes'] or 0:,} bytes of data and a {d['log_bytes']:,}-byte log; it had sent "
         f"{d['sent_bytes']:,} bytes so far"
     ),
+    "health": lambda d: "was healthy" if d["healthy"] else f"was not healthy: {d['why']}",
     "panic": lambda d: f"crashed: {d['why']}",
     "state": lambda d: f"held data with checksum {d['state']} after entry {d['index']}",
     "incompatible": lambda d: (

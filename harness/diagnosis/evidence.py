@@ -120,13 +120,17 @@ def _of_loss(worst: Incident, loss: Loss) -> Evidence:
     further = []
     if end_time(loss.cited) - end_time(loss.missed) > prose.SECOND:
         further.append(at_operation(loss.cited, f"a later read{on_node(loss.cited)} also lacked {element}"))
-    damage, details = worst.damage, []
-    if len(damage.writes) > 1:
+    damage = worst.damage
+    details = []
+    is_one_of_many = len(damage.writes) > 1
+    if is_one_of_many:
+        dated = prose.span(damage.start, damage.stop)
         details.append(
-            f"This is one of the affected writes, which date from {prose.span(damage.start, damage.stop)}."
+            f"The {write.invoke.f} of {element} is one of the affected writes, which date from {dated}."
         )
     if any(damage.having):
-        details.append(f"The last reads on {prose.listing(damage.having)} do have {element}.")
+        held = "all of them" if is_one_of_many else element
+        details.append(f"The last reads on {prose.listing(damage.having)} have {held}.")
     return Evidence(essential, further, " ".join(details))
 
 
@@ -193,7 +197,8 @@ def _of_trace(worst: Incident) -> Evidence:
         step = cited[0]
         text = f"the invariant {step.data.get('name')} failed after a step of {step.node}"
         return Evidence([at_moment(step.time, text, step.node, event=step.index)], requests, "")
-    return Evidence([of_trace(event) for event in essential], requests, details)
+    end = [at_moment(worst.stop, "the violation lasted at least until this time")] if worst.is_lasting else []
+    return Evidence([of_trace(event) for event in essential], [*end, *requests], details)
 
 
 # --- failed assertions --------------------------------------------------------------------------------------

@@ -26,7 +26,7 @@ def describe_anomalies(case: Case, incidents: Sequence[Incident], name: str) -> 
     worst, *others = firsts.values()
     lead = _describe_extent(case, worst, is_named=bool(name))
     if case.is_run and all(a.trace_indexes and not a.op_indexes for r in blamed(case) for a in r.anomalies):
-        lead += "; the checkers found no wrong response"
+        lead += "; no wrong response to a client was found"
     # The earliest violation in the trace is often the nearest to the defect.
     earliest = sorted((one for one in others if one.events), key=lambda one: one.seen)[:1]
     rest = [_describe_extent(case, one, is_named=False) for one in (*others[:1], *earliest, *others)]
@@ -41,7 +41,8 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
         return text
     if invariant := incident.anomaly.data.get("invariant"):
         why = "".join(prose.cut(str(event.data.get("why") or ""), WHY_MAX) for event in incident.events[:1])
-        failed = f"the invariant {invariant} failed at {prose.seconds(incident.seen)} s"
+        step = "".join(f" after a step of {event.node}" for event in incident.events[:1])
+        failed = f"the invariant {invariant} failed{step} at {prose.seconds(incident.seen)} s"
         return why if why and is_named else ": ".join(filter(None, (failed, why)))
     lead = incident.meaning or prose.quote(incident.anomaly) or incident.type
     if is_assertion(incident.anomaly):

@@ -22,7 +22,7 @@ from checkers.result import Result
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.operations import of_nemesis
-from nemeses import registry
+from nemeses import registry, upgrade
 from nemeses.crash import died
 from nemeses.family import Words
 from nemeses.phrases import Phrase, mapping
@@ -111,10 +111,14 @@ class Fault(msgspec.Struct):
         """Return whether the fault was in force at some time in [start, stop]."""
         return self.start is not None and self.start <= stop and (self.stop is None or self.stop >= start)
 
+    def bears_on(self, start: int, stop: int) -> bool:
+        """Return whether the fault, or the version that it left its nodes on, was in force in [start, stop]."""
+        return self.active(0 if self.family == upgrade.NAME else start, stop)
+
 
 def type_name(family: str, shape: str) -> str:
-    """Return the type of a fault: its family, or its variant if the family's variants have little in common."""
-    return shape if family in ("step", "request") and shape else family
+    """Return the type of a fault: its family, with its variant if the family's variants have little in common."""
+    return f"{family}:{shape}" if family in ("step", "request") and shape else family
 
 
 def is_follow_up(family: str, shape: str) -> bool:

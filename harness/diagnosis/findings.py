@@ -20,6 +20,7 @@ from harness.storage import run_reader
 
 FINAL = frozenset({"lost", "missing-update", "divergence", "unacknowledged-divergence", "undurable-read"})
 """anomalies that the final reads show"""
+LIFE_EVENTS = ("started", "panic")
 LISTED_MAX = 3
 """how many faults a summary lists"""
 
@@ -51,11 +52,25 @@ def findings(case: Case, notes: list[str]) -> Findings:
     incidents = locate(case, operations, by_index, faults)
     found = Findings(faults, roles, roles_.labels(case.roles, roles), incidents, events)
     if case.verdict == "invalid" and incidents:
+        _cite_exit(incidents[0], events)
         _date(case, incidents, faults)
         implicated = _implicated(case, faults)
         listed = nearby_faults.listed(faults, incidents[0], implicated, is_minimized=case.is_shrunk)
         found.blamed = listed[:LISTED_MAX]
     return found
+
+
+def _cite_exit(worst: Incident, events: Sequence[TraceEvent]) -> None:
+    """If the evidence is about a node that had exited and stayed down, begin it with that exit."""
+    if not worst.events or worst.type in SILENCES or worst.events[0].kind in LIFE_EVENTS:
+        return
+    first = worst.events[0]
+    life = [e for e in events if e.kind in LIFE_EVENTS and e.node == first.node and e.time < first.time]
+    if life and life[-1].kind == "panic":
+        exited = life[-1]
+        worst.events.insert(0, exited)
+        worst.damage.acts = [Act(exited.time, exited.time, exited.node), *worst.damage.acts]
+        worst.start = min(worst.start, exited.time)
 
 
 def _date(case: Case, incidents: Sequence[Incident], faults: Sequence[Fault]) -> None:

@@ -73,6 +73,11 @@ class Incident(msgspec.Struct):
         return damage.acts[0].stop if damage.writes or is_lasting else damage.seen
 
     @property
+    def is_lasting(self) -> bool:
+        """Return whether the checker says that the violation went on after the last trace event that it cites."""
+        return self.anomaly.data.get("until_ns") == self.stop and all(e.time < self.stop for e in self.events)
+
+    @property
     def ops(self) -> list[int]:
         """Return the history indexes of the operations that prove the anomaly."""
         return [index for operation in self.operations for index in history_indexes(operation)]

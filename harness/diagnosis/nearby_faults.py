@@ -31,7 +31,7 @@ def preceding(faults: Sequence[Fault], worst: Incident) -> list[Fault]:
         for place, (_, at) in enumerate(nearest):
             places[at] = min(places[at], place)
     order = sorted(
-        (not fault.active(since, until), places[at], fault.start, at) for at, fault in enumerate(before)
+        (not fault.bears_on(since, until), places[at], fault.start, at) for at, fault in enumerate(before)
     )
     return [before[at] for *_, at in order]
 
@@ -68,7 +68,7 @@ def listed(
     """
     before = [one for one in preceding(faults, worst) if implicated is None or one.type in implicated]
     since, until = period(worst)
-    near = [fault for fault in before if fault.active(since - NEAR_NS, until)] or before[:1]
+    near = [fault for fault in before if fault.bears_on(since - NEAR_NS, until)] or before[:1]
     firsts: dict[str, Fault] = {}
     for fault in near if implicated is None else before:
         firsts.setdefault(fault.type, fault)
@@ -76,7 +76,7 @@ def listed(
         if fault.type in (implicated or ()):
             firsts.setdefault(fault.type, fault)
     others = [fault for fault in before if fault is not firsts.get(fault.type)]
-    return [*firsts.values(), *(fault for fault in others if is_minimized or fault.active(since, until))]
+    return [*firsts.values(), *(fault for fault in others if is_minimized or fault.bears_on(since, until))]
 
 
 def _moments(worst: Incident) -> list[Act]:
@@ -93,6 +93,6 @@ def _moments(worst: Incident) -> list[Act]:
 
 def _remoteness(fault: Fault, moment: Act) -> tuple[int, int]:
     """Return the time between a fault and a moment, and then that between their beginnings."""
-    overlaps = fault.active(moment.start, moment.stop)
+    overlaps = fault.bears_on(moment.start, moment.stop)
     distance = 0 if overlaps else min(fault.gap(moment.start), fault.gap(moment.stop))
     return distance, abs((fault.start or 0) - moment.start)

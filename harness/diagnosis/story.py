@@ -74,8 +74,8 @@ def story(case: Case, found: Findings) -> Story:
     unlisted = ""
     if exception is not None and exception not in chosen:
         unlisted = exception.text if time is None else f"At {prose.seconds(time)} s, {exception.text}"
-    # A fault precedes the evidence of the same instant, and so does the context.
-    ordered = sorted(chosen, key=lambda event: (event.time, event in essential))
+    # Within an instant, the faults come first, then the context, and then the evidence.
+    ordered = sorted(chosen, key=lambda event: (event.time, event not in faults, event in essential))
     return Story(
         [msgspec.structs.replace(one, text=prose.sentence(one.text, case.nodes)) for one in ordered],
         sum(event in faults for event in chosen),
@@ -146,11 +146,13 @@ def _earlier_on_key(case: Case, worst: Incident, chosen: Sequence[Event]) -> Ite
 
 
 def _earlier_steps(case: Case, step: TraceEvent) -> Iterator[Event]:
-    """Yield the last few things that a node reported before ``step``, the latest first."""
+    """Yield the last few things that a node reported between its first start and ``step``, the latest first."""
     if case.trace is not None:
         events = run_reader.trace(case.trace, STEPS, frozenset(), [])
         earlier = takewhile(lambda event: event.index < step.index, events)
-        yield from map(of_trace, reversed(deque((e for e in earlier if e.node == step.node), EVENTS_MIN)))
+        own = enumerate(event for event in earlier if event.node == step.node)
+        steps = (event for place, event in own if place or event.kind != "started")
+        yield from map(of_trace, reversed(deque(steps, EVENTS_MIN)))
 
 
 def _input_of_step(case: Case, step: TraceEvent) -> Iterator[Event]:

@@ -28,6 +28,9 @@ BANNERS = (
     re.compile(rf"\b([a-z][a-z_]+)(?:[ \"':{{]{{1,4}}|[.-])version[ \"':=]{{1,4}}v?{_NUMBER}", re.IGNORECASE),
     re.compile(rf"\bstarting ([a-z][\w -]{{1,30}}?) v?{_NUMBER}", re.IGNORECASE),
     re.compile(rf"\b([a-z]\w+)(?:@\S+)? v{_NUMBER}", re.IGNORECASE),
+    re.compile(
+        rf"\bstarting ([a-z][\w -]{{1,30}})\.*\r?\n.{{0,80}}\bversion:[ \"']+v?{_NUMBER}", re.IGNORECASE
+    ),
 )
 """how programs announce their name and version"""
 NOT_PROGRAMS = frozenset({"go", "cluster", "initial", "local", "protocol", "api", "tls", "to", "from", "the"})
@@ -84,11 +87,18 @@ def _versions(run: Run) -> Iterator[str]:
     elif isinstance(declared := run.made_by.get("system_version"), str):
         yield declared
     elif system in SYSTEMS and not run.spec.get("bin") and not system.endswith(".py"):
-        yield f"as in Splitbrain {run.made_by.get('splitbrain', '(version not recorded)')}"
+        yield _built_in(run)
     elif banners := list(dict.fromkeys(_banners(log_files(run.folder).values())))[:VERSIONS_MAX]:
         yield f"{', '.join(banners)} (from the logs)"
     elif digest := run.made_by.get("program") or mapping(run.made_by.get("files")).get(system):
         yield f"SHA-256 {str(digest)[:12]} of {Path(str(run.spec.get('bin') or system)).name}"
+
+
+def _built_in(run: Run) -> str:
+    """Name the code of a reference protocol. A working tree may differ from the release whose number it has."""
+    harness = f"built into Splitbrain {run.made_by.get('splitbrain', '(version not recorded)')}"
+    sources = run.made_by.get("sources")
+    return f"{harness}, source hash {str(sources)[:12]}" if sources else harness
 
 
 def _services(run: Run) -> Iterator[str]:

@@ -234,7 +234,8 @@ def _lacking(read: Operation, damage: Damage) -> list[str]:
 
 
 def _marks(incident: Incident) -> list[Mark]:
-    last = incident.events[-1] if incident.events and incident.type not in SILENCES else None
+    is_momentary = incident.type not in SILENCES and not incident.is_lasting
+    last = incident.events[-1] if incident.events and is_momentary else None
     return [
         Mark(event.index, event.time, event.node, prose.cut(trace_words(event), LABEL_CHARS), event is last)
         for event in incident.events[-MARKS_MAX:]

@@ -159,11 +159,11 @@ function evidencePieces() {
     pieces.push({ item: opItem(o), text, isWrong: o === wrong });
   };
   for (const [index, label] of shown.labels) add(operationOf(index), label);
-  for (const { item } of pins()) {
+  for (const { item, number, text } of pins()) {
     if (item.kind === "op") add(item.id, "");
     if (item.kind !== "moment" || !item.node) continue;
-    const role = roleAt(item.node, item.start + 1e6); // the time in a link may be cut to milliseconds
-    pieces.push({ item, text: role && role[0] >= item.start ? roleText(role) : "" });
+    const words = text.startsWith(`${item.node} `) ? text.slice(item.node.length + 1) : text;
+    pieces.push({ item, text: words.replace(/\.$/, ""), badge: number }); // several events may share a moment
   }
   for (const [node, text] of shown.notes) pieces.push({ item: momentItem(shown.moment, node), text, isNote: true });
   return pieces.sort((a, b) => a.item.start - b.item.start);
@@ -205,7 +205,7 @@ function drawPiece(g, track, piece) {
   if (item.kind === "op") outline(g, piece.isWrong ? ink.proof : ink.ink, box, piece.isWrong ? 2 : 1);
   placed(g, item, box);
   const colour = piece.isWrong ? ink.proof : piece.isNote ? ink.soft : ink.ink;
-  write(g, piece.text, label.x, y, { room: label.room, font: BOLD, colour, badge: badgeOf(item), backed: !label.isInside, item });
+  write(g, piece.text, label.x, y, { room: label.room, font: BOLD, colour, badge: piece.badge ?? badgeOf(item), backed: !label.isInside, item });
 }
 
 // --- clients

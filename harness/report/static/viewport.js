@@ -92,6 +92,7 @@ function pins() {
   if (V.run !== RUNS[0] || V.anomaly !== 0) return [];
   D.pins ??= [...document.querySelectorAll("header a.event[data-at]")].map((link, n) => ({
     number: n + 1,
+    text: link.nextElementSibling.textContent,
     time: Math.min(Math.max(Number(link.dataset.at), D.begin), D.end),
     item: itemAt(new URLSearchParams(link.hash.slice(1))) ?? momentItem(Number(link.dataset.at)),
   }));

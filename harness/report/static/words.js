@@ -55,7 +55,8 @@ function keysOf(o) {
   return [...new Set(Array.from(textOf(O.invoke[o]).matchAll(STEP), (step) => step[1] ?? step[2]))];
 }
 
-const roleText = ([, , role, term]) => D.looks[role] + (term && role < 3 ? `, ${D.epoch} ${term}` : "");
+// Without a leader, a role outlasts the epoch in which it began.
+const roleText = ([, , role, term]) => D.looks[role] + (term && role < 3 ? `${D.looks[0] ? "," : " from"} ${D.epoch} ${term}` : "");
 const entryWho = (entry) => (entry.sender ? `${entry.sender} → ${entry.node}` : entry.node);
 
 function titleOf(item) {

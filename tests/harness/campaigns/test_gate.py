@@ -197,3 +197,8 @@ def test_a_campaign_file_may_use_the_released_name_min_bite(tmp_path: Path) -> N
     path.write_text("name: c\ngate: {min_bite: 0.5, min_effective: 0.9}\n")
     with pytest.raises(UsageError, match="min_bite"):
         load(path)
+
+
+def test_the_line_of_a_failed_run_gives_times_in_milliseconds():
+    line = run_line(entry(verdict="invalid", why="invariants: Steps failed at 27.079993 s"))
+    assert "27.079 s" in line

@@ -38,7 +38,9 @@ def test_only_the_type_that_replays_point_to_is_listed_however_far_away(tmp_path
     assert fault_times(told) == [0.1]
     pointed, _, rest = told.cause.partition(".")
     assert (mentions(pointed, "partition"), "kill" in pointed) == (True, False)
-    assert mentions(rest, "still occurs", "kill", "2 replays", "1 had other")
+    assert mentions(pointed, "2 replays", "1 had other")
+    assert mentions(rest, "did recur", "kill", "timing")
+    assert not mentions(rest, "another seed")
 
 
 def test_no_fault_is_listed_if_the_failure_recurs_without_any(tmp_path):
@@ -73,7 +75,7 @@ def test_only_complete_shrinking_in_simulation_counts_as_an_experiment(tmp_path,
     ("described", "liars", "words"),
     [
         ("{system: bft, nodes: 4}", ["n1"], ("within", "1")),
-        ("{system: bft, nodes: 4}", ["n1", "n3"], ("exceeds", "1")),
+        ("{system: bft, nodes: 4}", ["n1", "n3"], ("exceeds", "1", "need not hold")),
         ("{system: gossip, nodes: 3}", ["n1"], ("exceeds", "none")),
         (
             "{system: mine.py, nodes: 7, made_by: {checker_options: {may_lie: 2}}}",
@@ -107,3 +109,22 @@ def test_a_crash_is_told_once_and_says_if_its_request_was_malformed(tmp_path, cr
     told = summary(tmp_path)
     assert [event.node for event in told.events if "KeyError" in event.text] == ["n1"]
     assert mentions(told.cause, "malformed", "on purpose", "{'k': 1}") is is_malformed
+
+
+def test_a_recurrence_with_another_seed_is_not_passed_off_as_a_replay_of_this_run(tmp_path):
+    told = replayed(tmp_path, (["kill"], "no failure"), (["partition"], "same failure"), ([], "no failure"))
+    pointed, _, rest = told.cause.partition(".")
+    assert mentions(rest, "kill", "another seed")
+    # One of the replays without partitions had kills.
+    assert not mentions(pointed, "kill")
+    assert not mentions(told.cause, "as well")
+
+
+def test_a_stale_read_is_not_called_a_loss(tmp_path):
+    run = Run()
+    added = run.does(100 * MS, 101 * MS, "n0", "add", 7)
+    kill(run, 0, 1 * S)
+    read = run.does(2 * S, 2 * S + MS, "n0", "read", None, [])
+    run.write(tmp_path, invalid("set-full", Anomaly("stale", added + read, data={"element": 7})))
+    cause = summary(tmp_path).cause
+    assert (mentions(cause, "read that missed"), mentions(cause, "loss")) == (True, False)

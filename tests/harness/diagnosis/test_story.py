@@ -296,3 +296,63 @@ def test_something_that_never_happened_is_told_with_the_faults_after_its_evidenc
     run.does(9 * S, 10 * S, "n0", "read", None, [])
     run.write(tmp_path, invalid("tombstones", Anomaly("kept-tombstone", [], [update])))
     assert fault_times(summary(tmp_path)) == [2]
+
+
+def test_a_node_that_stayed_down_is_told_from_its_exit_and_the_fault_at_that_time(tmp_path):
+    run = Run()
+    run.fault(0, 5 * S, "start", "start-order", targets=["n0", "n1"], takes=["life"])
+    run.event(5500 * MS, "n0", "panic", why="exited with status 1")
+    run.fault(0, 6 * S, "stop", "start-order", targets=["n0", "n1"])
+    kill(run, 1, 9 * S, "n1")
+    health = run.event(10 * S, "n0", "health", healthy=False, why="exited")
+    run.write(tmp_path, invalid("health", Anomaly("unhealthy", [], [health], data={"node": "n0"})))
+    told = summary(tmp_path)
+    assert [event.time // MS for event in told.events] == [5000, 5500, 9000, 10_000]
+    assert mentions(told.events[-1].text, "n0", "not healthy")
+
+
+def test_a_restart_follows_its_fault_and_the_first_start_is_no_event(tmp_path):
+    run = Run()
+    failed = [run.event(1 * S, "n1", "invariant", name="Steps", why="odd")]
+    run.write(tmp_path, invalid("invariants", Anomaly("invariant-violated", [], failed)))
+    assert not mentions(story(summary(tmp_path)), "started")
+    kill(run, 0, 2 * S)
+    run.event(2 * S, "n0", "started")
+    failed = [run.event(3 * S, "n0", "invariant", name="Steps", why="odd")]
+    run.write(tmp_path, invalid("invariants", Anomaly("invariant-violated", [], failed)))
+    killed, started, _ = summary(tmp_path).events
+    assert (mentions(killed.text, "killed"), mentions(started.text, "started")) == (True, True)
+    assert not mentions(started.text, "incarnation")
+
+
+def test_the_upgrade_before_a_lost_call_is_listed_although_it_had_ended(tmp_path):
+    run = Run()
+
+    def upgrade(number: int, start: int) -> None:
+        run.fault(number, start, "start", "upgrade", targets=[NODES[number]], takes=["life"])
+        run.fault(number, start + S, "stop", "upgrade", targets=[NODES[number]])
+
+    upgrade(0, 1 * S)
+    call = run.does(3 * S, 3 * S + MS, "n0", "order", 46)
+    upgrade(1, 10 * S)
+    upgrade(2, 17 * S)
+    data = {"assertion": "assert charged", "undated": True, "seen_ns": 40 * S}
+    run.write(tmp_path, invalid("assertions", Anomaly("charged-failed", call, data=data)))
+    assert 1 in fault_times(summary(tmp_path))
+
+
+def test_a_lasting_violation_ends_with_its_last_moment_and_not_with_a_legitimate_event(tmp_path):
+    run = Run()
+    elections = [run.event(term * S, NODES[term], "role", role="leader", term=term) for term in (1, 2)]
+    run.does(6 * S, 7 * S, "n0", "read", None, 1)
+    clinging = Anomaly("clinging-leader", [], elections, data={"since_ns": 3 * S, "until_ns": 5 * S})
+    run.write(tmp_path, invalid("leadership", clinging))
+    last = summary(tmp_path).events[-1]
+    assert (last.time, mentions(last.text, "violation")) == (5 * S, True)
+
+
+def test_a_step_fault_has_the_name_of_its_track_and_of_its_variant(tmp_path):
+    run = Run()
+    run.fault(0, 1 * S, "start", "step", targets=["n0"], detail={"shape": "crash-at"})
+    run.fault(0, 2 * S, "stop", "step", targets=["n0"])
+    assert mentions(story(odd(run, tmp_path)), "step:crash-at")

@@ -12,9 +12,11 @@ import pytest
 from checkers import check
 from checkers.columns import History
 from checkers.history import Op
+from checkers.result import Anomaly
 from harness.campaigns.html_report import campaign_report
 from harness.report import history_report, run_report
 from harness.report.assets import BYTES_MAX
+from tests.harness.diagnosis import runs
 from tests.harness.report import chromium, synthetic
 from tests.harness.report.test_history import CYCLE, STALE, made
 from tests.harness.report.test_logs import TRACEBACK, write_log
@@ -339,3 +341,25 @@ def test_a_campaign_page_filters_its_runs(page, tmp_path):
     assert "1 of 8" in page.eval("document.getElementById('matches').textContent")
     assert page.eval("document.images.length") == 0
     quiet(page)
+
+
+def test_events_of_one_instant_keep_their_own_numbers_and_words(page, tmp_path):
+    run = runs.Run()
+    run.event(SECOND, "n0", "role", role="leader", term=1)
+    run.event(SECOND, "n0", "append", index=1, entries=[[1, ""]])
+    commit = run.event(2 * SECOND, "n0", "commit", index=1, term=1, entry_term=1)
+    run.does(3 * SECOND, 4 * SECOND, "n0", "read", None, 1)
+    run.write(tmp_path, runs.invalid("raft-invariants", Anomaly("CommittedIsDurable", [], [commit])))
+    page.open(run_report(tmp_path), 1366)
+    labels = {one["badge"]: one["text"] for one in page.eval("splitbrain.picture().labels") if one["text"]}
+    assert (mentions(labels[1], "leader"), mentions(labels[2], "appended")) == (True, True)
+
+
+def test_without_a_leader_a_role_is_labelled_with_the_height_at_which_it_began(page, tmp_path):
+    run = runs.Run()
+    run.event(SECOND, "n0", "role", role="proposer", height=6)
+    run.event(2 * SECOND, "n0", "role", role="validator", height=7)
+    runs.odd(run, tmp_path)
+    (tmp_path / "run.yaml").write_text("{system: bft, nodes: 3}")
+    page.open(run_report(tmp_path), 1366)
+    assert any(mentions(one["text"], "from height 7") for one in page.eval("splitbrain.picture().labels"))
