@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from harness.live.compose import rewrite
 from harness.live.compose.copies import copied
 from harness.live.compose.rewrite import Private, pod_of
+from harness.systems.compose import safety
 from harness.systems.compose.project import Project
 from harness.systems.compose.upgrade import Upgrade
 from nemeses.upgrade import NEW, OLD
@@ -37,6 +38,7 @@ class TwoVersions:
         _rename_files(old, new)
         sections = ("networks", "volumes", *DEFAULT_TARGETS)
         merged = {key: old.get(key, {}) | new.get(key, {}) for key in sections}
+        merged["volumes"] |= _private_volumes(old)
         self.model = new | {key: section for key, section in merged.items() if section}
         self.definitions: dict[str, dict[str, dict[str, Any]]] = {OLD: {}, NEW: {}}
         self.added = [replica.name for replica in self.replicas if replica.service in upgrade.added]
@@ -81,6 +83,11 @@ def _with_removed(upgrade: Upgrade) -> Project:
     removed = {name: upgrade.old.services[name] for name in upgrade.removed}
     networks = upgrade.old.model.get("networks", {}) | model.get("networks", {})
     return replace(upgrade.new, model=model | {"services": model["services"] | removed, "networks": networks})
+
+
+def _private_volumes(model: dict[str, Any]) -> dict[str, Any]:
+    """Return the volumes that belong to the run. One that ``isolate`` replaces for either version must stay so."""
+    return {name: one for name, one in model.get("volumes", {}).items() if not safety.is_outside(one)}
 
 
 def _rename_files(old: dict[str, Any], new: dict[str, Any]) -> None:

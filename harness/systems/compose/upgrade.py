@@ -75,6 +75,8 @@ def upgrade_to(new: Project, main: Path, trees: Trees, listing: Listing) -> Upgr
         service["scale"] = replicas(new.services[name])
         if service.get("network_mode") != new.services[name].get("network_mode"):
             raise UsageError(f"the `network_mode` of {name} differs, but a service must keep its network")
+    # The versions share their volumes, so the old containers mount them as the working tree defines them.
+    old.model["volumes"] = old.model.get("volumes", {}) | new.model.get("volumes", {})
     _check_safety(old, trees)
     return Upgrade(old, new, trees, found)
 

@@ -16,7 +16,8 @@ from harness.planning.fields import PYTHON, resolve
 from harness.planning.random_streams import Streams
 from harness.planning.versions import git
 from harness.systems.compose import dockerfile, project
-from harness.systems.compose.upgrade import Upgrade
+from harness.systems.compose.old_version import Trees
+from harness.systems.compose.upgrade import Upgrade, upgrade_to
 from tests.harness.planning.test_versions import commit
 from tests.harness.report.test_issue import write
 
@@ -110,6 +111,31 @@ def test_a_change_that_cannot_be_deployed_gets_one_line(
     write(root, edits)
     with pytest.raises(UsageError, match=f"upgrade_from: HEAD: .*{words}"):
         compared(**option)
+
+
+def made_outside(directory: Path, volume: str, old_mode: str, **option: Any) -> TwoVersions:
+    """Return two versions, of which the new one defines the volume ``data`` like this, and only reads it."""
+    text = "services: {db: {image: db, volumes: ['data:/data:MODE']}}\nvolumes: {data: VOLUME}"
+    old = text.replace("MODE", old_mode).replace("VOLUME", "{}")
+    new = text.replace("MODE", "ro").replace("VOLUME", volume)
+    write(directory, {"old/compose.yaml": old, "new/compose.yaml": new})
+    trees = Trees(directory / "old", directory / "new")
+    found = project.read([trees.new / "compose.yaml"], project.settings_of(option))
+    upgrade = upgrade_to(found, trees.old / "compose.yaml", trees, lambda _: ())
+    return TwoVersions(upgrade, {}, Private("run", {}, "pod-image", "token", Path("/nodes")))
+
+
+@pytest.mark.parametrize("volume", ["{external: true}", "{driver_opts: {o: bind, device: /absent}}"])
+def test_the_old_version_cannot_write_to_a_volume_that_becomes_real(tmp_path: Path, volume: str) -> None:
+    with pytest.raises(UsageError, match=r"db.*write.*data.*isolate"):
+        made_outside(tmp_path, volume, "rw")
+    assert made_outside(tmp_path, volume, "rw", isolate=True).model["volumes"]["data"] == {"labels": {}}
+
+
+def test_the_old_image_does_not_fill_a_real_volume_that_both_versions_read(tmp_path: Path) -> None:
+    model = made_outside(tmp_path, "{external: true}", "ro").model
+    assert model["volumes"]["data"]["external"]
+    assert model["services"]["db"]["volumes"][0]["volume"]["nocopy"]
 
 
 def test_a_version_without_the_file_is_rejected(root: Path) -> None:
