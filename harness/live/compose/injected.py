@@ -1,7 +1,7 @@
-"""Carries the secrets and configs that are no mounts over to a new container.
+"""Copies the secrets and configs that are no mounts into a container that Compose does not start.
 
 Compose copies those with ``environment`` or ``content`` into a container. Newer versions do so only when they start
-it, but the harness starts a replaced container itself. All functions block, and raise the engine's errors.
+it, but the harness itself starts a container that was replaced, or that an upgrade adds.
 """
 
 from __future__ import annotations
@@ -9,48 +9,55 @@ from __future__ import annotations
 import io
 import tarfile
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from pathlib import PurePosixPath
 from typing import Any
 
-import docker.errors
+from harness.live.errors import StartError
+from harness.systems.compose.project import Project, variable
 
 DIRECTORIES = {"secrets": "/run/secrets", "configs": "/"}
+USUAL_MODE = 0o444
 
 
-def read_files(container: Any, model: Mapping[str, Any], service: str) -> dict[str, bytes]:
-    """Return each such file of a container by its path, as an archive to unpack at the root."""
-    archives = {}
-    for path in _paths(model, service):
-        with suppress(docker.errors.NotFound):
-            archives[path] = _rooted(b"".join(container.get_archive(path)[0]), path)
-    return archives
+def copy_files(container: Any, project: Project, model: Mapping[str, Any], service: str) -> None:
+    """Give a container the files of its service in ``model``. Blocks. Raises UsageError and the engine's errors."""
+    files = list(_files(project, model, service))
+    if not files:
+        return
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for header, content in files:
+            archive.addfile(header, io.BytesIO(content))
+    container.put_archive("/", packed.getvalue())
 
 
-def add_missing(container: Any, archives: Mapping[str, bytes]) -> None:
-    """Copy the files that Compose has not copied yet."""
-    for path, archive in archives.items():
-        try:
-            b"".join(container.get_archive(path)[0])
-        except docker.errors.NotFound:
-            container.put_archive("/", archive)
-
-
-def _paths(model: Mapping[str, Any], service: str) -> Iterator[str]:
+def _files(
+    project: Project, model: Mapping[str, Any], service: str
+) -> Iterator[tuple[tarfile.TarInfo, bytes]]:
     for kind, directory in DIRECTORIES.items():
         for use in model["services"][service].get(kind, ()):
-            if "file" not in model[kind][use["source"]]:
-                yield str(PurePosixPath(directory, use.get("target") or use["source"]))
+            definition = model[kind][use["source"]]
+            if "file" not in definition:
+                path = PurePosixPath(directory, use.get("target") or use["source"])
+                content = _text(project, definition).encode()
+                yield _header(path, use, len(content)), content
 
 
-def _rooted(archive: bytes, path: str) -> bytes:
-    rooted = io.BytesIO()
-    with (
-        tarfile.open(fileobj=io.BytesIO(archive)) as source,
-        tarfile.open(fileobj=rooted, mode="w") as target,
-    ):
-        member = source.getmembers()[0]
-        content = source.extractfile(member)
-        member.name = path.lstrip("/")
-        target.addfile(member, content)
-    return rooted.getvalue()
+def _text(project: Project, definition: Mapping[str, Any]) -> str:
+    if "environment" in definition:
+        return variable(project, definition["environment"])
+    return str(definition.get("content", "")).replace("$$", "$")
+
+
+def _header(path: PurePosixPath, use: Mapping[str, Any], size: int) -> tarfile.TarInfo:
+    """Describe a file. Newer versions of Compose print its mode as a string of octal digits."""
+    header = tarfile.TarInfo(str(path).lstrip("/").replace("$$", "$"))
+    header.size = size
+    mode = use.get("mode", USUAL_MODE)
+    try:
+        header.mode = int(mode, 8) if isinstance(mode, str) else mode
+        header.uid = int(use.get("uid") or 0)
+        header.gid = int(use.get("gid") or 0)
+    except ValueError:
+        raise StartError(f"system: the `uid`, `gid` and `mode` of {path} must be numbers") from None
+    return header

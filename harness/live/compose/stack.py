@@ -163,6 +163,9 @@ class Stack:
     async def start(self) -> None:
         """Start the services in the order of their dependencies. Raises StartError."""
         later = self.versions.added if self.versions else []
+        for node, replica in self.replicas.items():
+            if replica.name in later:
+                await self._copy_files(node)
         names = [name for name in self._model["services"] if later and name not in later]
         await self._compose(self._model, "up", "--detach", "--no-recreate", "--no-build", *names)
 
@@ -170,13 +173,16 @@ class Stack:
         """Give a node that is down a new container, with the same volumes. It does not start. Raises StartError."""
         old, name = self.containers[node], self.replicas[node].name
         await asyncio.to_thread(self._mark_anonymous_volumes, old)
-        files = await asyncio.to_thread(injected.read_files, old, self._model, name)
         await self._compose(
             self._model, "up", "--no-start", "--no-deps", "--no-build", "--force-recreate", name
         )
         own = {"label": [f"{cleanup.PROJECT}={self._run.name}", f"{SERVICE}={name}"]}
         [self.containers[node]] = await asyncio.to_thread(self._client.containers.list, all=True, filters=own)
-        await asyncio.to_thread(injected.add_missing, self.containers[node], files)
+        await self._copy_files(node)
+
+    async def _copy_files(self, node: str) -> None:
+        name = self.replicas[node].name
+        await asyncio.to_thread(injected.copy_files, self.containers[node], self.project, self._model, name)
 
     def _mark_anonymous_volumes(self, container: Any) -> None:
         """Have them removed with the stack. The next container mounts them by name, so they would outlive it."""

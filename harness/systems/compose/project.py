@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+import tempfile
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
@@ -161,6 +162,20 @@ def read(files: Sequence[Path], settings: Settings) -> Project:
         return Project(tuple(files), settings, printed.corrected(model))
     except (OSError, subprocess.TimeoutExpired, msgspec.DecodeError, yaml.YAMLError) as e:
         raise UsageError(one_line(f"system: {files[0].name}: docker compose config failed: {e}")) from e
+
+
+def variable(project: Project, name: str) -> str:
+    """Return the value that Compose finds for a variable, which its model may not show. Raises UsageError."""
+    service = "splitbrain-variable"
+    override = {"services": {service: {"image": service, "environment": [name]}}}
+    with tempfile.TemporaryDirectory(prefix="splitbrain-variable-") as directory:
+        file = Path(directory, "compose.yaml")
+        file.write_bytes(msgspec.json.encode(override))
+        model = read([*project.files, file], project.settings).model
+    value = model["services"][service].get("environment", {}).get(name)
+    if value is None:
+        raise UsageError(f"system: {project.files[0].name}: the variable {name} is needed, but not set")
+    return str(value).replace("$$", "$")
 
 
 def complaint(output: bytes) -> str:

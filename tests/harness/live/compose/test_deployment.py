@@ -8,6 +8,7 @@ from typing import Any
 from urllib.request import urlopen
 
 import pytest
+import yaml
 
 import splitbrain
 from harness.planning.versions import git
@@ -93,6 +94,21 @@ def test_a_migration_alone_is_deployed(committed: Path) -> None:
     outcome, starts = upgraded(committed)
     outcome.assert_valid()
     assert starts[4:] == ["migrate-2", "app-1", "cron"]
+
+
+def test_changed_and_added_configs_are_deployed(committed: Path) -> None:
+    def deployed(word: str, *names: str) -> None:
+        reader = noting("$$(cat /word)", expose=[8000], configs=["word"])
+        rewrite(committed, db=noting("db", expose=[8000]), **dict.fromkeys(names, reader))
+        model = yaml.safe_load(committed.read_text()) | {"configs": {"word": {"content": word}}}
+        committed.write_text(json.dumps(model))
+
+    deployed("old", "app")
+    commit(committed.parent)
+    deployed("new", "app", "mailer")
+    outcome, starts = upgraded(committed)
+    outcome.assert_valid()
+    assert sorted(starts) == ["db", "new", "new", "old"]
 
 
 def test_a_hunt_gives_no_faults_to_jobs_that_nothing_awaits(stack: Path) -> None:
