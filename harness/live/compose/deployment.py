@@ -107,7 +107,8 @@ class Deployment(Operator):
             return
         version = self._wanted[node]
         if self._service_of(node) not in self._upgrade.added:
-            await self._stack.deploy(node, version)
+            with engine.reported():
+                await self._stack.deploy(node, version)
             self._expect_ports(node, before, version)
         self._deployed[node] = member.runner.program.version = version
         if not self._old_nodes():
