@@ -26,17 +26,20 @@ class ServiceHealth(Stepwise):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._nodes: set[str] = set()
+        self._doubts: list[str] = []
 
     def observe_trace(self, event: TraceEvent) -> None:
         if event.kind != "health":
             return
         self._nodes.add(event.node)
-        if event.data.get("healthy") is not True:
+        healthy = event.data.get("healthy", False)
+        if healthy is None:
+            self._doubts.append(f"{event.node} {event.data.get('why', 'could not be checked')}")
+        elif healthy is not True:
             why = event.data.get("why", "is not healthy")
             text = f"At {seconds(event.time)}, with all faults healed, {event.node} {why}"
             self._report("unhealthy", [], [event.index], text, node=event.node)
 
     def result(self) -> Result:
-        return self._verdict(
-            {"nodes": len(self._nodes)}, "" if self._nodes else "no node's health was recorded"
-        )
+        unknown = "; ".join(self._doubts) if self._nodes else "no node's health was recorded"
+        return self._verdict({"nodes": len(self._nodes)}, unknown)
