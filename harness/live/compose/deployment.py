@@ -49,6 +49,8 @@ class Deployment(Operator):
         """the jobs that have succeeded on the new version"""
         self._failure = ""
         """why the deployment was given up"""
+        self._skipped: dict[str, str] = {}
+        """node -> the failure because of which it missed a step"""
         self._first = ""
         """the node with which it began"""
         self._retired: list[Any] = []
@@ -76,8 +78,21 @@ class Deployment(Operator):
             self._services[node].ports = tcp_ports(projects[version].services[name])
 
     async def installing(self, node: str, version: str) -> None:
-        if self._wanted.get(node, version) == version or self._failure:
+        if self._wanted.get(node, version) == version:
             return
+        if not self._failure:
+            await self._prepare_step(node, version)
+        if node in self._stack.finished:
+            return
+        if self._failure:
+            self._skipped[node] = self._failure
+            return
+        self._wanted[node] = version
+        if self._service_of(node) in self._upgrade.added:
+            await self._admit(node, version)
+
+    async def _prepare_step(self, node: str, version: str) -> None:
+        """Await the previous step, and run the jobs that this one needs. A rollback revives removed services."""
         if NEW in self._deployed.values():
             await self._await_deployed()
             await asyncio.sleep(MIXED_S)
@@ -86,11 +101,6 @@ class Deployment(Operator):
             await self._migrate(self._upgrade.needs(self._service_of(node)))
         else:
             await self._revive()
-        if self._failure or node in self._stack.finished:
-            return
-        self._wanted[node] = version
-        if self._service_of(node) in self._upgrade.added:
-            await self._admit(node, version)
 
     async def _admit(self, node: str, version: str) -> None:
         """Let an added service start, or end it for a rollback."""
@@ -187,7 +197,7 @@ class Deployment(Operator):
                 await asyncio.to_thread(self._retired.pop().restart)
 
     async def await_recovery(self) -> None:
-        """Run the jobs that had to wait for the last step, and record in the trace if the deployment has failed."""
+        """Run the jobs that had to wait for the last step. Record a failed job or a missed step in the trace."""
         if not self._first:
             return
         if self._has_other_faults:  # a job is to blame only if it also fails without them
@@ -199,6 +209,10 @@ class Deployment(Operator):
         if self._failure:
             why = f"is part of a deployment that failed: {self._failure}"
             self.cluster.note(self._first, "health", {"healthy": False, "why": why})
+        elif self._skipped:
+            node, failure = next(iter(self._skipped.items()))
+            why = f"kept its version, because the deployment stopped under other faults: {failure}"
+            self.cluster.note(node, "health", {"healthy": None, "why": why})
 
     def figures(self) -> dict[str, Any]:
         return {"upgrade": {"changes": self._upgrade.changes, "jobs": sorted(self._done)}}

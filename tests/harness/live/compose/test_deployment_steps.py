@@ -48,3 +48,13 @@ def test_an_error_of_the_engine_in_a_step_is_one_line() -> None:
     made._stack.deploy.side_effect = docker.errors.APIError("disk full")
     with pytest.raises(UsageError, match=r"docker.*disk full"):
         asyncio.run(deploy(made))
+
+
+@pytest.mark.parametrize(
+    ("failures", "health"), [([""], []), (["exited", ""], [None]), (["exited", "exited"], [False])]
+)
+def test_a_step_that_a_job_has_prevented_does_not_pass(failures: list[str], health: list[object]) -> None:
+    made = deployment(*failures)
+    asyncio.run(deploy(made))
+    assert [call.args[2]["healthy"] for call in made.cluster.note.call_args_list] == health
+    assert made._stack.deploy.called == (not health)
