@@ -232,7 +232,7 @@ class StackOperator(Operator):
         name = self._stack.replicas[member.name].service
         if member.runner.exit_status != 0 or not jobs.may_be_job(self._stack.project.services[name]):
             return False
-        return self._is_undisturbed or name in self._likely_jobs
+        return self._is_undisturbed
 
     async def await_recovery(self) -> None:
         """Wait until every service is healthy again, and record in the trace whether it is."""
@@ -252,11 +252,16 @@ class StackOperator(Operator):
             if not self.cluster.up(node) and service.policy["Name"] in ("", "no"):
                 break
             await asyncio.sleep(POLL_S)
+        self.cluster.note(node, "health", self._trouble_event(node, why) if why else {"healthy": True})
+
+    def _trouble_event(self, node: str, why: str) -> dict[str, Any]:
+        """Describe a service that is not ready. If it looks like a job, its exit may be a success or giving up."""
         name = self._stack.replicas[node].service
-        if why and self.cluster.member(node).runner.exit_status == 0:
-            is_possible = jobs.may_be_job(self._stack.project.services[name]) and not self.cluster.up(node)
-            why += f"; if it is a one-shot job, use {jobs.option([name])}" if is_possible else ""
-        self.cluster.note(node, "health", {"healthy": not why, **({"why": why} if why else {})})
+        has_succeeded = self.cluster.member(node).runner.exit_status == 0 and not self.cluster.up(node)
+        if not (has_succeeded and jobs.may_be_job(self._stack.project.services[name])):
+            return {"healthy": False, "why": why}
+        why += f"; if it is a one-shot job, use {jobs.option([name])}"
+        return {"healthy": None if name in self._likely_jobs else False, "why": why}
 
     def figures(self) -> dict[str, Any]:
         finished = self._stack.finished
