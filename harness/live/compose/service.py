@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
@@ -13,7 +14,7 @@ import docker.errors
 from harness.live.compose.stack import Stack
 from harness.live.containers.container import Slot
 from harness.live.containers.engine import TROUBLE, one_line
-from harness.live.third_party.sockets import sockets_at
+from harness.live.third_party.sockets import Socket, sockets_at
 from harness.systems.compose.inputs import variables
 
 BACK_OFF_S = 0.1
@@ -47,6 +48,8 @@ class Service(Slot):
         self.ports = ports
         self._segments: int | None = None
         """how many TCP segments the pod had received when the present pause was last observed"""
+        self._unread: Counter[Socket] = Counter()
+        """the connections with unread data when the service was last observed outside a pause"""
         self._stalled = 0
         self._crashes: list[float] = []
         self._provided: Any = self.container
@@ -99,19 +102,26 @@ class Service(Slot):
     async def stalled_traffic(self, *, is_paused: bool) -> int:
         """Count the segments that have reached the pod between two observations of the same pause.
 
-        What arrived before the first observation is still unread, and counts once for each connection.
+        What arrived before the first observation is still unread, and counts once for each connection. What the
+        service had left unread before the pause does not count.
         """
         before = self._segments
         self._segments = None
-        if is_paused and self._pod is not None:
+        if not is_paused:
+            self._unread = await self._unread_connections()
+        elif self._pod is not None:
             received = await asyncio.to_thread(self._pod.segments_received)
             self._segments = received
             if before is not None:
                 self._stalled += max(0, received - before)
             else:
-                sockets = await asyncio.to_thread(sockets_at, self._pod.remote)
-                self._stalled += sum(one.is_external and one.unread > 0 for one in sockets)
+                unread = await self._unread_connections()
+                self._stalled += (unread - self._unread).total()
         return self._stalled
+
+    async def _unread_connections(self) -> Counter[Socket]:
+        sockets = [] if self._pod is None else await asyncio.to_thread(sockets_at, self._pod.remote)
+        return Counter(one for one in sockets if one.is_external and one.unread > 0)
 
     def note_crash(self, status: int | None) -> float | None:
         """Note an exit that the harness did not cause. Return the seconds until a restart, if there is one."""
