@@ -7,7 +7,7 @@ The verdict is unknown if no fault of a planned type had an effect, because the 
 meant to. It is also unknown if more than half of the faults of one type had no effect, not counting those masked by
 another fault. Fault A masks fault B if A had an effect, was active on B's targets at the same time, and ``takes``
 what B ``needs`` (docs/formats.md). For example, a clock fault cannot be observed on a node that has been killed.
-The pauses of ``pause:stutter`` are short by design, so those without an effect do not count either.
+The first three pauses of ``pause:stutter`` are short by design, so those without an effect do not count either.
 """
 
 from __future__ import annotations
@@ -34,6 +34,8 @@ ON_LINKS = ("partition", "link")
 """fault types that take effect only if a message is sent while they are active"""
 STUTTER = "pause:stutter"
 """a series of pauses that begins with very short ones, which are not expected to have an effect"""
+STUTTER_PAUSES = 4
+"""how many pauses a series has. The last has the full length"""
 REMEDY = (
     "; a fault must last longer than the gaps between messages: increase `interval` (--interval) or `recovery_s` "
     "(--recovery-s)"
@@ -120,7 +122,7 @@ class FaultEffect:
         }
         if not found and not families:
             return Result("valid", self.name, why="no faults were planned", coverage=coverage)
-        expected = {"pause": shapes.get(STUTTER, {}).get(MISSED, 0)}
+        expected = {"pause": _short_misses(found)}
         reasons = [
             reason
             for family in sorted(counts)
@@ -132,6 +134,12 @@ class FaultEffect:
             reasons = []
         verdict: Verdict = "unknown" if reasons else "valid"
         return Result(verdict, self.name, missed, "; ".join(reasons), coverage)
+
+
+def _short_misses(found: Sequence[Fault]) -> int:
+    """Count the pauses of stutters that had no effect, except the last of each series."""
+    stutters = [what for fault, what in zip(found, outcomes(found), strict=True) if fault.kind == STUTTER]
+    return sum(what == MISSED for number, what in enumerate(stutters, 1) if number % STUTTER_PAUSES)
 
 
 def _complaints(

@@ -210,6 +210,14 @@ def test_the_short_pauses_of_a_stutter_may_miss(shape: str, hits: int, verdict: 
     assert h.judge(FaultEffect(), nemesis=["pause"]).verdict == verdict
 
 
+@pytest.mark.parametrize(("series", "verdict"), [(2, "valid"), (3, "unknown")])
+def test_the_full_pause_of_a_stutter_counts(series: int, verdict: str) -> None:
+    h = History()
+    for i in range(4 * series):
+        add(h, i, "pause", {"bit": i == 3}, {"shape": "stutter"})
+    assert h.judge(FaultEffect(), nemesis=["pause"]).verdict == verdict
+
+
 def test_a_start_is_no_evidence() -> None:
     h = History()
     evidence = {"refused": {"n0>n1": 3}}
