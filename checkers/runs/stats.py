@@ -150,11 +150,15 @@ def _at_running_nodes(found: list[Operation], history: Sequence[Op]) -> list[Ope
 
 
 def _outside_outages(found: list[Operation], history: Sequence[Op]) -> list[Operation]:
-    """Drop the calls that failed during a fault, and those after it until one succeeds. ``progress`` checks them."""
+    """Drop the calls that failed during a fault, and those after it until one succeeds. ``progress`` checks them.
+
+    Those after it are kept if the next fault comes before a success, because that fault may have ended the outage.
+    """
     spans = [
         (fault.since, fault.stop.time if fault.stop else math.inf) for fault in faults(history) if fault.start
     ]
     kept = []
+    recovering: list[Operation] = []
     is_outage = False
     for call in found:
         end = call.completion.time if call.completion else math.inf
@@ -162,6 +166,12 @@ def _outside_outages(found: list[Operation], history: Sequence[Op]) -> list[Oper
         is_outage = call.type != "ok" and (is_outage or is_disturbed)
         if not is_outage:
             kept.append(call)
+            recovering.clear()
+        elif is_disturbed:
+            kept += recovering
+            recovering.clear()
+        else:
+            recovering.append(call)
     return kept
 
 

@@ -118,3 +118,20 @@ def test_calls_of_drivers_do_not_count_from_a_fault_until_one_succeeds(recovers:
     calls("ok" if recovers else "info", *["info"] * 50, "ok")
     assert h.judge(Stats(), workload="drivers").verdict == verdict
     assert h.judge(Stats()).verdict == "unknown"
+
+
+@pytest.mark.parametrize(("recovers", "verdict"), [(True, "valid"), (False, "unknown")])
+def test_an_outage_that_lasts_until_the_next_fault_is_not_excused(recovers: bool, verdict: str) -> None:
+    h = history(2)
+
+    def calls(*outcomes: Any) -> None:
+        for outcome in outcomes:
+            h.op(0, "invoke", "write")
+            h.op(0, outcome, "write")
+
+    for number, last in enumerate(["ok" if recovers else "info", "ok"]):
+        h.nemesis("kill", {"fault": number, "phase": "start", "targets": ["db"]})
+        calls("info")
+        h.nemesis("kill", {"fault": number, "phase": "stop", "targets": ["db"]})
+        calls(*["info"] * 50, last)
+    assert h.judge(Stats(), workload="drivers").verdict == verdict
