@@ -559,7 +559,8 @@ class Raft:
         """
         log, progress = self.log, self.followers[peer]
         first, last = progress.first_unacknowledged(self.term_start), progress.next - 1
-        if first > log.start and log.bytes_between(first - 1, last) > self.config.append_bytes_max // 16:
+        size = log.bytes_between(first - 1, last) if first > log.start else 0
+        if size > self.config.append_bytes_max // 16 or self.config.transfer_ms(size):
             progress.probed = True
             self._out.append(Send(peer, Append(self.term, last, log.term_at(last), (), self.commit)))
         else:

@@ -107,3 +107,28 @@ def test_a_leader_that_is_cut_off_is_replaced_soon_unless_a_large_entry_is_on_it
     assert cluster.run(60_000, lambda: set(cluster.leaders()) - {old}) < 1000
     pause_ms = 0 if has_arrived else cluster.cores[old].config.transfer_ms(SIZE)
     assert cluster.run(60_000, lambda: old not in cluster.leaders()) < pause_ms + 1000
+
+
+def test_a_follower_with_a_conflicting_entry_catches_up_although_the_first_large_repair_is_rejected():
+    cluster = Cluster()
+    old = cluster.leader
+    cluster.away = {old}
+    cluster.give(old, Request("c", 1, {"type": "write", "key": "lost", "value": 1}))
+    cluster.run(2000)
+    (second,) = cluster.leaders()
+    cluster.write(second)
+    cluster.run(500)
+    # A third leader knows nothing about the first one's log, and needs it for a majority.
+    (third,) = set(NAMES) - {old, second}
+    cluster.away, cluster.speeds = {second}, dict.fromkeys(NAMES, MBIT)
+    commit = cluster.cores[third].commit
+    assert cluster.run(60_000, lambda: cluster.cores[old].commit >= commit) < 4 * TRANSFER_MS
+
+
+def test_a_leader_that_is_cut_off_steps_down_although_its_large_entry_is_far_below_the_batch_limit():
+    cluster = Cluster(append_bytes_max=32 * SIZE)
+    old = cluster.leader
+    cluster.away = {old}
+    cluster.give(old, Request("c", 1, {"type": "write", "key": "k", "value": "v" * SIZE}))
+    pause_ms = cluster.cores[old].config.transfer_ms(SIZE)
+    assert cluster.run(2 * pause_ms, lambda: old not in cluster.leaders()) < pause_ms + 1000
