@@ -87,15 +87,21 @@ class Validator(Tendermint):
 
     def _go_on(self, replies: list[Reply]) -> None:
         self._served_ns = self._now.monotonic_ns
-        # A block may have revoked a key. A proposal with a large request of that key would get no votes.
-        super()._go_on(replies + self.pool.dismiss(self.ledger.objection))
+        super()._go_on(replies + self.pool.dismiss(self._lasting_objection))
         self._wake()
 
     def _objection(self, command: Command) -> dict[str, Any] | None:
-        """Keep out expired requests too: a Byzantine validator could fill an agent's share with its old ones."""
+        return self._lasting_objection(command) or (None if self._has_room(command) else FULL)
+
+    def _lasting_objection(self, command: Command) -> dict[str, Any] | None:
+        """Return the error for a request that must neither enter the mempool nor stay in it after a block.
+
+        A proposal with a large request of a revoked key would get no votes. With expired requests, a Byzantine
+        validator could fill an agent's share. Peers accept neither kind, so an idle board would never decide them.
+        """
         if self.ledger.has_expired(command.body, self._clock_ms):
             return EXPIRED
-        return self.ledger.objection(command) or (None if self._has_room(command) else FULL)
+        return self.ledger.objection(command)
 
     def _has_room(self, command: Command) -> bool:
         """Return whether the sender of a request may have it in the mempool, beside its others."""

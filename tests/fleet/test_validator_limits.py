@@ -293,3 +293,22 @@ def test_a_proposer_cannot_shorten_a_lease_by_backdating_a_large_block():
     assert is_timely(time, last_ms, 0, CONFIG, transfer_ms)
     assert not is_timely((earliest, latest - 1), last_ms, 0, CONFIG, transfer_ms)
     assert not is_timely(time, earliest, 0, CONFIG, transfer_ms // 2)
+
+
+def test_a_request_that_expires_in_one_validators_pool_does_not_leave_that_validator_unhealthy():
+    """Its peers no longer accept the request, so on an idle board no block would ever take it."""
+    chain = Validators()
+    chain.away = {"n3"}
+    lost = chain.signed(PUT, AGENT)
+    chain.give("n3", lost)
+    chain.settle()
+    chain.ms += 120_000
+    chain.call(PUT)
+    chain.call(PUT)
+    assert chain.proposer() != "n3"
+    chain.away = set()
+    for _ in range(10):
+        chain.wait(1000)
+    assert chain.ledger("n3").height == chain.ledger().height
+    assert not chain.members["n3"].unavailable
+    assert "expired" in chain.replies[lost.client, lost.msg_id]["n3"]["text"]
