@@ -547,7 +547,11 @@ class Raft:
             self._send_snapshot(peer)
             return
         entries = log.slice(prev + 1, self.config.append_entries_max, self.config.append_bytes_max)
-        self._announce(peer, log.bytes_between(prev, prev + len(entries)))
+        size = log.bytes_between(prev, prev + len(entries))
+        if self.config.transfer_ms(size) and not progress.match and 0 < prev < self.term_start - 1:
+            entries = ()  # first find where the logs match: each wrong guess would cost a transfer
+        else:
+            self._announce(peer, size)
         self._out.append(Send(peer, Append(self.term, prev, log.term_at(prev), entries, self.commit)))
         progress.next += len(entries)
 

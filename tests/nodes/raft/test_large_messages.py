@@ -6,6 +6,7 @@ import pytest
 
 from nodes.kernel import Request
 from nodes.raft.messages import Append, Forward, Forwarded, InstallSnapshot
+from nodes.raft.service import TRANSFER
 from nodes.systems import build_raft
 from tests.nodes.slow_network import MBIT, SlowNetwork
 
@@ -109,20 +110,35 @@ def test_a_leader_that_is_cut_off_is_replaced_soon_unless_a_large_entry_is_on_it
     assert cluster.run(60_000, lambda: old not in cluster.leaders()) < pause_ms + 1000
 
 
-def test_a_follower_with_a_conflicting_entry_catches_up_although_the_first_large_repair_is_rejected():
+def with_conflict():
+    """Return a cluster whose first leader is cut off with an entry that the second one lacks, and that second one."""
     cluster = Cluster()
-    old = cluster.leader
-    cluster.away = {old}
-    cluster.give(old, Request("c", 1, {"type": "write", "key": "lost", "value": 1}))
+    cluster.away = {cluster.leader}
+    cluster.give(cluster.leader, Request("c", 1, {"type": "write", "key": "lost", "value": 1}))
     cluster.run(2000)
     (second,) = cluster.leaders()
+    return cluster, second
+
+
+def test_a_follower_with_a_conflicting_entry_catches_up_although_it_rejects_a_large_repair():
+    cluster, second = with_conflict()
+    cluster.give(second, Request("operator", 1, {"type": TRANSFER}))
+    cluster.run(1000)
+    (third,) = set(cluster.leaders()) - {second}
+    cluster.write(third)
+    cluster.away, cluster.speeds = set(), dict.fromkeys(NAMES, MBIT)
+    commit = cluster.cores[third].commit
+    assert cluster.run(60_000, lambda: cluster.cores[cluster.leader].commit >= commit) < 4 * TRANSFER_MS
+
+
+def test_large_entries_of_earlier_terms_are_sent_only_once_the_leader_knows_where_the_logs_match():
+    cluster, second = with_conflict()
     cluster.write(second)
     cluster.run(500)
-    # A third leader knows nothing about the first one's log, and needs it for a majority.
-    (third,) = set(NAMES) - {old, second}
     cluster.away, cluster.speeds = {second}, dict.fromkeys(NAMES, MBIT)
-    commit = cluster.cores[third].commit
-    assert cluster.run(60_000, lambda: cluster.cores[old].commit >= commit) < 4 * TRANSFER_MS
+    commit = cluster.cores[second].commit
+    assert cluster.run(60_000, lambda: cluster.cores[cluster.leader].commit >= commit) < 4 * TRANSFER_MS
+    assert cluster.bytes[Append, cluster.leader] < 1.1 * SIZE
 
 
 def test_a_leader_that_is_cut_off_steps_down_although_its_large_entry_is_far_below_the_batch_limit():
