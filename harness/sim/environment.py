@@ -10,7 +10,7 @@ from typing import Any, BinaryIO
 
 from harness.errors import UsageError
 from harness.planning.environment import Cluster, Environment, Observer
-from harness.planning.run_options import MALFORMED
+from harness.planning.run_options import LINK_BYTES_S, MALFORMED
 from harness.planning.subject import Subject
 from harness.sim import probes
 from harness.sim.cluster import SimCluster, check_options
@@ -64,7 +64,7 @@ def drive(
         trace,
         [*observers, early, *([tap.observe] if tap else [])],
         subject.on_message,
-        tap.parts if tap else None,
+        tap.parts(LINK_BYTES_S.of(subject.spec)) if tap else None,
         on_step=subject.on_step,
     )
 

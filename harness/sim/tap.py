@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from harness.sim.event_loop import World
+from harness.sim.narrow_link import NarrowLink
 from harness.sim.network import SimLink
 from harness.sim.node import SimNode
 from harness.sim.state_changes import changes, snapshot
@@ -41,10 +42,14 @@ class Tap:
         self.detailed = detailed
         self.nodes: dict[str, TappedNode] = {}
         self.links: list[TappedLink] = []
-        self.parts = partial(TappedNode, self), partial(TappedLink, self)
         self.world: World
         self._until = until
         self._cores: dict[str, object] | None = None
+
+    def parts(self, bytes_s: int) -> tuple[Callable[..., SimNode], Callable[..., SimLink]]:
+        """Return the makers of nodes and links. ``bytes_s`` is the bandwidth of a link, or 0 for no limit."""
+        link = partial(TappedNarrowLink, self, bytes_s) if bytes_s else partial(TappedLink, self)
+        return partial(TappedNode, self), link
 
     def activity(self, kind: str, src: str, **fields: Any) -> Activity:
         return Activity(time_ns=self.world.time, step=self.world.steps, kind=kind, src=src, **fields)
@@ -230,3 +235,7 @@ class TappedLink(SimLink):
         else:
             self._tap.nodes[self.dst].expect(sent)
         super()._arrive(message, None)
+
+
+class TappedNarrowLink(TappedLink, NarrowLink):
+    """A recording link of limited bandwidth."""

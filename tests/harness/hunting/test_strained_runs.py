@@ -9,7 +9,8 @@ from harness.hunting.generate_strained_run import strained_run
 from harness.hunting.space import never_generated, search_space, tried
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.running.run import Recording
+from harness.running.run import Recording, execute
+from harness.shrinking.inspection import activities
 from tests.sample_size import sized
 
 
@@ -76,3 +77,10 @@ def test_the_board_serves_while_clocks_drift_and_the_hunt_counts_that():
 def test_other_systems_get_neither_kind_of_run():
     space = search_space(RunSpec(system="gossip"))
     assert not any(strained_run(space, seed, ()) for seed in range(300))
+
+
+def test_the_messages_of_a_run_on_slow_links_can_be_replayed(tmp_path):
+    options = {"value_bytes": 10_000, "link_bytes_s": 200_000}
+    spec = RunSpec(nodes=3, seed=1, rate=3, time_limit=1, nemesis=[], options=options)
+    execute(spec, tmp_path, report=False)
+    assert any(activity.type == "append" for activity in activities(tmp_path))
