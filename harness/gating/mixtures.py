@@ -24,6 +24,7 @@ from harness.planning.version_loader import unload
 from harness.planning.versions import root_of, source_of
 from harness.running.run import Recording
 from harness.sim.environment import drive
+from harness.sim.narrow_link import NarrowLink
 from harness.sim.network import SimLink
 from harness.sim.node import SimNode
 from harness.sim.state_changes import snapshot
@@ -119,9 +120,11 @@ class _Probe(Tap):
 
     def __init__(self, setup: Setup, until: float) -> None:
         super().__init__()
-        self.parts: Any = partial(_ProbedNode, self), SimLink
         self.trial = Trial()
         self._setup, self._deadline = setup, until
+
+    def parts(self, bytes_s: int) -> tuple[Callable[..., SimNode], Callable[..., SimLink]]:
+        return partial(_ProbedNode, self), partial(NarrowLink, bytes_s) if bytes_s else SimLink
 
     def observe(self, _index: int, _time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         del node

@@ -89,7 +89,7 @@ def test_a_gossip_node_without_a_log_does_not_hide_the_notes_of_the_others(call,
     refused(call("fleet", "up"), "n1", "export --local")
     for name in ("n2", "n3"):
         damage(root / name, "no log")
-    refused(call("fleet", "export", "--local", "backup.json"), "/n3")
+    refused(call("fleet", "export", "--local", "backup.json"), "has no log")
     assert Path("backup.json").read_bytes() == saved
 
 
