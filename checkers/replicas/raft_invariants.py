@@ -75,7 +75,7 @@ class RaftInvariants(ElectionRules):
         AnomalyType("LogMatching", "two logs contained the same entry but differed in earlier entries"),
         AnomalyType("LeaderAppendOnly", "a leader overwrote or removed entries of its own log"),
         AnomalyType(
-            "CommittedIsDurable", "a committed entry was not durably stored on a majority of the nodes"
+            "CommittedIsDurable", "a committed entry was not, or no longer, durably stored on a majority"
         ),
         AnomalyType("MonotonicCommit", "a node's commit index went backwards", Severity.INTERNAL),
         AnomalyType(
