@@ -40,8 +40,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
 
     A ``permanent`` fault is never healed. Its effect is verified at the time at which it would have been.
 
-    A ``when_ready`` fault waits until the faults before it have healed and no node is still starting. The rest of the
-    schedule moves with it.
+    A ``when_ready`` fault waits until the faults before it have healed, no node is still starting, and each driver
+    of an application has succeeded again. The rest of the schedule moves with it.
     """
 
     start_ms: Milliseconds

@@ -18,6 +18,7 @@ from harness.planning.timeouts import allowance_s, final_reads_ns
 from harness.running.attempts import raised
 from harness.running.client_threads import Interpreter
 from harness.running.functions import Functions
+from harness.running.nemesis_driver import AwaitedCalls
 from harness.running.stack import Call
 from harness.runtime import Runtime
 from workloads.generators import Gen, map_ops, one
@@ -74,6 +75,14 @@ class DriverCalls:
         """Return the calls of ``main``, numbered from after those that were made so far."""
         made = len(self._functions.calls)
         return map_ops(lambda op: replace(op, value=op.value + made), main)
+
+    def between_faults(self) -> AwaitedCalls | None:
+        """Return the calls that an application's faults await: until enough of them would be overdue."""
+        subject = self._subject
+        if not subject.sut.is_application:
+            return None
+        limit_s = allowance_s(subject) + OVERDUE_MIN * subject.spec.op_timeout
+        return AwaitedCalls(frozenset(self._names), int(limit_s * SECOND))
 
     async def final(self) -> float:
         """Call each driver until it has returned a few times, or until enough calls are overdue to prove an outage.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
-from typing import Any, cast
+from typing import Any, NamedTuple, cast
 
 import msgspec
 
@@ -35,6 +35,13 @@ READY_NS = 60_000 * MS
 """how long a ``when_ready`` fault waits for nodes to start. After one such wait in vain, no later fault waits"""
 CALM_NS_MAX = 2_000 * MS
 """Nodes that were ready late then get half of the planned time between the faults, up to this."""
+
+
+class AwaitedCalls(NamedTuple):
+    """The drivers that must succeed again before a ``when_ready`` fault, and how long that fault waits for them."""
+
+    drivers: frozenset[str]
+    limit_ns: int
 
 
 class Waiting(msgspec.Struct):
@@ -96,6 +103,7 @@ class NemesisDriver:
         triggers: Triggers,
         watch: Watch,
         sweeping: Sweeping | None = None,
+        awaited: AwaitedCalls | None = None,
     ) -> None:
         self.schedule = schedule
         """the planned faults, in which the crashes that a sweep has chosen replace it"""
@@ -113,6 +121,7 @@ class NemesisDriver:
         self._ended: set[int] = set()
         """the numbers of the faults that are over"""
         self._awaits_nodes = True
+        self._awaited = None if self._guarded else awaited
 
     async def prepare(self) -> frozenset[str]:
         """Keep down the nodes that never start, and return them. Call this before the cluster starts."""
@@ -154,7 +163,25 @@ class NemesisDriver:
             self._awaits_nodes = runtime.now() < deadline_ns
             await runtime.sleep_until(runtime.now() + POLL_NS)
         calm_ns = min(CALM_NS_MAX, (fault.start_ms - max(earlier.values())) * MS // 2)
-        self._origin_ns = max(self._origin_ns, runtime.now() + calm_ns - fault.start_ms * MS)
+        due_ns = runtime.now() + calm_ns
+        if len(earlier) == number:  # no fault is active
+            await self._await_calls()
+        self._origin_ns = max(self._origin_ns, max(due_ns, runtime.now()) - fault.start_ms * MS)
+
+    async def _await_calls(self) -> None:
+        """Wait until each driver has succeeded since the last fault. The next could restart a stuck service.
+
+        After one such wait in vain, the outage is on record, and no later fault waits.
+        """
+        awaited = self._awaited
+        if awaited is None:
+            return
+        deadline_ns = self._runtime.now() + awaited.limit_ns
+        while awaited.drivers - {op.f for op in self._recorder.since_last_fault if op.type == "ok"}:
+            if self._watch.over() or self._runtime.now() >= deadline_ns:
+                self._awaited = None
+                return
+            await self._runtime.sleep_until(self._runtime.now() + POLL_NS)
 
     async def _is_any_starting(self) -> bool:
         return any(state.starting for state in (await self._port.observe()).values())

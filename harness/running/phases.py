@@ -131,6 +131,7 @@ class _Run:
             triggers,
             guard,
             Sweeping(PointTally(planned.points_file, spec.workload), reads, groups),
+            None if self._calls is None else self._calls.between_faults(),
         )
         self._ending = ending_of(planned, cluster, ledger, reads)
 

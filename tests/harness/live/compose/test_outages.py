@@ -121,6 +121,27 @@ def test_a_slow_starter_serves_between_kills(tmp_path: Path) -> None:
     assert any(op.type == "ok" and first.stop.time < op.time < second.since for op in read(history))
 
 
+@pytest.mark.parametrize(("mistake", "expected"), [("never-reconnects", "invalid"), ("", "valid")])
+def test_a_later_restart_does_not_hide_a_stuck_service(tmp_path: Path, mistake: str, expected: str) -> None:
+    shutil.copy(APP, tmp_path)
+    services = {"api": service("api", expose=[8000], **making(mistake)), "db": service("db", expose=[9000])}
+    (tmp_path / "compose.yaml").write_text(repr({"services": services}))
+    kill = {"family": "kill", "shape": "one", "when_ready": True}
+    result = splitbrain.run(
+        str(tmp_path / "compose.yaml"),
+        drivers=[call],
+        faults=[
+            kill | {"start_ms": 2000, "stop_ms": 3000, "target": ["db"]},
+            kill | {"start_ms": 4000, "stop_ms": 5000, "target": ["api"]},
+        ],
+        time_limit=6,
+        op_timeout=2,
+        options={"eventually_s": 8},
+        store=tmp_path / "store",
+    )
+    assert result.verdict == expected
+
+
 def test_a_pause_takes_effect_on_a_worker_that_only_polls(tmp_path: Path) -> None:
     verdict, found = run(tmp_path, "pause:worker", {}, worker=service("poll"))
     assert verdict == "valid"

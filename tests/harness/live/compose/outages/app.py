@@ -38,7 +38,8 @@ class Pool:
                 if not self.connection.recv(99):
                     raise ConnectionError
             except OSError:
-                self.connection = None
+                if MISTAKE != "never-reconnects":
+                    self.connection = None
                 raise
 
 
