@@ -202,6 +202,8 @@ class Rule:
             return False  # concurrent requests may have failed for one brief reason
         if streak.node is not None or streak.key is not None or self._asks_all:
             return True
+        if not overdue[0].node:  # an application's drivers choose the services themselves
+            return True
         if (
             streak.is_narrow and self.options.get("leader") == ""
         ):  # no node may leave the operation to a leader
