@@ -327,3 +327,10 @@ def test_a_node_that_crashed_by_itself_is_not_said_to_have_been_up(crashed: list
     (outage,) = check(failing(fs="write"), (), *panics).anomalies
     assert outage.data.get("down", []) == crashed
     assert ("been up" in outage.explanation) is not bool(crashed)
+
+
+@pytest.mark.parametrize(("until_ms", "expected"), [(5000, CLUSTER), (2500, set())], ids=["stuck", "slow"])
+def test_calls_that_name_no_node_prove_an_outage_that_a_later_fault_ends(until_ms, expected) -> None:
+    kills = [*fault("kill", ["n2"], 1000, 2000), *fault("kill", ["n0"], 5000, 5100)]
+    outcome = failing([None], until=until_ms)
+    assert found(outcome, kills, asked=[None], may_fail=0, retries=False) == expected

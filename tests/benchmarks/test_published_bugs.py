@@ -1,0 +1,49 @@
+"""What the benchmark of published bugs counts as a find, as a false alarm, and as neither."""
+
+import pytest
+
+from benchmarks.published_bugs import ROOT, Bug, Hunt, Version, _hits, _other_defect, read_bugs
+
+BUG = Bug(
+    bug="loses writes",
+    source="",
+    system="store.py",
+    symptoms=["set:lost*"],
+    buggy=Version(),
+    other_defects={"disk:failed-*": "ignores a failed sync"},
+)
+
+
+@pytest.mark.parametrize(
+    ("verdict", "fault", "anomaly", "is_find", "is_other_defect"),
+    [
+        ("invalid", "kill:all", "set:lost-element", True, False),
+        ("invalid", "kill:all", "progress:unavailable", False, False),
+        ("invalid", "disk:failed-sync", "set:lost-element", False, True),
+        ("unknown", "disk:failed-sync", "set:lost-element", False, False),
+    ],
+)
+def test_a_find_has_a_symptom_and_no_other_cause(verdict, fault, anomaly, is_find, is_other_defect):
+    run = {"verdict": verdict, "nemesis": [fault], "anomalies": [anomaly]}
+    assert bool(_hits([run], BUG, BUG.symptoms)) is is_find
+    assert bool(_other_defect(run, BUG)) is is_other_defect
+
+
+@pytest.mark.parametrize(
+    ("code", "others", "defects", "has_passed"),
+    [
+        (0, [], [], True),
+        (1, [], ["ignores a failed sync"], True),
+        (1, ["set:lost-element"], ["ignores a failed sync"], False),
+        (1, [], [], False),
+        (2, [], ["ignores a failed sync"], False),
+    ],
+)
+def test_another_defect_excuses_only_its_own_runs(code, others, defects, has_passed):
+    assert Hunt(10, 0, None, "", others, defects, code).has_passed is has_passed
+
+
+def test_the_files_of_each_stack_exist():
+    stacks = [bug for bug in read_bugs().values() if bug.checks]
+    assert stacks
+    assert all((ROOT / bug.system).is_file() and (ROOT / bug.checks).is_file() for bug in stacks)
