@@ -8,6 +8,7 @@ A tick is ``status_ms``. This module limits responses; the table lists all limit
 | repeats of a large response | none while it is on its way; except for chunks, a tick of delay for each 64 KiB |
 | requests for missing decisions | one per tick or decision; f+1 peers are asked, so at least one is honest |
 | hashing | the message itself; the node's snapshot for its first offer only; a chunk only if it was requested |
+| encoding a response that is not sent | once, unless it is below 4 KiB; the latest 4,096 sizes are remembered |
 | signature checks per message | one per node and one per request |
 | requests per message | ``batch_max`` if forwarded; ``batch_max`` + 10,000 in a proposal or certificate |
 | messages for later rounds and heights | the latest proposal, prevote and precommit that the peer signed |

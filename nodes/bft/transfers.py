@@ -25,6 +25,9 @@ SLOWDOWN_MAX = 64
 WINDOW_BYTES = 4 << 20
 """a peer gets no large response, except a chunk, while this many bytes are on their way to it"""
 TRACKED_MAX = 64
+COSTLY_BYTES = 4 << 10
+SIZES_MAX = 4096
+"""a member remembers the sizes of this many messages of at least ``COSTLY_BYTES``"""
 BULKY = (Proposal, Certificate, Requests, Offer, Chunk)
 """the messages that can be large"""
 
@@ -45,6 +48,29 @@ def _payload(message: Message) -> Hashable:
     return type(message)
 
 
+def _content(message: Message) -> Hashable | None:
+    """Name all that determines a message's size; None for a message that no peer can ask for."""
+    match message:
+        case Proposal():
+            return message.statement
+        case Certificate():
+            return (
+                message.kind,
+                message.height,
+                message.round,
+                message.value,
+                message.bare,
+                *message.signatures,
+            )
+        case Chunk():
+            return Chunk, message.height, message.number, len(message.text)
+        case Offer():
+            return Offer, _content(message.proof)
+        case Requests(batch=(command,)):
+            return Requests, command.client, command.msg_id, command.signature
+    return None
+
+
 class _Sent(NamedTuple):
     """A large message, with the first mark that follows it."""
 
@@ -56,7 +82,7 @@ class _Sent(NamedTuple):
 class Transfers:
     """The large messages that each peer has not confirmed yet, and the speed of the link to it."""
 
-    __slots__ = ("_liars_max", "_marks", "_measured", "_slowdowns", "_tick_ns", "_unconfirmed", "unmarked")
+    __slots__ = ("_liars_max", "_marks", "_sizes", "_slowdowns", "_tick_ns", "_unconfirmed", "unmarked")
 
     def __init__(self, liars_max: int, tick_ns: int) -> None:
         self._liars_max = liars_max
@@ -68,7 +94,8 @@ class Transfers:
         """peer -> the large messages by payload, the oldest first"""
         self._slowdowns: dict[str, int] = {}
         """peer -> twice the ticks that its latest transfer took for each ``LARGE_BYTES``"""
-        self._measured: tuple[Message | None, int] = (None, 0)
+        self._sizes: dict[Hashable, int] = {}
+        """the sizes of recent messages by content, the oldest first"""
 
     def ticks(self, size: int, round_: int) -> int:
         """Return the time that a round allows for sending a batch of ``size`` bytes; 0 for a small one.
@@ -84,10 +111,14 @@ class Transfers:
         return isinstance(message, BULKY) and self._size(message) >= LARGE_BYTES
 
     def _size(self, message: Message) -> int:
-        """Return a message's size in bytes. One that goes to several peers is encoded only once."""
-        if message is not self._measured[0]:
-            self._measured = message, len(_encode(message))
-        return self._measured[1]
+        """Return a message's size in bytes. A costly one is encoded only once, however often peers ask for it."""
+        content = _content(message)
+        size = self._sizes.get(content) or len(_encode(message))
+        if content is not None and size >= COSTLY_BYTES:
+            self._sizes[content] = size
+            if len(self._sizes) > SIZES_MAX:
+                del self._sizes[next(iter(self._sizes))]
+        return size
 
     def sent(self, peer: str, message: Message, now_ns: int) -> None:
         """Note a message that must not be repeated while it is on its way. A mark must follow it."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nodes.bft import ledger, pool
+from nodes.bft import ledger, pool, transfers
 from nodes.bft.messages import ChunkRequest, Command, Proposal, Requests, Statement, Status, value_of
 from nodes.bft.sessions import Sessions
 from nodes.kernel import Receive
@@ -87,3 +87,39 @@ def test_every_batch_of_an_honest_proposer_fits(monkeypatch):
         assert pool.fits(batch)
         lengths.add(len(batch))
     assert lengths == set(range(1, 9))
+
+
+@pytest.mark.parametrize("asked", ["decisions", "bare decisions", "request"])
+def test_repeating_a_status_does_not_encode_the_large_responses_again(monkeypatch, asked):
+    chain = Chain()
+    large = write("v" * transfers.LARGE_BYTES)
+    for number in range(3):
+        chain.ask("c1", number, large)
+    chain.away = {"n1", "n2", "n3"}
+    chain.ask("c1", 3, large)
+    chain.pass_time("status")
+    chain.pass_time("status")
+    core = chain.members["n0"].core
+    values = tuple(decided.value for decided in core.ledger.decisions)
+    status = {
+        "decisions": Status(1, 0, -1, version=1),
+        "bare decisions": Status(1, 0, -1, version=1, has=values),
+        "request": Status(core.height, 0, -1, version=1),
+    }[asked]
+    assert responses(chain, status) or core.deferred
+    encode, encoded = transfers._encode, []
+    monkeypatch.setattr(transfers, "_encode", lambda m: encoded.append(encode(m)) or encoded[-1])
+    for _ in range(3):
+        responses(chain, *[status] * 3)
+        chain.pass_time("status")
+    assert sum(map(len, encoded)) < transfers.LARGE_BYTES
+
+
+def test_only_the_latest_sizes_are_remembered_and_a_namesake_has_its_own(monkeypatch):
+    monkeypatch.setattr(transfers, "SIZES_MAX", 3)
+    measuring = transfers.Transfers(1, 1)
+    for number in range(5):
+        for size in (transfers.LARGE_BYTES, transfers.LARGE_BYTES // 2):
+            request = Requests((Command("c1", number, write("v" * size), f"signature of {size}"),))
+            assert measuring.is_large(request) == (size == transfers.LARGE_BYTES)
+    assert len(measuring._sizes) == 3
