@@ -76,6 +76,8 @@ class Tendermint(Rules):
         self.reached: dict[str, int] = {}
         self.versions: dict[str, int] = {}
         """peer -> when its latest message arrived, the height of its latest vote or status, and its version"""
+        self.vouchers: set[str] = set()
+        """the peers that have reported that all members are upgraded"""
         self.recovered: dict[int, list[Spoke | Locked]] = {}
         """height -> the votes and locks that the log had for it at the start, until this member gets there"""
         self.early: dict[int, tuple[Certificate, dict[str, None]]] = {}
@@ -253,7 +255,7 @@ class Tendermint(Rules):
         Large ones wait for the next tick. The status may have queued behind a transfer, and a newer one may follow.
         """
         self._note_height(src, m.height)
-        self.versions[src] = m.version
+        self._note_version(src, m)
         self.transfers.confirm(src, m.echo, self._now.monotonic_ns)
         if not m.version:
             self.transfers.forget(src)
@@ -315,6 +317,19 @@ class Tendermint(Rules):
         self.reached[peer] = height
         self.ledger.end_loan(peer, height)
 
+    def _note_version(self, peer: str, m: Status) -> None:
+        self.versions[peer] = m.version
+        if m.all_upgraded:
+            self.vouchers.add(peer)
+
+    def _count_upgraded(self) -> int:
+        """Return how many members have version 1.
+
+        For a peer that has sent no status since this member's start, the word of f+1 others counts.
+        """
+        presumed = 1 if len(self.vouchers) > self.liars_max else 0
+        return 1 + sum(self.versions.get(peer, presumed) >= 1 for peer in self.peers)
+
     def _is_silent(self, peer: str, transfer_ticks: int = 0) -> bool:
         since_ns = self._now.monotonic_ns - (SILENT_TICKS + transfer_ticks) * self.config.status_ms * MS
         return peer != self.id and self.heard_ns.get(peer, since_ns) <= since_ns
@@ -327,7 +342,7 @@ class Tendermint(Rules):
         """
         if not self.ledger.is_overgrown:
             return False
-        upgraded = 1 + sum(version >= 1 for version in self.versions.values())
+        upgraded = self._count_upgraded()
         return upgraded >= (len(self.members) if self.ledger.history_bytes < HELD_BYTES else self._quorum())
 
     def _respond(self, peer: str, name: Hashable, message: kernel.Message, after: int | None = None) -> None:
@@ -444,6 +459,7 @@ class Tendermint(Rules):
             busy=self._has_work(),
             fetching=self.sync.fetches,
             has=tuple(value for value, size in self.sizes.items() if size >= LARGE_BYTES),
+            all_upgraded=self._count_upgraded() == len(self.members),
         )
 
     # --- decisions ------------------------------------------------------------------------------------------

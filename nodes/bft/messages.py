@@ -165,6 +165,8 @@ class Status(Message, frozen=True, tag="status", gc=False, omit_defaults=True):
     """whether the member has something to decide, and whether it is downloading a snapshot"""
     has: tuple[str, ...] = ()
     """the ids of the large values that it knows at this height"""
+    all_upgraded: bool = False
+    """whether the sender knows that every member has at least version 1"""
 
 
 class Requests(Message, frozen=True, tag="requests", gc=False):

@@ -93,6 +93,33 @@ def test_a_member_that_claims_to_be_old_cannot_prevent_snapshots(monkeypatch):
     assert history_bytes(chain) < 5 * LIMIT
 
 
+def test_members_that_restart_while_a_peer_is_down_learn_from_the_others_that_it_was_upgraded():
+    chain = Chain(snapshot_bytes=LIMIT)
+    chain.away = {"n3"}
+    for name in ("n0", "n1", "n2"):
+        chain.start(name)
+        chain.pass_time("status")
+        chain.pass_time("status")
+    overwrite(chain, 40)
+    assert ledger(chain).height > 20
+    assert history_bytes(chain) < 4 * LIMIT
+
+
+@pytest.mark.parametrize(("is_old_heard", "claimants"), [(False, ["n1"]), (True, ["n1", "n2"])])
+def test_one_peers_word_that_all_are_upgraded_is_too_little_and_an_old_members_own_counts(
+    is_old_heard, claimants
+):
+    chain = with_old_member(snapshot_bytes=LIMIT)
+    overwrite(chain, 8)
+    chain.away = set() if is_old_heard else {"n3"}
+    chain.start("n0")
+    chain.pass_time("status")
+    for name in claimants:
+        chain.give("n0", Receive(name, Status(9, 0, -1, version=1, all_upgraded=True)))
+    assert ledger(chain).is_overgrown
+    assert not chain.members["n0"].core._certifies_early()
+
+
 @pytest.mark.parametrize("why", ["not due", "old member"])
 def test_an_early_snapshot_gets_no_vote_before_its_time_but_a_quorums_decision_is_followed(why):
     chain = with_old_member(snapshot_bytes=LIMIT) if why == "old member" else Chain()
