@@ -18,8 +18,8 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from math import inf
 from pathlib import Path
 from typing import IO, Any
@@ -102,12 +102,15 @@ class Worker:
 
     def work(self, task: Claim) -> None:
         """Run the command for a task, and report the outcome."""
-        reply = self._fleet.request("task", name=task.name)
-        details = with_seconds(reply["task"])
-        deadline = now() + (details["deadline"] - reply["now"]) / 1000 if details.get("deadline") else inf
-        with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as errors:
+        with (
+            tempfile.TemporaryDirectory(prefix="fleet-") as directory,
+            tempfile.TemporaryFile() as output,
+            tempfile.TemporaryFile() as errors,
+        ):
+            results = Path(directory, "results.json")
+            details, deadline = self._prepare(task, results)
             try:
-                status = self._run_command(task, details, deadline, output, errors)
+                status = self._run_command(task, details, deadline, results, output, errors)
             except LostError as e:
                 if not self._was_given_up(task, details, stopped=True):
                     self._log(f"{task.name}: stopped, {e}")
@@ -116,21 +119,44 @@ class Worker:
                     else:
                         self._keep_output(task, details, tail(output), tail(errors))
             else:
-                if status is not None and not self._was_given_up(task, details, stopped=False):
+                if status is None:
+                    return
+                with renewing(self._fleet, task, self._lease_s):
+                    was_given_up = self._was_given_up(task, details, stopped=False)
+                if not was_given_up:
                     self._report(task, details, status, tail(output), tail(errors))
 
+    def _prepare(self, task: Claim, results: Path) -> tuple[dict[str, Any], float]:
+        """Return a task's fields and deadline, and write the results of its dependencies to a JSON file."""
+        with renewing(self._fleet, task, self._lease_s):
+            reply = self._fleet.request("task", name=task.name)
+            details = with_seconds(reply["task"])
+            deadline = now() + (details["deadline"] - reply["now"]) / 1000 if details.get("deadline") else inf
+            found = self._fleet.dependency_results(task.name) if details["after"] else {}
+            results.write_text(json.dumps(found, ensure_ascii=False) + "\n", encoding="utf-8")
+        return details, deadline
+
     def _run_command(
-        self, task: Claim, details: dict[str, Any], deadline: float, output: IO[bytes], errors: IO[bytes]
+        self,
+        task: Claim,
+        details: dict[str, Any],
+        deadline: float,
+        results: Path,
+        output: IO[bytes],
+        errors: IO[bytes],
     ) -> int | None:
         """Run the command, pass on ``errors``, and return the exit status. Raises LostError.
 
         If the task cannot be passed to the command, fail it and return None.
         """
-        given = {"TASK": task.name, "WHAT": task.what or "", "TOKEN": task.token, "TRY": task.tries}
-        with (
-            self._results_file(task, details["after"]) as given["RESULTS"],
-            LeasedCommand(self._fleet, task, self._lease_s, deadline) as command,
-        ):
+        given = {
+            "TASK": task.name,
+            "WHAT": task.what or "",
+            "TOKEN": task.token,
+            "TRY": task.tries,
+            "RESULTS": results,
+        }
+        with LeasedCommand(self._fleet, task, self._lease_s, deadline) as command:
             environment = {
                 **self._environment,
                 **{f"FLEET_{key}": str(value) for key, value in given.items()},
@@ -157,16 +183,6 @@ class Worker:
                         shown += sys.stderr.buffer.write(written)
                         sys.stderr.flush()
             return status
-
-    @contextmanager
-    def _results_file(self, task: Claim, dependencies: Sequence[str]) -> Iterator[str]:
-        """Yield the path of a temporary JSON file with the results of the task's dependencies."""
-        with tempfile.TemporaryDirectory(prefix="fleet-") as folder:
-            path = Path(folder, "results.json")
-            with renewing(self._fleet, task, self._lease_s):
-                results = self._fleet.dependency_results(task.name) if dependencies else {}
-                path.write_text(json.dumps(results, ensure_ascii=False) + "\n", encoding="utf-8")
-            yield str(path)
 
     def _give_back(self, task: Claim) -> None:
         """Release a task whose lease was in doubt. If it has expired, report that, so that it is listed as late."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from itertools import count
 from pathlib import Path
 
 import msgspec
@@ -125,6 +126,22 @@ def test_a_lease_is_renewed_while_the_results_are_read(board, exchanges, monkeyp
         agent = Agent()
         assert agent.claim()["results"] == {"first": 1}
         agent.close()
+
+
+@pytest.mark.parametrize("slow_read", [1, 2], ids=["before the command", "after it"])
+def test_a_worker_renews_its_lease_while_it_reads_its_task(board, exchanges, monkeypatch, slow_read):
+    board.add("t")
+    send, reads = AsyncFleet._send, count(1)
+
+    async def slow(self, kind, wait_s=0.0, /, **fields):
+        if kind == "task" and next(reads) == slow_read:
+            exchanges.clear()
+            until(lambda: any(body["type"] == "renew" for body, _ in exchanges))
+        return await send(self, kind, wait_s, **fields)
+
+    monkeypatch.setattr(AsyncFleet, "_send", slow)
+    assert work(lease_s=3)["done"] == 1
+    assert next(reads) > slow_read
 
 
 @pytest.mark.parametrize("holder", ["worker", "agent"])
