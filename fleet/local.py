@@ -14,6 +14,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import secrets
@@ -175,9 +176,7 @@ class Local:
         for folder in sorted(
             {path.parent for name in (PROCESS, "wal") for path in self.root.glob(f"*/{name}")}
         ):
-            record = folder / PROCESS
-            intact = record.exists() and record.stat().st_size
-            found[folder.name] = _read(record, Process) if intact else self._reconstruct(folder)
+            found[folder.name] = _recorded_process(folder / PROCESS) or self._reconstruct(folder)
         return found
 
     def _reconstruct(self, folder: Path) -> Process:
@@ -526,6 +525,16 @@ class Local:
 
 def _book(addresses: Mapping[str, str]) -> str:
     return ",".join(f"{name}={where}" for name, where in addresses.items())
+
+
+def _recorded_process(record: Path) -> Process | None:
+    """Read a node's ``process.json``. Return None if it is missing or empty, or the disk fails to read it."""
+    try:
+        return _read(record, Process) if record.exists() and record.stat().st_size else None
+    except OSError as e:
+        if e.errno != errno.EIO:
+            raise
+        return None
 
 
 def _read(path: Path, kind: type[S]) -> S:

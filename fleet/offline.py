@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import secrets
 import shutil
 import time
@@ -79,11 +80,26 @@ def _records(directory: Path, kind: Any) -> list[Any]:
 
 
 def read(directory: Path, process: Process) -> Stored:
-    """Read a node's data directory without changing it. Raises Refused or OSError."""
-    stored = _read_validator(directory, process) if process.system == BFT else _read_node(directory, process)
+    """Read a node's data directory without changing it.
+
+    Raises Refused if the directory is damaged or unreadable, and OSError if there is no room for a temporary copy.
+    """
+    try:
+        stored = (
+            _read_validator(directory, process) if process.system == BFT else _read_node(directory, process)
+        )
+    except OSError as e:
+        if e.errno in (errno.ENOSPC, errno.EDQUOT):
+            raise
+        raise Refused(MALFORMED, unreadable(directory, e)) from e
     if not any(directory.glob("wal*")):
         return stored._replace(position=(0, 0), damaged={directory.name: f"{directory} has no log"})
     return stored
+
+
+def unreadable(directory: Path, error: OSError) -> str:
+    """Describe an I/O error in a node's directory, as an entry of ``Stored.damaged``."""
+    return f"{directory} cannot be read: {error.strerror or error}"
 
 
 def _read_validator(directory: Path, process: Process) -> Stored:

@@ -33,6 +33,7 @@ from fleet.ports import LOOPBACK, PORT, Addresses
 from nodes.daemon import end
 from nodes.files import write_atomically
 from nodes.request_limits import rejection
+from nodes.tcp.roster import Roster
 from splitbrain_io.console import say, say_error
 from splitbrain_io.errors import OK, UsageError, refused_file
 
@@ -290,6 +291,21 @@ def _has_tasks(local: Local, stored: Stored) -> bool:
     return stored.position > (0, 0) and not local.processes.keys().isdisjoint(stored.voters)
 
 
+def _rosters(local: Local) -> tuple[dict[str, Roster], dict[str, str]]:
+    """Return the roster of each node here, and the errors of those that cannot be read. These count as empty."""
+    from fleet import offline
+
+    rosters: dict[str, Roster] = {}
+    errors: dict[str, str] = {}
+    for name in local.processes:
+        try:
+            rosters[name] = local.roster(name)
+        except OSError as e:
+            rosters[name] = Roster()
+            errors[name] = offline.unreadable(local.root / name, e)
+    return rosters, errors
+
+
 def _lost_voters(local: Local, stored: Stored, moved: list[str], *, force: bool) -> tuple[list[str], Stored]:
     """Return the voters that are silent or damaged, and ``stored`` with the damage that other machines report.
 
@@ -297,7 +313,8 @@ def _lost_voters(local: Local, stored: Stored, moved: list[str], *, force: bool)
     log that responds may be later than this machine's. A copy, or a machine with a damaged node, must also compare
     the complete logs of a majority of the voters, because one of those has every acknowledged change.
     """
-    processes, rosters = local.processes, {name: local.roster(name) for name in local.processes}
+    processes = local.processes
+    rosters, unreadable = _rosters(local)
     known = stored.peers | {n: e.address for roster in rosters.values() for n, e in roster.nodes.items()}
     known |= dict(peers.identify(local, client) for client in moved)
     # Ask the board itself: a firewall may block the health pages.
@@ -311,7 +328,7 @@ def _lost_voters(local: Local, stored: Stored, moved: list[str], *, force: bool)
     elsewhere = fetch_health({name: where for name, where in known.items() if where not in own})
     pages = {name: page for name, page in elsewhere.items() if page and page.get("node") == name}
     broken = {name: f"the snapshots of {name} are damaged" for name in pages if pages[name].get("damaged")}
-    stored = stored._replace(damaged=broken | stored.damaged)
+    stored = stored._replace(damaged=broken | unreadable | stored.damaged)
     pages = {name: page for name, page in pages.items() if name not in broken}
     others = {name: peers.roster_at(local, name, known[name]) for name in pages}
     peers.find_outdated([*rosters.items(), *others.items()])

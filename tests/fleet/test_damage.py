@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import io
 import json
 import os
 import shutil
@@ -77,6 +78,46 @@ def test_a_damaged_node_is_named_and_counts_towards_no_majority(call, tmp_path, 
     assert (len(json.loads(exported.out)["tasks"]), "/n2" in exported.err) == (4, True)
     damage(root / "n1", how)
     refused(call("fleet", "export", "--local"), "/n1")
+
+
+def fail_to_open(monkeypatch, pattern, number=errno.EIO):
+    """Make the files that match ``pattern`` unreadable, as on a failing disk."""
+    real = io.open
+
+    def failing(file, *arguments, **options):
+        if not isinstance(file, int) and Path(file).match(pattern):
+            raise OSError(number, os.strerror(number), str(file))
+        return real(file, *arguments, **options)
+
+    for name in ("io.open", "builtins.open"):
+        monkeypatch.setattr(name, failing)
+
+
+@pytest.mark.parametrize("files", ["wal", "roster.json", "*"])
+def test_an_io_error_in_one_directory_does_not_hide_the_other_copies(call, tmp_path, monkeypatch, files):
+    monkeypatch.setattr("fleet.peers.serves", lambda *_: False)
+    monkeypatch.setattr("fleet.cli.backup.fetch_health", lambda _: {})
+    monkeypatch.setattr("fleet.cli.copies._is_dialled", lambda _: False)
+    monkeypatch.setattr("fleet.cli.up.start", lambda _: None)
+    monkeypatch.setattr("fleet.cli.backup._report", lambda *_: None)
+    shutil.copytree(stopped_board(tmp_path / "original").root, root := tmp_path / "copy/.fleet")
+    monkeypatch.chdir(root.parent)
+    fail_to_open(monkeypatch, f".fleet/n1/{files}")
+    exported = call("fleet", "export", "--local")
+    assert len(json.loads(exported.out)["tasks"]) == 4
+    assert ("/n1" in exported.err) == (files != "roster.json")
+    assert mentions(call("fleet", "recover", "--dry-run").out, "n1", os.strerror(errno.EIO), "4 tasks")
+    fail_to_open(monkeypatch, f".fleet/n2/{files}")
+    refused(call("fleet", "recover"), "n1", "n2", "--force")
+    call("fleet", "recover", "--force")
+    assert not (root / "n1").exists()
+    assert len(Local(root.parent).latest().backup.tasks) == 4
+
+
+def test_a_full_temporary_directory_is_no_reason_to_export_another_copy(call, tmp_path, monkeypatch):
+    monkeypatch.chdir(stopped_board(tmp_path / "board").root.parent)
+    fail_to_open(monkeypatch, ".fleet/n1/wal", errno.ENOSPC)
+    refused(call("fleet", "export", "--local"), os.strerror(errno.ENOSPC))
 
 
 def test_a_gossip_node_without_a_log_does_not_hide_the_notes_of_the_others(call, tmp_path, monkeypatch):
