@@ -173,11 +173,16 @@ class Local:
     def processes(self) -> dict[str, Process]:
         """The member processes started on this machine, by name, including those that have exited."""
         found = {}
-        for folder in sorted(
-            {path.parent for name in (PROCESS, "wal") for path in self.root.glob(f"*/{name}")}
-        ):
+        for folder in sorted(filter(self._holds_node, self.root.glob("*"))):
             found[folder.name] = _recorded_process(folder / PROCESS) or self._reconstruct(folder)
         return found
+
+    def _holds_node(self, folder: Path) -> bool:
+        """Return whether a directory is a node's. If it cannot be examined, ``fleet.json`` decides."""
+        try:
+            return any(_size(folder / name) is not None for name in (PROCESS, "wal"))
+        except OSError:
+            return folder.name in _read(self.root / "fleet.json", Description).members
 
     def _reconstruct(self, folder: Path) -> Process:
         """Describe a member that has lost its ``process.json``, from ``fleet.json`` and the running processes."""
@@ -527,10 +532,18 @@ def _book(addresses: Mapping[str, str]) -> str:
     return ",".join(f"{name}={where}" for name, where in addresses.items())
 
 
+def _size(path: Path) -> int | None:
+    """Return the size of a file, or None if there is none. Unlike ``Path.exists``, this hides no other error."""
+    try:
+        return path.stat().st_size
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+
+
 def _recorded_process(record: Path) -> Process | None:
     """Read a node's ``process.json``. Return None if it is missing or empty, or the disk fails to read it."""
     try:
-        return _read(record, Process) if record.exists() and record.stat().st_size else None
+        return _read(record, Process) if _size(record) else None
     except OSError as e:
         if e.errno != errno.EIO:
             raise

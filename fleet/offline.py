@@ -82,14 +82,15 @@ def _records(directory: Path, kind: Any) -> list[Any]:
 def read(directory: Path, process: Process) -> Stored:
     """Read a node's data directory without changing it.
 
-    Raises Refused if the directory is damaged or unreadable, and OSError if there is no room for a temporary copy.
+    Raises Refused if the directory is damaged or its disk fails, and OSError for what the user can correct, such as
+    a missing permission or no room for a temporary copy.
     """
     try:
         stored = (
             _read_validator(directory, process) if process.system == BFT else _read_node(directory, process)
         )
     except OSError as e:
-        if e.errno in (errno.ENOSPC, errno.EDQUOT):
+        if e.errno != errno.EIO:
             raise
         raise Refused(MALFORMED, unreadable(directory, e)) from e
     if not any(directory.glob("wal*")):

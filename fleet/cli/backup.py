@@ -246,7 +246,7 @@ def recover(
             return OK
         end(local.workers)
         local.stop()
-        backup = _newer(local.latest().backup, saved)  # with the notes that arrived meanwhile
+        backup = _newer(_read_again(local, stored).backup, saved)  # with the notes that arrived meanwhile
         revision = offline.first_revision(backup, tokens_above)
         with local.replacement() as new:
             new.create(successor=True)
@@ -256,6 +256,15 @@ def recover(
         up.start(local)
         _report(local, backup, revision, "", 0)
     return OK
+
+
+def _read_again(local: Local, announced: Stored) -> Stored:
+    """Read the stopped nodes. Raises Refused if one has become unreadable, because the others may be behind it."""
+    stored = local.latest()
+    if stored.position < announced.position or stored.damaged.keys() - announced.damaged.keys():
+        why = "the nodes are stopped, and their files are unchanged; run the command again"
+        raise Refused(MALFORMED, f"{why}: {stored.damage}")
+    return stored
 
 
 def _load(file: str) -> Backup:

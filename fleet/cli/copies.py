@@ -82,6 +82,9 @@ def check_not_dialled(local: Local, known: dict[str, str], command: str) -> None
 def _move(local: Local) -> None:
     """Accept a copy in place of its original, as far as other machines can confirm that it is current."""
     processes, known = local.processes, _peers(local)
+    if not known:
+        why = "has no log that can be read, so it cannot tell whether the board has other machines"
+        raise UsageError(f"fleet up: {local.rejection(why)}")
     if known.keys() <= processes.keys():
         # Machines may have joined since the copy was made, and they would not know this board's successor.
         local.renew([process.address for process in processes.values()], moved=True)

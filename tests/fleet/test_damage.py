@@ -114,10 +114,50 @@ def test_an_io_error_in_one_directory_does_not_hide_the_other_copies(call, tmp_p
     assert len(Local(root.parent).latest().backup.tasks) == 4
 
 
-def test_a_full_temporary_directory_is_no_reason_to_export_another_copy(call, tmp_path, monkeypatch):
+@pytest.mark.parametrize("number", [errno.ENOSPC, errno.EMFILE, errno.EACCES])
+def test_an_error_that_the_user_can_correct_is_no_reason_to_export_another_copy(
+    call, tmp_path, monkeypatch, number
+):
     monkeypatch.chdir(stopped_board(tmp_path / "board").root.parent)
-    fail_to_open(monkeypatch, ".fleet/n1/wal", errno.ENOSPC)
-    refused(call("fleet", "export", "--local"), os.strerror(errno.ENOSPC))
+    fail_to_open(monkeypatch, ".fleet/n1/wal", number)
+    refused(call("fleet", "export", "--local"), os.strerror(number))
+
+
+@pytest.mark.parametrize("number", [errno.EIO, errno.EACCES])
+def test_a_directory_that_cannot_be_examined_is_named(call, tmp_path, monkeypatch, number):
+    monkeypatch.chdir(stopped_board(tmp_path / "board").root.parent)
+    real = os.stat
+
+    def failing(path, *arguments, **options):
+        if "/.fleet/n1/" in str(path):
+            raise OSError(number, os.strerror(number), str(path))
+        return real(path, *arguments, **options)
+
+    monkeypatch.setattr(os, "stat", failing)
+    assert mentions(call("fleet", "export", "--local").err, "/n1", os.strerror(number))
+
+
+def test_recover_stops_if_a_log_becomes_unreadable_after_it_has_announced_the_losses(
+    call, tmp_path, monkeypatch
+):
+    monkeypatch.setattr("fleet.peers.serves", lambda *_: False)
+    monkeypatch.setattr("fleet.cli.backup.fetch_health", lambda _: {})
+    monkeypatch.setattr(
+        "fleet.cli.backup._tell_losses", lambda *_: fail_to_open(monkeypatch, ".fleet/n1/wal")
+    )
+    monkeypatch.setattr("fleet.cli.copies._is_dialled", lambda _: False)
+    shutil.copytree(stopped_board(tmp_path / "original").root, root := tmp_path / "copy/.fleet")
+    monkeypatch.chdir(root.parent)
+    refused(call("fleet", "recover", "--force"), "/n1", os.strerror(errno.EIO))
+    assert list(Local(root.parent).processes) == ["n1", "n2", "n3"]
+
+
+def test_a_moved_copy_without_a_readable_log_does_not_become_a_new_board(call, tmp_path, monkeypatch):
+    shutil.copytree(stopped_board(tmp_path / "original").root, root := tmp_path / "copy/.fleet")
+    shutil.rmtree(tmp_path / "original")
+    monkeypatch.chdir(root.parent)
+    fail_to_open(monkeypatch, ".fleet/n?/wal")
+    refused(call("fleet", "up", "--moved"), "other machines")
 
 
 def test_a_gossip_node_without_a_log_does_not_hide_the_notes_of_the_others(call, tmp_path, monkeypatch):
