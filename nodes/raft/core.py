@@ -425,7 +425,7 @@ class Raft:
         self.hand_over.expire(self.now_ns)
         followers = self.followers
         for peer in self.peers:
-            if followers[peer].tick(followers.last_at_tick):
+            if followers[peer].tick(followers.last_at_tick) and not self._is_silent(peer):
                 self._resend(peer)
             if followers[peer].transfer is not None:
                 self._send_snapshot(peer)
@@ -454,6 +454,11 @@ class Raft:
             self._send_heartbeats((peer,), pause_ms)
             if self._is_active(peer) or self._is_busy(peer):
                 self.followers[peer].expect_pause(self.now_ns, pause_ms * MS, self.rounds.number)
+
+    def _is_silent(self, peer: str) -> bool:
+        """Return whether a follower has let an election timeout pass. It is resent nothing until it responds."""
+        heard_ns = max(self.followers[peer].answered_ns, self.followers.since_ns)
+        return self.now_ns - heard_ns > self._timeout_ns
 
     def _is_busy(self, peer: str) -> bool:
         """Return whether a large message may be holding up a follower's responses."""
@@ -494,7 +499,10 @@ class Raft:
         if m.term > self.term:
             self._follow(m.term, None)
         elif self.role is LEADER and m.term == self.term and src in self.peers:
+            has_returned = self._is_silent(src)
             self.followers[src].responded(self.now_ns, m.round, self._timeout_ns)
+            if has_returned and self.followers[src].match < self.followers.last_at_tick:
+                self._resend(src)
             if m.pause_ms:
                 self.followers[src].expect_pause(self.now_ns, m.pause_ms * MS, self.rounds.number)
             if src in self.members.voters:

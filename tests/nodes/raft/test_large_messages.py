@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from nodes.kernel import Request
-from nodes.raft.messages import Append, Forward, Forwarded, InstallSnapshot
+from nodes.kernel import Now, Request, Send, Timer
+from nodes.raft.messages import Append, Forward, Forwarded, Heartbeat, InstallSnapshot
 from nodes.raft.service import TRANSFER
 from nodes.systems import build_raft
 from tests.nodes.slow_network import MBIT, SlowNetwork
@@ -64,6 +64,20 @@ def test_lost_entries_are_sent_again_once_however_many_rejections_are_on_their_w
     )  # its rejections queue behind this
     commit = cluster.cores[cluster.leader].commit
     assert cluster.run(60_000, lambda: cluster.cores[late].commit >= commit) < 4 * TRANSFER_MS
+
+
+def test_a_dead_follower_is_not_sent_its_backlog_at_every_tick_and_catches_up_when_it_returns():
+    cluster = Cluster()
+    dead = cluster.followers[0]
+    cluster.away = {dead}
+    for number in range(20):
+        cluster.call(cluster.leader, f"c{number}", {"type": "write", "key": "k", "value": "v" * 100})
+    cluster.run(1000)
+    leader = cluster.cores[cluster.leader]
+    effects = leader.handle(Timer("heartbeat"), Now(leader.now_ns, 0))
+    assert [type(e.message) for e in effects if type(e) is Send and e.to == dead] == [Heartbeat]
+    cluster.away = set()
+    assert cluster.run(5000, lambda: cluster.cores[dead].commit >= leader.commit) < 200
 
 
 def test_a_follower_that_rejects_the_large_entries_of_a_repair_gets_earlier_ones():
