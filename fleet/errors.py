@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from typing import Any
 
 NOT_SUPPORTED = 10
@@ -15,6 +16,14 @@ NOTHING_READY = NO_SUCH_TASK = 20
 TASK_EXISTS = 21
 PRECONDITION_FAILED = 22
 """somebody else holds the lock or task, or the note has another revision than the request expects"""
+
+DISK_FAILURES = ("EIO", "EUCLEAN", "EBADMSG", "ENXIO", "ENODEV", "ESTALE")
+"""the errors of a failed device or a corrupt file system. They are given by name, because some exist only on Linux"""
+
+
+def is_disk_failure(error: OSError) -> bool:
+    """Return whether an error means that data is damaged, unlike a missing permission or a full disk."""
+    return errno.errorcode.get(error.errno or 0) in DISK_FAILURES
 
 
 class Refused(Exception):  # noqa: N818  named after the outcome of the request

@@ -14,7 +14,6 @@
 
 from __future__ import annotations
 
-import errno
 import os
 import re
 import secrets
@@ -23,6 +22,7 @@ import sys
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from glob import glob
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -32,7 +32,7 @@ from msgspec.structs import replace
 
 from fleet import home
 from fleet.client import Fleet
-from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown
+from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown, is_disk_failure
 from fleet.folder import FOLDER, FORMAT, OBSERVER
 from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free, listens
 from fleet.process import BFT, HYBRID, STRATEGIES, SYSTEMS, Process
@@ -130,8 +130,13 @@ class Local:
     def _backdated(self) -> set[int]:
         """Return the change times of the logs whose modification times were set back."""
         # A log without records may have been renamed, which also sets only the change time.
-        logs = (log for log in map(Path.stat, self.root.glob("*/wal*")) if log.st_size > SECTOR)
-        return {log.st_ctime_ns for log in logs if log.st_ctime_ns > log.st_mtime_ns + 10**9}
+        times = set()
+        for path in glob("*/wal*", root_dir=self.root):  # noqa: PTH207  Path.glob raises I/O errors
+            with suppress(OSError):  # a running node has just deleted it, or its disk fails
+                log = (self.root / path).stat()
+                if log.st_size > SECTOR and log.st_ctime_ns > log.st_mtime_ns + 10**9:
+                    times.add(log.st_ctime_ns)
+        return times
 
     @property
     def generation(self) -> str:
@@ -250,8 +255,7 @@ class Local:
         write_atomically(path, msgspec.json.encode(described) + b"\n")
         write_atomically(self.root / STAMP, b"")
         described[STAMP] = (self.root / STAMP).stat().st_ctime_ns
-        with suppress(FileNotFoundError):  # a running node has just deleted a log
-            described["backdated"] = sorted(self._backdated())
+        described["backdated"] = sorted(self._backdated())
         write_atomically(path, msgspec.json.encode(described) + b"\n")
 
     @property
@@ -545,7 +549,7 @@ def _recorded_process(record: Path) -> Process | None:
     try:
         return _read(record, Process) if _size(record) else None
     except OSError as e:
-        if e.errno != errno.EIO:
+        if not is_disk_failure(e):
             raise
         return None
 

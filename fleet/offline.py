@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 import secrets
 import shutil
 import time
@@ -18,7 +17,7 @@ from msgspec.structs import asdict
 from fleet.backup import Backup, Rows, assemble, restore
 from fleet.board import Board
 from fleet.changes import IMPORTED
-from fleet.errors import MALFORMED, Refused
+from fleet.errors import MALFORMED, Refused, is_disk_failure
 from fleet.hybrid.messages import HybridRecord
 from fleet.hybrid.parts import split
 from fleet.member import Member
@@ -90,7 +89,7 @@ def read(directory: Path, process: Process) -> Stored:
             _read_validator(directory, process) if process.system == BFT else _read_node(directory, process)
         )
     except OSError as e:
-        if e.errno != errno.EIO:
+        if not is_disk_failure(e):
             raise
         raise Refused(MALFORMED, unreadable(directory, e)) from e
     if not any(directory.glob("wal*")):

@@ -23,7 +23,7 @@ from fleet.cli import copies, hybrid, up
 from fleet.cli.status import join_names, usage_errors
 from fleet.cli.tasks import names
 from fleet.client import Fleet
-from fleet.errors import MALFORMED, TASK_EXISTS, UNREACHABLE, Refused
+from fleet.errors import MALFORMED, TASK_EXISTS, UNREACHABLE, Refused, is_disk_failure
 from fleet.folder import find_project_dir
 from fleet.identities import STRANGERS
 from fleet.keyfile import OPERATOR
@@ -310,6 +310,8 @@ def _rosters(local: Local) -> tuple[dict[str, Roster], dict[str, str]]:
         try:
             rosters[name] = local.roster(name)
         except OSError as e:
+            if not is_disk_failure(e):
+                raise
             rosters[name] = Roster()
             errors[name] = offline.unreadable(local.root / name, e)
     return rosters, errors

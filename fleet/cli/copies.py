@@ -83,8 +83,8 @@ def _move(local: Local) -> None:
     """Accept a copy in place of its original, as far as other machines can confirm that it is current."""
     processes, known = local.processes, _peers(local)
     if not known:
-        why = "has no log that can be read, so it cannot tell whether the board has other machines"
-        raise UsageError(f"fleet up: {local.rejection(why)}")
+        why = "the board may have other machines; try again, or see what `fleet export --local` reports"
+        raise UsageError(f"fleet up: no log in {local.root} could be read, so {why}")
     if known.keys() <= processes.keys():
         # Machines may have joined since the copy was made, and they would not know this board's successor.
         local.renew([process.address for process in processes.values()], moved=True)

@@ -19,7 +19,7 @@ from fleet import offline
 from fleet.bft.stored import verified_ledger
 from fleet.bft.system import SYSTEM
 from fleet.hybrid.messages import HybridRecord
-from fleet.local import Local
+from fleet.local import STAMP, Local
 from fleet.process import BFT, Process
 from nodes.bft import keys
 from nodes.bft.messages import Checkpoint, Decided
@@ -123,9 +123,8 @@ def test_an_error_that_the_user_can_correct_is_no_reason_to_export_another_copy(
     refused(call("fleet", "export", "--local"), os.strerror(number))
 
 
-@pytest.mark.parametrize("number", [errno.EIO, errno.EACCES])
-def test_a_directory_that_cannot_be_examined_is_named(call, tmp_path, monkeypatch, number):
-    monkeypatch.chdir(stopped_board(tmp_path / "board").root.parent)
+def fail_to_examine(monkeypatch, number):
+    """Make ``stat`` fail for the files of n1."""
     real = os.stat
 
     def failing(path, *arguments, **options):
@@ -134,7 +133,27 @@ def test_a_directory_that_cannot_be_examined_is_named(call, tmp_path, monkeypatc
         return real(path, *arguments, **options)
 
     monkeypatch.setattr(os, "stat", failing)
-    assert mentions(call("fleet", "export", "--local").err, "/n1", os.strerror(number))
+
+
+@pytest.mark.parametrize(
+    ("number", "is_exported"), [(errno.EIO, True), (errno.ENXIO, True), (errno.EACCES, False)]
+)
+def test_a_directory_that_cannot_be_examined_is_named(call, tmp_path, monkeypatch, number, is_exported):
+    monkeypatch.chdir(stopped_board(tmp_path / "board").root.parent)
+    fail_to_examine(monkeypatch, number)
+    fail_to_open(monkeypatch, ".fleet/n1/*", number)
+    exported = call("fleet", "export", "--local")
+    assert mentions(exported.err, "/n1", os.strerror(number))
+    assert bool(exported.out) is is_exported
+
+
+def test_an_io_error_does_not_make_a_restored_backup_look_like_its_original(tmp_path, monkeypatch):
+    local = stopped_board(tmp_path / "board")
+    stamp = local.root / STAMP
+    recorded = stamp.stat().st_ctime_ns
+    until(lambda: stamp.touch() or stamp.stat().st_ctime_ns != recorded)
+    fail_to_examine(monkeypatch, errno.EIO)
+    assert local.restored
 
 
 def test_recover_stops_if_a_log_becomes_unreadable_after_it_has_announced_the_losses(
