@@ -206,3 +206,41 @@ node-postgres:
   install: {npm: [pg@8.23.1]}
   buggy: {}
   fixed: {environment: {QUERY_TIMEOUT_MS: "5000"}}
+
+redis-py-5.0.1:
+  bug: The asyncio BlockingConnectionPool deadlocks and does not recover after Redis has been unreachable
+  source: https://github.com/redis/redis-py/issues/3034
+  system: benchmarks/published/stacks/redis_py/compose.yaml
+  checks: benchmarks/published/stacks/checks.py
+  symptoms: ["assertions:*", "progress:*"]
+  install: {pip: [aiohttp]}
+  buggy: {install: {pip: [redis==5.0.1]}}
+  fixed: {install: {pip: [redis==5.2.1]}}
+
+uvicorn-0.29.0:
+  bug: The parent process stays up and serves nothing after its workers have failed to start
+  source: https://github.com/Kludex/uvicorn/issues/1115
+  system: benchmarks/published/stacks/uvicorn/compose.yaml
+  checks: benchmarks/published/stacks/checks.py
+  symptoms: ["assertions:*", "progress:*"]
+  install: {pip: [starlette, "psycopg[binary,pool]"]}
+  buggy: {install: {pip: [uvicorn==0.29.0]}}
+  fixed: {install: {pip: [uvicorn==0.38.0]}}
+
+node-redis-5.8.3:
+  bug: A client whose connection breaks during the handshake reports that it is ready and never reconnects
+  source: https://github.com/redis/node-redis/issues/3104
+  system: benchmarks/published/stacks/node_redis/compose.yaml
+  checks: benchmarks/published/stacks/checks.py
+  symptoms: ["assertions:*", "progress:*"]
+  buggy: {install: {npm: [redis@5.8.3]}}
+  fixed: {install: {npm: [redis@5.11.0]}}
+
+nats-2.8.0:
+  bug: A client that the server dropped as stale closes for good, although it is set to reconnect for ever
+  source: https://github.com/nats-io/nats.deno/issues/421
+  system: benchmarks/published/stacks/nats/compose.yaml
+  checks: benchmarks/published/stacks/checks.py
+  symptoms: ["assertions:*", "progress:*"]
+  buggy: {install: {npm: [nats@2.8.0]}}
+  fixed: {install: {npm: [nats@2.29.3]}}

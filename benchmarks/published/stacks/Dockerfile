@@ -31,3 +31,11 @@ RUN initdb --auth=trust --encoding=UTF8 --wal-segsize=1 && echo 'host all all al
  && pg_ctl start && psql -c 'CREATE TABLE accepted (n int PRIMARY KEY); CREATE TABLE done (n int PRIMARY KEY)' && pg_ctl stop
 STOPSIGNAL SIGINT
 CMD ["postgres", "-c", "listen_addresses=*"]
+
+FROM debian AS haproxy
+RUN apt-get install -y -qq --no-install-recommends haproxy
+USER haproxy
+
+FROM debian AS nats
+RUN apt-get install -y -qq --no-install-recommends nats-server
+USER nobody
