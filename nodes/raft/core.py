@@ -499,12 +499,13 @@ class Raft:
         if m.term > self.term:
             self._follow(m.term, None)
         elif self.role is LEADER and m.term == self.term and src in self.peers:
+            progress = self.followers[src]
             has_returned = self._is_silent(src)
-            self.followers[src].responded(self.now_ns, m.round, self._timeout_ns)
-            if has_returned and self.followers[src].match < self.followers.last_at_tick:
+            progress.responded(self.now_ns, m.round, self._timeout_ns)
+            if has_returned and progress.transfer is None and progress.match < self.followers.last_at_tick:
                 self._resend(src)
             if m.pause_ms:
-                self.followers[src].expect_pause(self.now_ns, m.pause_ms * MS, self.rounds.number)
+                progress.expect_pause(self.now_ns, m.pause_ms * MS, self.rounds.number)
             if src in self.members.voters:
                 self.rounds.answer(src, m.round)
                 self._finish_reads()

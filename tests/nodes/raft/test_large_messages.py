@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from nodes.kernel import Now, Request, Send, Timer
-from nodes.raft.messages import Append, Forward, Forwarded, Heartbeat, InstallSnapshot
+from nodes.kernel import Now, Receive, Request, Send, Timer
+from nodes.raft.messages import Append, Forward, Forwarded, Heartbeat, HeartbeatReply, InstallSnapshot
 from nodes.raft.service import TRANSFER
 from nodes.systems import build_raft
 from tests.nodes.slow_network import MBIT, SlowNetwork
@@ -78,6 +78,24 @@ def test_a_dead_follower_is_not_sent_its_backlog_at_every_tick_and_catches_up_wh
     assert [type(e.message) for e in effects if type(e) is Send and e.to == dead] == [Heartbeat]
     cluster.away = set()
     assert cluster.run(5000, lambda: cluster.cores[dead].commit >= leader.commit) < 200
+
+
+def test_the_first_response_after_a_silence_does_not_repeat_a_chunk_of_a_snapshot():
+    cluster = Cluster(log_entries_max=2, log_bytes_max=1000)
+    late = cluster.followers[0]
+    leader = cluster.cores[cluster.leader]
+    cluster.away = {late}
+    for key in "abcd":
+        cluster.write(cluster.leader, key)
+    cluster.run(20_000)
+    cluster.away = set()
+    assert cluster.run(5000, lambda: leader.followers[late].transfer is not None) < 5000
+    cluster.away = {late}
+    cluster.run(1000)
+    reply = Receive(late, HeartbeatReply(cluster.term, leader.rounds.number))
+    effects = leader.handle(reply, Now(leader.now_ns, 0))
+    assert leader.followers[late].transfer is not None
+    assert not [e for e in effects if type(e) is Send and type(e.message) is InstallSnapshot]
 
 
 def test_a_follower_that_rejects_the_large_entries_of_a_repair_gets_earlier_ones():
