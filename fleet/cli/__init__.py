@@ -9,4 +9,5 @@
 | `agents`, `encryption` | the commands of these names |
 | `tasks`, `plan` | the commands that add, list and change tasks; files of tasks |
 | `status`, `lock` | `status`; `lock` and `unlock` |
+| `interrupts` | keeps `work` and `lock` from losing a signal |
 """

@@ -19,6 +19,7 @@ from fleet import peers
 from fleet.agent import AGENT_VARIABLE
 from fleet.cli import agents, backup, tasks
 from fleet.cli.encryption import encryption
+from fleet.cli.interrupts import repeating_lost_interrupts
 from fleet.cli.lock import lock, unlock
 from fleet.cli.service import down
 from fleet.cli.status import as_text, show, similar, status, usage_errors
@@ -182,7 +183,7 @@ def work(
 
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, _stop)
-    with usage_errors("work"):
+    with usage_errors("work"), repeating_lost_interrupts():
         with connect() as fleet:
             # Fail early if the fleet is unreachable; once running, the worker retries for minutes.
             fleet.brief_tasks(limit=1)

@@ -12,6 +12,7 @@ from typing import Annotated
 import typer
 
 from fleet.agent import AGENT_VARIABLE
+from fleet.cli.interrupts import repeating_lost_interrupts
 from fleet.cli.status import board
 from fleet.client import LEASE_S, Claim, Fleet
 from fleet.errors import Refused, Unknown
@@ -49,7 +50,7 @@ def lock(
     holder = os.environ.get(AGENT_VARIABLE) or f"{socket.gethostname()}-{os.getpid()}"
     signal_before = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        with board("lock") as fleet:
+        with repeating_lost_interrupts(), board("lock") as fleet:
             claim = fleet.lock(name, holder=holder, wait_s=wait, lease_s=lease)
             if not command:
                 say(str(claim.token))

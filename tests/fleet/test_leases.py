@@ -349,3 +349,22 @@ def test_an_outcome_that_the_board_missed_is_sent_later_and_can_be_confirmed(boa
     assert run()[0]["success"]
     assert "late" not in json.dumps(board.since(board.task("t")["added"]).changes)
     server.agent.close()
+
+
+SIGNALLED_AT_FORK = """
+import os, runpy, signal
+os.register_at_fork(after_in_parent=lambda: signal.raise_signal(signal.SIGTERM))
+runpy.run_module("harness.cli", run_name="__main__")
+"""
+
+
+@pytest.mark.parametrize("words", [["work"], ["lock", "branch"]], ids=["work", "lock"])
+def test_a_signal_that_arrives_during_the_fork_of_a_command_stops_its_holder(board, words):
+    board.add("t")
+    command = [sys.executable, "-c", SIGNALLED_AT_FORK, "fleet", *words, "--", "sleep", "1000"]
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == (0 if words == ["work"] else 130)
+    assert "Traceback" not in done.stderr
+    assert board.task("t")["state"] == "ready"
+    assert not board.locks()
