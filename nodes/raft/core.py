@@ -462,7 +462,7 @@ class Raft:
 
     def _is_busy(self, peer: str) -> bool:
         """Return whether a large message may be holding up a follower's responses."""
-        return self.now_ns < self.followers[peer].busy_ns
+        return self.followers[peer].is_busy(self.now_ns, self._timeout_ns)
 
     def _on_heartbeat(self, src: str, m: Heartbeat) -> None:
         if m.term < self.term:

@@ -15,6 +15,7 @@ class Progress:
 
     __slots__ = (
         "_busy_round",
+        "_longest_pause_ns",
         "_match_at_tick",
         "answered_ns",
         "busy_ns",
@@ -45,6 +46,8 @@ class Progress:
         self.busy_ns = LONG_AGO
         self._busy_round = 0
         """until when large messages may delay its responses, and the heartbeat round in which the last one left"""
+        self._longest_pause_ns = 0
+        """the longest time that one of those messages may take"""
         self.repair_round: int | None = None
         """the round in which large entries were sent after a rejection, until the follower responds to a later one"""
         self.repair_prev = 0
@@ -62,8 +65,16 @@ class Progress:
 
     def expect_pause(self, now_ns: int, pause_ns: int, round_: int) -> None:
         """Note a large message to or from the follower, which queues behind the earlier ones."""
+        self._longest_pause_ns = max(pause_ns, self._longest_pause_ns if now_ns < self.busy_ns else 0)
         self.busy_ns = max(self.busy_ns, now_ns) + pause_ns
         self._busy_round = round_
+
+    def is_busy(self, now_ns: int, timeout_ns: int) -> bool:
+        """Return whether large messages can explain the follower's silence.
+
+        It responds to the announcement of each, so however many are queued, they explain only the longest pause.
+        """
+        return now_ns < self.busy_ns and now_ns - self.answered_ns < self._longest_pause_ns + timeout_ns
 
     def responded(self, now_ns: int, round_: int, timeout_ns: int) -> None:
         """Note a response to a heartbeat. After a large message, those that queued up get one more timeout."""

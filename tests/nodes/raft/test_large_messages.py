@@ -98,6 +98,19 @@ def test_the_first_response_after_a_silence_does_not_repeat_a_chunk_of_a_snapsho
     assert not [e for e in effects if type(e) is Send and type(e.message) is InstallSnapshot]
 
 
+def test_a_leader_without_a_majority_steps_down_although_large_writes_keep_coming():
+    cluster = Cluster()
+    leader = cluster.cores[cluster.leader]
+    pause_ms = leader.config.transfer_ms(SIZE)
+    cluster.away = set(cluster.followers)
+    for number in range(6):
+        cluster.give(
+            cluster.leader, Request(f"c{number}", 1, {"type": "write", "key": "k", "value": "v" * SIZE})
+        )
+        cluster.run(pause_ms / 4)
+    assert leader.role != "leader"
+
+
 def test_a_follower_that_rejects_the_large_entries_of_a_repair_gets_earlier_ones():
     cluster = Cluster()
     late = cluster.leader
