@@ -17,7 +17,7 @@ from checkers.liveness.contention import RETURNS, TAKES
 from checkers.liveness.quorums import CONTESTED, Health, Quorum
 from checkers.liveness.streaks import SHED, UNCODED, Failure, Streak, error_text
 from checkers.liveness.timeline import Timeline
-from checkers.runs.stats import refused
+from checkers.runs.stats import REJECTED_FIRST, refused
 from checkers.stepwise import SECOND, names
 
 OVERDUE_MIN = 3
@@ -26,6 +26,11 @@ SHOWN_MAX = 5
 CONTESTABLE = frozenset(f"`{f}` requests" for f in (*TAKES, *RETURNS, "renew"))
 """the kinds of streak whose requests a working lock service or job queue may reject"""
 UNREADY, ELECTING = "a node that they needed was not ready", "elections kept failing"
+
+
+def _was_rejected(error: Any) -> bool:
+    """Return whether the node that was asked first rejected a request. The next that its client tried may be dead."""
+    return refused(error) or (isinstance(error, str) and error.startswith(REJECTED_FIRST))
 
 
 class Outage(NamedTuple):
@@ -142,7 +147,7 @@ class Rule:
         alone = streak.node is not None or is_part
         quorums = self.quorums(first, failure.ended, streak.needs)
         # Spares and removed nodes may reject requests, and so may a node whose own group is not needed.
-        may_reject = refused(failure.error) and (streak.node is not None or not self._groups)
+        may_reject = _was_rejected(failure.error) and (streak.node is not None or not self._groups)
         return [
             q
             for q in quorums

@@ -11,6 +11,7 @@ from checkers.history import NEMESIS, Op
 from checkers.liveness.progress import Progress
 from checkers.liveness.quorums import allowance_s
 from checkers.result import Result
+from checkers.runs.stats import REJECTED_FIRST
 from tests.checkers.histories import types
 from tests.checkers.traces import MS, Event, judge
 from tests.text import mentions
@@ -334,3 +335,9 @@ def test_calls_that_name_no_node_prove_an_outage_that_a_later_fault_ends(until_m
     kills = [*fault("kill", ["n2"], 1000, 2000), *fault("kill", ["n0"], 5000, 5100)]
     outcome = failing([None], until=until_ms)
     assert found(outcome, kills, asked=[None], may_fail=0, retries=False) == expected
+
+
+@pytest.mark.parametrize(("asked", "expected"), [("n3", set()), ("n1", CLUSTER)], ids=["spare", "member"])
+def test_a_spare_may_reject_a_request_that_then_times_out_elsewhere(asked, expected) -> None:
+    outcome = failing([asked], error=f"{REJECTED_FIRST} (11: not now), then {TIMEOUT}")
+    assert found(outcome, KILL, asked=[asked], answers=False) == expected
