@@ -11,6 +11,7 @@ import pytest
 from fleet import backup as backups
 from fleet import offline
 from fleet.bft import importing
+from fleet.cli.backup import _load
 from fleet.client import Fleet, Refused
 from fleet.local import Local
 from nodes.request_limits import BYTES_MAX
@@ -71,6 +72,11 @@ def test_no_field_is_larger_than_a_request(table, row, field, monkeypatch):
 def test_a_task_may_be_larger_than_one_request():
     large = "x" * (BYTES_MAX - 100)
     assert decoded(tasks=[{"name": "t", "state": "done", "what": large, "result": large}]).tasks
+
+
+def test_an_editor_may_add_a_byte_order_mark(tmp_path):
+    (tmp_path / "board.json").write_text(json.dumps(FILE), "utf-8-sig")
+    assert _load(str(tmp_path / "board.json")) == decoded()
 
 
 def test_a_file_that_is_endless_or_too_large_is_not_read(call):

@@ -94,6 +94,14 @@ def test_leaders_are_hit_often() -> None:
         assert sum("leader" in t for t in targets) * 3 > len(targets)
 
 
+@pytest.mark.parametrize("name", ["partition:majority", "kill:one", "pause:one"])
+def test_a_plain_fault_lasts_20_to_120_percent_of_the_interval(name: str) -> None:
+    limit_ms = 50_000
+    faults = [fault for seed in range(20) for fault in planned([name], seed, limit_ms, 4_000).faults]
+    lengths = [fault.stop_ms - fault.start_ms for fault in faults if fault.stop_ms < limit_ms]
+    assert 800 <= min(lengths) < max(lengths) <= 4_800
+
+
 def test_pace_follows_the_interval() -> None:
     slow, fast = (len(planned(["kill:one"], 1, 60_000, interval).faults) for interval in (5000, 1000))
     assert 8 <= slow <= 13

@@ -44,13 +44,18 @@ def failing(
 
 
 def check(
-    outcome: Outcome, faults: Sequence[Op] = (), *events: Event, asked: Sequence[str] = NODES, **options: Any
+    outcome: Outcome,
+    faults: Sequence[Op] = (),
+    *events: Event,
+    asked: Sequence[str] = NODES,
+    fs: str = "read write",
+    **options: Any,
 ) -> Result:
-    """Check 8 s in which each node gets a read and a write every 200 ms."""
+    """Check 8 s in which each node gets a request of each function in ``fs`` every 200 ms."""
     ops = [nemesis(0, "phase", name="main"), *faults]
     for ms in range(10, 8000, 200):
         for node in asked:
-            for f in ("read", "write"):
+            for f in fs.split():
                 error, process = outcome(node, f, ms), len(ops)
                 ops.append(Op(-1, ms * MS, process, "invoke", f, node=node))
                 kind, took = (
@@ -106,8 +111,10 @@ def test_elections_that_keep_failing_get_three_allowances() -> None:
     assert found(failing(until=4400), KILL, *terms) == CLUSTER
 
 
-def test_silence_without_any_fault_is_an_outage() -> None:
-    assert found(failing(until=9000), may_fail=0) == CLUSTER
+@pytest.mark.parametrize("fs", ["read write", "generate"])
+def test_silence_without_any_fault_is_an_outage(fs: str) -> None:
+    assert found(failing(fs=fs, until=9000), fs=fs, may_fail=0) == CLUSTER
+    assert found(failing(fs=fs, until=1500), fs=fs, may_fail=0) == set()
 
 
 @pytest.mark.parametrize(

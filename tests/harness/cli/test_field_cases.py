@@ -1,4 +1,7 @@
-"""Histories that people had, with the answers that are right: they lie beside the repository, if anywhere."""
+"""Histories that people had, with the answers that are right: they lie beside the repository, if anywhere.
+
+Each kind of mistake also has a test with inputs of our own, which runs in any clone.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,12 @@ import pytest
 from tests.command_line import Call
 
 FIELD = Path(__file__).resolve().parents[4] / "shared" / "field"
+
+pytestmark = [
+    pytest.mark.nightly,
+    pytest.mark.external,
+    pytest.mark.skipif(not FIELD.is_dir(), reason="the cases are not beside the repository"),
+]
 
 CASES = [
     ("06-", "history.edn", ["--model", "serializable", "--option", "linearizable_keys=true"], (1, 254), ""),
@@ -80,8 +89,6 @@ CASES = [
 ]
 
 
-@pytest.mark.external
-@pytest.mark.skipif(not FIELD.is_dir(), reason="the cases are not beside the repository")
 @pytest.mark.parametrize(
     ("case", "file", "options", "codes", "words"), CASES, ids=lambda v: v if isinstance(v, str) else ""
 )
@@ -95,9 +102,6 @@ def test_the_answer_is_right(
     assert words.lower() in (called.out + called.err).lower()
 
 
-@pytest.mark.nightly
-@pytest.mark.external
-@pytest.mark.skipif(not FIELD.is_dir(), reason="the cases are not beside the repository")
 def test_nodes_that_all_fall_silent(call: Call) -> None:
     Path("ids.py").write_bytes((next(FIELD.glob("35-*")) / "ids.py").read_bytes())
     Path("ids.py").chmod(0o755)
