@@ -6,6 +6,7 @@ parent handles, and exit when their pipe to the parent closes.
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import socket
@@ -203,4 +204,5 @@ if __name__ == "__main__":
     # The parent's ``sys.path`` is not for nodes: there, a client file ``db.py`` would hide the package ``db``.
     del os.environ["PYTHONPATH"]
     os.environ.update({"PYTHONPATH": sys.argv[2]} if sys.argv[2] else {})
+    gc.freeze()  # the modules stay, so neither a run nor the exit needs to scan them
     work(Connection(int(sys.argv[1])))

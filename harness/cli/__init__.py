@@ -27,10 +27,12 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 import traceback
 from collections.abc import Sequence
+from importlib import import_module
 from itertools import pairwise
 from pathlib import Path
 
@@ -82,18 +84,20 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code. It raises nothing."""
     escape_unencodable()
     try:
-        return _run(sys.argv[1:] if argv is None else list(argv))
+        return _run(sys.argv[1:] if argv is None else list(argv), owns_process=argv is None)
     except BrokenPipeError:
         # the program that read our output has ended, as in `| head`, so nobody would read an error
         sys.stdout = Path(os.devnull).open("w")  # noqa: SIM115 (it stays open until the process ends)
         return FAILED
 
 
-def _run(argv: list[str]) -> int:
+def _run(argv: list[str], *, owns_process: bool) -> int:
     if not argv:
         say_error("no command given; see splitbrain --help")
         return USAGE
     try:
+        if owns_process and argv[0] != "check":  # a check imports only what its history needs
+            _import_for_good(argv[0])
         code = _invoke(argv)
         sys.stdout.flush()
     except UsageError as e:
@@ -111,6 +115,18 @@ def _run(argv: list[str]) -> int:
     except Exception as e:  # noqa: BLE001 (the last resort: every other failure has its line above)
         return _crash(e, argv)
     return code
+
+
+def _import_for_good(command: str) -> None:
+    """Import a command out of the garbage collector's sight, because modules last as long as the process."""
+    if command not in COMMANDS:
+        return
+    gc.disable()
+    try:
+        import_module(f"harness.cli.{COMMANDS[command]}")
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def _invoke(argv: list[str]) -> int:
