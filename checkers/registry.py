@@ -89,9 +89,9 @@ class UnknownCheckerError(LookupError):
 
 def entry_points(*, group: str) -> Iterable[EntryPoint]:
     """Return the entry points that installed packages register under ``group``."""
-    from importlib import metadata  # noqa: PLC0415 (its import costs more than a small history's verdict)
+    from splitbrain_loader import plugins  # noqa: PLC0415 (its import costs more than a small history's verdict)
 
-    return metadata.entry_points(group=group)
+    return plugins.entry_points(group=group)
 
 
 def names() -> list[str]:

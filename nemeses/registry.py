@@ -9,7 +9,6 @@ from __future__ import annotations
 from difflib import get_close_matches
 from functools import cache
 from importlib import import_module
-from importlib.metadata import entry_points
 from pkgutil import iter_modules
 from types import ModuleType
 
@@ -34,6 +33,7 @@ from nemeses import (
 )
 from nemeses.family import Family, Shape
 from nemeses.port import Interface
+from splitbrain_loader.plugins import entry_points
 
 GROUP = "splitbrain.nemeses"
 

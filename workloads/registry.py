@@ -7,8 +7,8 @@ workload's name and leads to a ``Workload`` (workloads/port.py). A name that end
 from __future__ import annotations
 
 from difflib import get_close_matches
-from importlib.metadata import entry_points
 
+from splitbrain_loader.plugins import entry_points
 from workloads import (
     bank,
     broadcast,

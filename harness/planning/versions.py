@@ -13,7 +13,6 @@ import sysconfig
 import tempfile
 from collections.abc import Iterator
 from functools import cache
-from importlib.metadata import entry_points
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -25,6 +24,7 @@ from harness.systems.compose.project import is_compose
 from nodes.system_file import system_in
 from nodes.systems import FLEET_BFT, GROUP, HYBRID, OWN, SYSTEMS
 from splitbrain_loader import UserFileError, package_of
+from splitbrain_loader.plugins import entry_points
 from splitbrain_loader.references import is_file, is_local, split
 
 SHARED = (
@@ -188,9 +188,12 @@ def source_of(spec: RunSpec) -> Path:
 
 def is_installed(path: Path) -> bool:
     """Return whether a path is among Python's installed packages, which may be inside a working tree."""
-    return any(
-        path.is_relative_to(Path(sysconfig.get_path(kind)).resolve()) for kind in ("purelib", "platlib")
-    )
+    return any(map(path.is_relative_to, _site_packages()))
+
+
+@cache
+def _site_packages() -> frozenset[Path]:
+    return frozenset(Path(sysconfig.get_path(kind)).resolve() for kind in ("purelib", "platlib"))
 
 
 @cache
