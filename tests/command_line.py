@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import io
+import shutil
 from collections.abc import Callable
+from contextlib import chdir, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -32,6 +36,33 @@ def call(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureF
         code = main([*argv])
         out, err = capfd.readouterr()
         return Called(code, out, err)
+
+    return run
+
+
+@pytest.fixture(scope="session")
+def _remembered(tmp_path_factory: pytest.TempPathFactory) -> Callable[..., tuple[Called, Path]]:
+    """Return a function that runs each command once, and returns its output and the directory in which it ran."""
+
+    @cache
+    def run(*argv: str) -> tuple[Called, Path]:
+        directory = tmp_path_factory.mktemp("remembered")
+        with chdir(directory), redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as err:
+            code = main([*argv])
+        return Called(code, out.getvalue(), err.getvalue()), directory
+
+    return run
+
+
+@pytest.fixture
+def recall(call: Call, _remembered: Callable[..., tuple[Called, Path]]) -> Call:
+    """Like ``call``, for a simulation that prepares many tests. It runs once, and each gets a copy of the store."""
+    del call  # for its directory and store
+
+    def run(*argv: str) -> Called:
+        called, directory = _remembered(*argv)
+        shutil.copytree(directory / "store", "store", symlinks=True)
+        return called
 
     return run
 

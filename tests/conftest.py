@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.command_line import call
+from tests.command_line import _remembered, call, recall
 
-__all__ = ["call"]
+__all__ = ["_remembered", "call", "recall"]
 
 pytest_plugins = ["pytest_splitbrain", "tests.needs.plugin"]
 
@@ -31,8 +31,19 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
-SLOW_FIRST = ("tests/docs/", "tests/harness/live/", "tests/harness/", "tests/fleet/", "tests/nodes/", "")
-"""Directories with long tests start first, so that no worker is left alone with one at the end."""
+SPREAD = {
+    "tests/docs/": 0.5,
+    "tests/harness/live/": 0.6,
+    "tests/fleet/": 0.7,
+    "tests/harness/": 0.8,
+    "tests/nodes/": 0.9,
+    "": 1.0,
+}
+"""directory -> the first part of the queue, over which its files are spread evenly
+
+Tests that wait for real clusters then run beside tests that compute, and no worker is left alone with a long one at
+the end.
+"""
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -50,6 +61,7 @@ def pytest_collection():
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(30_000)  # most objects of a test live until its end
         gc.enable()
 
 
@@ -65,7 +77,19 @@ def pytest_make_collect_report(collector: pytest.Collector):
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    items.sort(key=lambda item: [item.nodeid.startswith(directory) for directory in SLOW_FIRST].index(True))
+    groups: dict[str, list[str]] = {directory: [] for directory in SPREAD}
+    for file in dict.fromkeys(map(_file_of, items)):
+        groups[next(filter(file.startswith, SPREAD))].append(file)
+    places = {
+        file: (SPREAD[directory] * number / len(files), file)
+        for directory, files in groups.items()
+        for number, file in enumerate(files)
+    }
+    items.sort(key=lambda item: places[_file_of(item)])
+
+
+def _file_of(item: pytest.Item) -> str:
+    return item.nodeid.partition("::")[0]
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:

@@ -17,8 +17,8 @@ TEST = ("test", "--time-limit", "6", "--rate", "20", "--nemesis", "kill", "--see
 
 
 @pytest.fixture
-def raft_run(call):
-    assert call(*TEST).code == 0
+def raft_run(recall):
+    assert recall(*TEST).code == 0
     return yaml.safe_load((RUN / "run.yaml").read_text())
 
 

@@ -16,8 +16,8 @@ RUN = ("test", "--time-limit", "1", "--quiet", "1", "--seed", "5", "--nemesis", 
 
 
 @pytest.fixture
-def folder(call: Call) -> Path:
-    called = call(*RUN)
+def folder(recall: Call) -> Path:
+    called = recall(*RUN)
     assert called.code in {0, 2}, called  # too short a run to demand that faults bit
     assert called.out.startswith("seed 5; again: splitbrain replay store/")
     return Path(called.out.split()[5])
