@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import gc
 import re
 import subprocess
 import sys
@@ -131,20 +132,33 @@ def parsed(path: Path) -> ast.Module:
     return ast.parse(path.read_text())
 
 
+@pytest.fixture(scope="module", autouse=True)
+def without_garbage_collection() -> Iterator[None]:
+    """Keep the collector from scanning the syntax trees, which would take longer than to parse them."""
+    gc.disable()
+    yield
+    parsed.cache_clear()
+    calls.cache_clear()
+    gc.enable()
+
+
 def inside(path: Path, places: tuple[str, ...]) -> bool:
     name = path.relative_to(ROOT).as_posix()
     return any(name == place or name.startswith(f"{place}/") for place in places)
 
 
-def calls(tree: ast.AST) -> Iterator[tuple[str, int]]:
-    """Yield calls by their last two names: ``time.time``, ``id``."""
+@cache
+def calls(tree: ast.AST) -> list[tuple[str, int]]:
+    """Return calls by their last two names: ``time.time``, ``id``."""
+    found = []
     for node in ast.walk(tree):
         if not isinstance(node, ast.Call):
             continue
         if isinstance(node.func, ast.Name):
-            yield node.func.id, node.lineno
+            found.append((node.func.id, node.lineno))
         elif isinstance(node.func, ast.Attribute) and isinstance(node.func.value, ast.Name):
-            yield f"{node.func.value.id}.{node.func.attr}", node.lineno
+            found.append((f"{node.func.value.id}.{node.func.attr}", node.lineno))
+    return found
 
 
 def banned(path: Path, tree: ast.AST) -> list[str]:

@@ -10,9 +10,12 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
+
+from tests.command_line import Call, Called
 
 DOCS = Path(__file__).parents[2] / "docs"
 
@@ -20,6 +23,8 @@ FILE = re.compile(r"^```(?:python|yaml|toml|dockerfile)\n# (\S+)\n(.*?)^```$", r
 COMMANDS = re.compile(r"^```sh\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 EXAMPLE = re.compile(r"\[((?:\w+/)*([\w.]+))\]\((\.\./examples/\w+/\2)\)")
 OUTPUT = re.compile(r"^```output\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+PLAIN = re.compile(r"splitbrain [\w ,.:=/-]+")
+"""a command of ours that needs no shell"""
 
 
 def text(page: str) -> str:
@@ -53,17 +58,35 @@ def write(page: str, folder: Path) -> None:
         (folder / path).write_text(content, encoding="utf-8")
 
 
-def follow(page: str, folder: Path) -> int:
-    """Run the page's commands in a folder, in order. Returns how many there are."""
+def check_output(page: str, output: str) -> None:
+    """Assert that ``output`` has each line that the page shows."""
+    for shown in "".join(OUTPUT.findall(text(page))).splitlines():
+        assert is_printed(shown, output), f"not printed: {shown}\n{output}"
+
+
+def _execute(line: str, folder: Path, call: Call | None) -> Called:
+    if call is not None and PLAIN.fullmatch(line):
+        return call(*shlex.split(line)[1:])
     environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    done = subprocess.run(
+        ["sh", "-c", line], cwd=folder, env=environment, capture_output=True, text=True, check=False
+    )
+    return Called(done.returncode, done.stdout, done.stderr)
+
+
+def follow(page: str, folder: Path, call: Call | None = None, *, campaign_flags: str = "") -> int:
+    """Run the page's commands in a folder, in order. Returns how many there are.
+
+    With ``call``, which must work in that folder, our commands run in this process and need not import everything
+    again. ``campaign_flags`` are added to each ``splitbrain run``, to make it shorter.
+    """
     output = ""
     for command in commands(page):
         line, _, code = command.partition("  # exit ")
-        done = subprocess.run(
-            ["sh", "-c", line], cwd=folder, env=environment, capture_output=True, text=True, check=False
-        )
-        assert done.returncode == int(code or 0), f"{command}\n{done.stdout}{done.stderr}"
-        output += done.stdout
-    for shown in "".join(OUTPUT.findall(text(page))).splitlines():
-        assert is_printed(shown, output), f"not printed: {shown}\n{output}"
+        if line.startswith("splitbrain run "):
+            line += f" {campaign_flags}"
+        done = _execute(line, folder, call)
+        assert done.code == int(code or 0), f"{command}\n{done.out}{done.err}"
+        output += done.out
+    check_output(page, output)
     return len(commands(page))

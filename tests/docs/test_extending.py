@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from tests.command_line import Call
 from tests.docs import pages
+from tests.sample_size import sized
 
 
-def test_the_page_word_for_word(tmp_path: Path) -> None:
+def test_the_page_word_for_word(tmp_path: Path, call: Call) -> None:
     pages.write("extending.md", tmp_path)
-    assert pages.follow("extending.md", tmp_path) == 6
+    assert pages.follow("extending.md", tmp_path, sized(call, None)) == 6
     assert len(list(tmp_path.glob("store/own/latest/runs/*/nodes/n0/stderr.log"))) == 3
     assert not list(tmp_path.glob("store/own/latest/runs/*/nodes/*/data")), "valid runs keep no data"

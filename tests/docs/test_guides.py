@@ -12,8 +12,9 @@ from pytest_splitbrain import PACKAGES
 from tests.docs import pages
 
 
-@pytest.mark.parametrize("page", ["concepts.md", "campaigns.md", "reports.md"])
+@pytest.mark.parametrize("page", ["concepts.md", "reports.md"])
 def test_the_first_command(tmp_path, page):
+    """The campaign of campaigns.md runs in tests/harness/campaigns/test_fault_table.py."""
     assert pages.follow(page, tmp_path) == 1
 
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 
 from harness.live.playground.supervised import Supervised
+from tests.command_line import Call
 from tests.docs import pages
+from tests.sample_size import sized
 
 
-def test_the_page_word_for_word(tmp_path: Path) -> None:
+def test_the_page_word_for_word(tmp_path: Path, call: Call) -> None:
     pages.write("your-system.md", tmp_path)
     try:
-        assert pages.follow("your-system.md", tmp_path) == 10
+        assert pages.follow("your-system.md", tmp_path, sized(call, None)) == 10
     finally:
         Supervised(tmp_path / "store/clusters/play").down()

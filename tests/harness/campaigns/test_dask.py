@@ -19,6 +19,7 @@ from harness.campaigns.runner import State, read_journal, read_state
 from harness.campaigns.worker_pool import LocalPool
 from harness.planning.spec import RunSpec
 from tests.command_line import Call, refused
+from tests.sample_size import sized
 from tests.text import mentions
 
 distributed = pytest.importorskip("distributed", reason="the extra dask is not installed")
@@ -33,8 +34,9 @@ gate: {invalid: 100, unknown: 100}
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Any]:
+    """Yield a cluster. It is small, because each campaign starts a process on each worker."""
     with distributed.LocalCluster(
-        n_workers=2, threads_per_worker=1, dashboard_address=":0", host="127.0.0.1"
+        n_workers=sized(1, 2), threads_per_worker=1, dashboard_address=":0", host="127.0.0.1"
     ) as started:
         yield started
 
@@ -63,32 +65,10 @@ def test_runs_come_back_as_local_ones_do(call: Call, cluster: Any) -> None:
 
 def test_short_runs_of_a_hunt_go_to_workers_in_batches(call: Call, cluster: Any) -> None:
     flags = ("--runs", "1", "--short-runs", "6", "--seed", "1", "--dask", cluster.scheduler_address)
-    hunted = call("hunt", *flags)
+    hunted = call("hunt", "--nodes", "3", *flags)
     assert hunted.code == 0, hunted
     assert "6 short runs: " in hunted.out
     assert "of the protocol's" in hunted.out
-
-
-def test_a_worker_that_dies_costs_no_run(call: Call, cluster: Any) -> None:
-    Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 6}\n")
-    killed: list[int] = []
-
-    def kill() -> None:
-        with distributed.Client(cluster.scheduler_address, set_as_default=False) as client:
-            while not any(client.processing().values()):
-                time.sleep(0.01)
-            killed.append(next(iter(client.run(os.getpid).values())))
-            os.kill(killed[0], signal.SIGKILL)
-
-    killer = Thread(target=kill)
-    killer.start()
-    called = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
-    killer.join()
-    assert called.code == 0, called.out + called.err
-    assert killed
-    _, entries = read_journal((Path("store") / "c" / "latest").resolve())
-    assert sorted(entry.number for entry in entries) == list(range(6))
-    assert not any(entry.failed for entry in entries)
 
 
 def test_limits_hold_on_workers(call: Call, cluster: Any) -> None:
@@ -181,3 +161,27 @@ def test_a_run_whose_workers_have_all_left_executes_locally(
         monkeypatch.setattr("harness.campaigns.jobs.PATIENCE_S", 0.05)
         outcomes = results(Nearest(remote, local), lambda: jobs.pop() if jobs else None)
         assert [outcome for _, outcome in outcomes] == ["done"]
+
+
+def test_a_worker_that_dies_costs_no_run(call: Call, cluster: Any) -> None:
+    Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 6}\n")
+    cluster.scale(2)
+    cluster.wait_for_workers(2)
+    killed: list[int] = []
+
+    def kill() -> None:
+        with distributed.Client(cluster.scheduler_address, set_as_default=False) as client:
+            while not any(client.processing().values()):
+                time.sleep(0.01)
+            killed.append(next(iter(client.run(os.getpid).values())))
+            os.kill(killed[0], signal.SIGKILL)
+
+    killer = Thread(target=kill)
+    killer.start()
+    called = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
+    killer.join()
+    assert called.code == 0, called.out + called.err
+    assert killed
+    _, entries = read_journal((Path("store") / "c" / "latest").resolve())
+    assert sorted(entry.number for entry in entries) == list(range(6))
+    assert not any(entry.failed for entry in entries)

@@ -17,6 +17,7 @@ from harness.campaigns.runner import read_state
 from harness.demos import cluster as demo
 from harness.errors import INVALID, OK, UNKNOWN
 from tests.command_line import Call, refused
+from tests.docs import pages
 from tests.harness.campaigns.entries import entry
 from tests.text import mentions
 
@@ -102,8 +103,10 @@ def test_without_an_engine_one_line_gives_the_other_environments(
 
 
 def test_protocols_shows_the_guarantees_and_their_limits(tmp_path: Path, call: Call) -> None:
-    done = call("run", "protocols", "--env", "sim", "--jobs", "1", "--store", str(tmp_path / "store"))
+    [command] = pages.commands("campaigns.md")
+    done = call(*command.split()[1:], "--jobs", "1")
     assert done.code == OK, done.out
+    pages.check_output("campaigns.md", done.out)
     folder = tmp_path / "store" / "latest"
     state = read_state(folder)
     assert state is not None

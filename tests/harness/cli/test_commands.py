@@ -15,6 +15,7 @@ import pytest
 
 from harness.campaigns.runner import read_journal, read_state
 from tests.command_line import Call, refused
+from tests.sample_size import sized
 
 ROOT = Path(__file__).parents[3]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT)}
@@ -183,15 +184,12 @@ CAMPAIGN = (
 )
 
 
-def test_results_do_not_depend_on_the_number_of_jobs(tmp_path: Path) -> None:
+def test_results_do_not_depend_on_the_number_of_jobs(tmp_path: Path, call: Call) -> None:
     (tmp_path / "c.yaml").write_text(CAMPAIGN)
     found = []
-    for jobs in ("1", "3"):
-        argv = [*COMMAND, "run", "c.yaml", "--jobs", jobs, "--store", f"s{jobs}"]
-        done = subprocess.run(
-            argv, cwd=tmp_path, env=ENVIRONMENT, capture_output=True, text=True, check=False
-        )
-        assert done.returncode == 0, done
+    for jobs in ("1", sized("2", "3")):
+        done = call("run", "c.yaml", "--jobs", jobs, "--store", f"s{jobs}")
+        assert done.code == 0, done
         state = read_state((tmp_path / f"s{jobs}" / "c" / "latest").resolve())
         assert state is not None
         found.append([(e.number, e.seed, e.verdict, e.history_sha256, e.trace_sha256) for e in state.runs])

@@ -11,12 +11,15 @@ from pathlib import Path
 import msgspec
 
 from harness.live.trace import merged
+from tests.command_line import Call
 
 ROOT = Path(__file__).parents[3]
 SPLITBRAIN = (sys.executable, "-c", "import sys; from harness.cli import main; sys.exit(main())")
 
 
-def test_after_sigkill_the_history_is_judged_and_the_nodes_traces_are_there(tmp_path: Path) -> None:
+def test_after_sigkill_the_history_is_judged_and_the_nodes_traces_are_there(
+    tmp_path: Path, call: Call
+) -> None:
     command = [
         *SPLITBRAIN,
         "test",
@@ -43,11 +46,9 @@ def test_after_sigkill_the_history_is_judged_and_the_nodes_traces_are_there(tmp_
     told = history.read_bytes()
     whole = [json.loads(line) for line in told.splitlines() if line.endswith(b"}")]
     assert sum(op["type"] == "ok" for op in whole) >= 50
-    checked = subprocess.run(
-        [*SPLITBRAIN, "check", str(history), "--json"], cwd=ROOT, capture_output=True, text=True, check=False
-    )
-    assert checked.returncode == 0, checked.stdout + checked.stderr
-    verdict = json.loads(checked.stdout)
+    checked = call("check", str(history), "--json")
+    assert checked.code == 0, checked
+    verdict = json.loads(checked.out)
     assert verdict["valid"] is True
     assert verdict["operations"] >= 50
     folders = {f"n{i}": history.parent / "nodes" / f"n{i}" for i in range(3)}

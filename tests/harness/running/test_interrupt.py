@@ -16,6 +16,7 @@ import pytest
 from checkers.history import read
 from checkers.operations import operations
 from harness.campaigns.runner import read_journal, read_state
+from tests.command_line import Call
 
 ROOT = Path(__file__).parents[3]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT)}
@@ -70,12 +71,6 @@ def test_an_interrupted_hunt_says_what_it_has_tried(tmp_path: Path) -> None:
     assert (journal / "report.html").is_file()
 
 
-def command(folder: Path, *argv: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [*COMMAND, *argv], cwd=folder, env=ENVIRONMENT, capture_output=True, text=True, check=False
-    )
-
-
 def lines(pattern: str, folder: Path) -> int:
     return max((path.read_bytes().count(b"\n") for path in folder.glob(pattern)), default=0)
 
@@ -92,7 +87,7 @@ def end(running: subprocess.Popen[str], number: signal.Signals) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
-def test_a_run_on_real_processes(tmp_path: Path, number: signal.Signals) -> None:
+def test_a_run_on_real_processes(tmp_path: Path, call: Call, number: signal.Signals) -> None:
     flags = ["--env", "process", "--nodes", "3", "--time-limit", "600", "--nemesis", "pause", "--name", "x"]
     running = start(tmp_path, "test", *flags, "--seed", "1")
     until(lambda: lines("store/x/latest/history.jsonl", tmp_path) > 300, "nothing is recorded")
@@ -103,22 +98,22 @@ def test_a_run_on_real_processes(tmp_path: Path, number: signal.Signals) -> None
     found = operations(read(folder / "history.jsonl"))
     assert sum(o.type == "ok" for o in found) > 50
     for what in (folder, folder / "history.jsonl"):
-        done = command(tmp_path, "check", str(what), "--json")
-        assert done.returncode == 0, done
-        assert json.loads(done.stdout)["valid"] is True
-        assert json.loads(done.stdout)["operations"] == len(found)
+        done = call("check", str(what), "--json")
+        assert done.code == 0, done
+        assert json.loads(done.out)["valid"] is True
+        assert json.loads(done.out)["operations"] == len(found)
 
 
 CAMPAIGN = """
 name: c
 baseline: false
-defaults: {env: process, nodes: 3, time_limit: 1.5, quiet: 0.5}
+defaults: {env: process, nodes: 2, rate: 100, time_limit: 1.5, quiet: 0.5}
 seeds: {start: 1, count: 2}
 """
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
-def test_a_campaign_on_real_processes(tmp_path: Path, number: signal.Signals) -> None:
+def test_a_campaign_on_real_processes(tmp_path: Path, call: Call, number: signal.Signals) -> None:
     (tmp_path / "c.yaml").write_text(CAMPAIGN)
     running = start(tmp_path, "run", "c.yaml", "--jobs", "1")
     # one run is done, and the second is under way
@@ -129,11 +124,11 @@ def test_a_campaign_on_real_processes(tmp_path: Path, number: signal.Signals) ->
     _, entries = read_journal(folder)
     assert [e.number for e in entries] == [0]
     (second,) = folder.glob("runs/00002-*/history.jsonl")
-    assert command(tmp_path, "check", str(second)).returncode == 0
+    assert call("check", str(second)).code == 0
     before = (folder / entries[0].folder / "history.jsonl").read_bytes()
-    done = command(tmp_path, "run", "c.yaml", "--jobs", "1", "--resume")
-    assert done.returncode == 0, done
-    assert "1 run is done" in done.stdout
+    done = call("run", "c.yaml", "--jobs", "1", "--resume")
+    assert done.code == 0, done
+    assert "1 run is done" in done.out
     state = read_state((tmp_path / "store" / "c" / "latest").resolve())
     assert state is not None
     assert (state.state, [e.verdict for e in state.runs]) == ("finished", ["valid"] * 2)

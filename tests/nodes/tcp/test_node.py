@@ -16,11 +16,13 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 from urllib.error import HTTPError
 
 import pytest
 
 from harness.live.ports import free_ports
+from nodes.__main__ import parse
 from tests.text import mentions
 
 PATIENCE_S = 120
@@ -384,19 +386,14 @@ ALONE = ("--node", "n0", "--peers", "n0=127.0.0.1:0", "--data", "/nowhere/at/all
     ],
 )
 def test_wrong_settings_are_one_line(
-    arguments: tuple[str, ...], variables: dict[str, str], said: str
+    arguments: tuple[str, ...], variables: dict[str, str], said: str, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    done = subprocess.run(
-        [sys.executable, "-m", "nodes", "raft", "--tcp", *arguments],
-        env={**ENVIRONMENT, "SPLITBRAIN_KEY": "secret", **variables},
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=PATIENCE_S,
-    )
-    assert done.returncode == 2
-    assert len(done.stderr.splitlines()) == 1
-    assert said in done.stderr
+    environment = {**ENVIRONMENT, "SPLITBRAIN_KEY": "secret", **variables}
+    with patch.dict(os.environ, environment, clear=True), pytest.raises(SystemExit) as ended:
+        parse(["raft", "--tcp", *arguments])
+    (line,) = capfd.readouterr().err.splitlines()
+    assert ended.value.code == 2
+    assert said in line
 
 
 def test_everything_can_be_said_by_the_environment(tmp_path: Path) -> None:
