@@ -7,7 +7,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from checkers import columns, npz
@@ -15,6 +15,7 @@ from checkers.columns import BOOL, FLOAT, INT, LIST, History, columnar
 from checkers.history import MalformedHistoryError, Op
 from checkers.operations import operations, pair
 from tests.kernels import uncompiled
+from tests.sample_size import sized
 
 SCALARS = st.none() | st.booleans() | st.integers(-3, 3) | st.floats(allow_nan=False) | st.text(max_size=3)
 VALUES = st.recursive(
@@ -36,6 +37,7 @@ OPS = st.builds(
 )
 
 
+@settings(max_examples=sized(30, 100))
 @given(st.lists(OPS, max_size=8))
 def test_ops_come_back_as_they_were(ops: list[Op]) -> None:
     history = History.from_ops(ops)
@@ -44,6 +46,7 @@ def test_ops_come_back_as_they_were(ops: list[Op]) -> None:
     assert columnar(history) is history
 
 
+@settings(max_examples=sized(30, 100))
 @given(st.lists(OPS, max_size=8))
 def test_a_file_gives_them_back_and_is_the_same_each_time(ops: list[Op]) -> None:
     with tempfile.TemporaryDirectory() as folder:

@@ -115,7 +115,7 @@ raft_events = st.one_of(
 
 
 @pytest.mark.parametrize("name", STEPWISE)
-@settings(max_examples=sized(30, 150), deadline=None)
+@settings(max_examples=sized(15, 150), deadline=None)
 @given(
     drawn=st.lists(st.one_of(events, raft_events), min_size=1, max_size=12),
     at=st.integers(0, 11),

@@ -24,7 +24,7 @@ def change(tables, changes):
             table[key] = value
 
 
-@settings(max_examples=sized(50, 200), deadline=None, derandomize=True)
+@settings(max_examples=sized(20, 200), deadline=None, derandomize=True)
 @given(st.lists(CHANGES, min_size=2, max_size=8), st.integers(1, 60))
 def test_an_image_holds_what_was_there_when_it_was_taken(rounds, size):
     tables = (Table(), Table())

@@ -12,6 +12,7 @@ from checkers.coordination.leases import Leases
 from checkers.history import MalformedHistoryError
 from checkers.record import Record
 from tests.checkers.histories import History, types
+from tests.sample_size import sized
 from tests.text import mentions
 
 
@@ -187,7 +188,7 @@ def test_a_malformed_lease_operation_is_rejected(f: str, value: Any, words: str)
         Leases().check(Record(h.ops))
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=sized(100, 300), deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 40), st.integers(0, 20), st.integers(0, 60)), max_size=6))
 def test_two_holders_against_brute_force(drawn: list[tuple[int, int, int]]) -> None:
     """Histories have only grants. All pairs are compared for spans that certainly overlap."""

@@ -12,6 +12,7 @@ from checkers.coordination.watch import Watch
 from checkers.history import MalformedHistoryError
 from checkers.record import Record
 from tests.checkers.histories import History, types
+from tests.sample_size import sized
 from tests.text import mentions
 
 
@@ -200,7 +201,7 @@ def test_a_malformed_watch_is_rejected(f: str, asked: Any, value: Any, words: st
         Watch().check(Record(h.ops))
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=sized(100, 300), deadline=None)
 @given(
     st.integers(0, 6),
     st.lists(st.lists(st.integers(1, 6), max_size=4), max_size=4),

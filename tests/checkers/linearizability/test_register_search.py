@@ -133,7 +133,7 @@ def test_agrees_with_brute_force_on_every_history_of_up_to_three_operations_and_
 
 def test_agrees_with_brute_force_on_every_order_of_four_operations_on_two_values():
     kinds = [("read", None, 1), ("write", 1, None), ("write", 2, None), ("cas", (1, 2), None)]
-    histories = list(small(kinds, 4, (0, 1, 2, 4, 8)))[:: sized(7, 1)]
+    histories = list(small(kinds, 4, (0, 1, 2, 4, 8)))[:: sized(17, 1)]
     found, _ = Batch(histories).decide()
     for steps, (status, _) in zip(histories, found, strict=True):
         assert (status == VALID) == linearizable(steps), steps

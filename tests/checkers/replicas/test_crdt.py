@@ -14,6 +14,7 @@ from checkers.replicas.crdt import Crdt
 from checkers.result import Anomaly
 from tests.checkers.histories import History, excused, types
 from tests.checkers.traces import Event, trace
+from tests.sample_size import sized
 from tests.text import mentions
 
 NODES = 3
@@ -94,7 +95,7 @@ def judged(h: History, values: list[Any], kind: str) -> list[str]:
     return types(h.judge(Crdt(), crdt=kind))
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=sized(100, 300), deadline=None)
 @given(steps)
 def test_honest_or_sets_are_never_accused(drawn: list[tuple[str, int, int]]) -> None:
     h, values = run(drawn, OrSet, {"add": "add", "remove": "remove"})
@@ -102,7 +103,7 @@ def test_honest_or_sets_are_never_accused(drawn: list[tuple[str, int, int]]) -> 
     assert judged(h, values, "or-set") == []
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=sized(65, 200), deadline=None)
 @given(
     st.lists(st.tuples(st.sampled_from(["add", "remove"]), st.just(0), st.integers(0, 2)), max_size=10),
     st.data(),
@@ -119,7 +120,7 @@ def test_at_one_node_everything_is_certain(drawn: list[tuple[str, int, int]], da
     assert set(found) == expected
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=sized(65, 200), deadline=None)
 @given(steps, st.integers(-3, 3))
 def test_counters_add_up(drawn: list[tuple[str, int, int]], off: int) -> None:
     h, values = run(

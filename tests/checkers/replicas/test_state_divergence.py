@@ -12,6 +12,7 @@ from checkers.replicas.replica_logs import FORGET_EVERY
 from checkers.replicas.state_divergence import StateDivergence
 from tests.checkers.histories import types
 from tests.checkers.traces import Event, judge, trace
+from tests.sample_size import sized
 from tests.text import mentions
 
 NODES = ["n0", "n1", "n2"]
@@ -21,7 +22,7 @@ def apply(node: str, index: int, state: Any) -> Event:
     return (node, "apply", {"index": index, "state": state})
 
 
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=sized(165, 500), deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 2), st.integers(1, 4), st.sampled_from([0, 0, 0, 1])), max_size=8))
 def test_against_brute_force(told: list[tuple[int, int, int]]) -> None:
     result = judge(StateDivergence(), *(apply(f"n{n}", i, s) for n, i, s in told), nodes=NODES)

@@ -18,7 +18,7 @@ from harness.planning.random_streams import Stream, Streams
 from tests.command_line import Call, refused
 from tests.sample_size import sized
 
-MUTATIONS = sized(150, 500)
+MUTATIONS = sized(60, 500)
 CAMPAIGNS = list(ready().values())
 
 # values no field of a campaign accepts everywhere, and some that a few do

@@ -204,7 +204,7 @@ def test_a_wrong_result_is_never_bare_valid_and_a_renamed_field_never_invalid(
                 assert verdict(checked(layout(wrong), write, path, model)) != "valid", " ".join(
                     path.read_text().split()
                 )
-        for _ in range(sized(3, 30)):
+        for _ in range(sized(1, 30)):
             records = layout(steps)
             one = random.choice(records)
             name = random.choice([name for name, item in one.items() if item is not None])

@@ -43,6 +43,7 @@ def test_the_sound_build_passes_and_the_account_says_what_was_tried(call: Call) 
     assert unreached[0] in page
 
 
+@pytest.mark.nightly
 def test_a_defect_is_found_made_small_and_has_its_test(call: Call) -> None:
     called = call("hunt", "--bug", "no-sessions", "--minutes", "9", "--seed", "1", "--first", "--jobs", "1")
     assert called.code == 1, called

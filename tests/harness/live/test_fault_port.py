@@ -37,10 +37,18 @@ NEEDS = {"docker": ["docker"], "ssh": ["namespaces", "sshd"]}
 YEAR_NS = 365 * 86_400 * SECOND
 
 
-@pytest.fixture(
-    scope="module",
-    params=[pytest.param(name, marks=pytest.mark.needs(*NEEDS.get(name, []))) for name in PLACES],
-)
+def everywhere(*, nightly: tuple[str, ...]) -> pytest.MarkDecorator:
+    """Play a scene in every place, but only nightly in those that share the code in question with another."""
+    cases = []
+    for name in PLACES:
+        marks = [pytest.mark.needs(*NEEDS.get(name, []))]
+        if name in nightly:
+            marks.append(pytest.mark.nightly)
+        cases.append(pytest.param(name, marks=marks))
+    return pytest.mark.parametrize("place", cases, indirect=True, scope="module")
+
+
+@pytest.fixture(scope="module")
 def place(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[dict[str, Any]]:
@@ -91,6 +99,7 @@ async def state(cluster: Cluster, node: str) -> NodeState:
     return (await cluster.observe())[node]
 
 
+@everywhere(nightly=())
 def test_a_cut_refuses_one_direction_until_the_last_one_is_released(play: Play) -> None:
     """There are two members, of which neither can commit alone."""
 
@@ -116,6 +125,7 @@ def test_a_cut_refuses_one_direction_until_the_last_one_is_released(play: Play) 
     play(scene, 2)
 
 
+@everywhere(nightly=("docker", "ssh"))
 def test_a_node_that_restarts_behind_a_cut_hears_nothing_before_it_heals(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)
@@ -141,6 +151,7 @@ def test_a_node_that_restarts_behind_a_cut_hears_nothing_before_it_heals(play: P
     play(scene, 3)
 
 
+@everywhere(nightly=("ssh",))
 def test_a_rule_alters_what_a_link_carries_until_it_is_released(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)
@@ -161,6 +172,7 @@ def test_a_rule_alters_what_a_link_carries_until_it_is_released(play: Play) -> N
     play(scene, 2)
 
 
+@everywhere(nightly=())
 def test_kills_pauses_power_losses_and_clocks_are_seen_and_what_was_acknowledged_stays(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)
@@ -202,6 +214,7 @@ def test_kills_pauses_power_losses_and_clocks_are_seen_and_what_was_acknowledged
     assert [e.kind for e in events if e.node == "n0" and e.kind in acts][:4] == [*acts]
 
 
+@everywhere(nightly=("tcp", "ssh"))
 def test_a_bad_disk_and_a_share_of_a_processor_are_seen_and_undone(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)
@@ -246,6 +259,7 @@ def test_a_bad_disk_and_a_share_of_a_processor_are_seen_and_undone(play: Play) -
     play(scene, 1)
 
 
+@everywhere(nightly=("tcp", "ssh"))
 def test_a_disk_that_is_lost_comes_back_empty_for_good(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)

@@ -12,6 +12,7 @@ from checkers.linearizability.checker import Linearizability
 from checkers.result import Result
 from tests.command_line import Call, refused
 from tests.harness.live.clusters import ECHO, script
+from tests.sample_size import sized
 
 OPTIONS: list[tuple[str, str, list[str]]] = [
     ("sim", "latncy={}", ["options", "'latncy'", "'latency'"]),
@@ -101,8 +102,10 @@ NODES = {
 }
 
 
-@pytest.mark.parametrize("name", NODES)
-@pytest.mark.parametrize("how", ["test", "run"])
+@pytest.mark.parametrize(
+    ("how", "name"),
+    [*(("test", name) for name in NODES), *(("run", name) for name in sized([*NODES][:2], [*NODES]))],
+)
 def test_a_node_that(call: Call, tmp_path: Path, name: str, how: str) -> None:
     code, *words = NODES[name]
     patience = 0.5 if name == "never answers init" else 60

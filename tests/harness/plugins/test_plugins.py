@@ -145,7 +145,14 @@ THREE = [
 ]
 
 
-@pytest.mark.parametrize("env", ["sim", "process", pytest.param("docker", marks=pytest.mark.needs("docker"))])
+@pytest.mark.parametrize(
+    "env",
+    [
+        "sim",
+        pytest.param("process", marks=pytest.mark.nightly),
+        pytest.param("docker", marks=pytest.mark.needs("docker")),
+    ],
+)
 def test_a_family_of_others_bites_is_hidden_and_speaks_for_itself(
     tmp_path: Path,
     tmp_path_factory: pytest.TempPathFactory,

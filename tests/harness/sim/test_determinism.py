@@ -91,7 +91,7 @@ def test_the_same_seed_gives_the_same_bytes_twice_in_one_process(here, tmp_path)
     assert again.summary["draws"] == here[1].summary["draws"]
 
 
-@pytest.mark.parametrize("workload", ["txn-list-append", "broadcast"])
+@pytest.mark.parametrize("workload", sized(["txn-list-append"], ["txn-list-append", "broadcast"]))
 def test_other_workloads_and_all_families_repeat_themselves(tmp_path, workload):
     run = spec(
         workload=workload,
@@ -160,10 +160,10 @@ def test_replay_locates_a_planted_iteration_over_an_unordered_set(tmp_path):
     assert int(agreed[1]) >= candidate["step"]
 
 
-def test_the_sound_core_replays_identically_under_every_hash_seed(tmp_path):
+def test_the_sound_core_replays_identically_under_every_hash_seed(tmp_path, call):
     flags = ["--nemesis", "partition,kill", "--time-limit", "3", "--seed", "5", "--store", str(tmp_path)]
-    first = python(["-m", "harness.cli", "test", *flags], HASH_SEEDS[0])
-    assert first.returncode == 0, first.stdout + first.stderr
+    first = call("test", *flags)
+    assert first.code == 0, first
     folder = str((tmp_path / "latest").resolve())
     for hash_seed in HASH_SEEDS[1 : sized(2, 3)]:
         again = python(["-m", "harness.cli", "replay", folder, "--store", str(tmp_path)], hash_seed)

@@ -12,6 +12,7 @@ from harness.planning.random_streams import Streams
 from harness.sim.disk import SECTOR, SimFile, SimFiles
 from nodes.raft.messages import Entries, Entry, RaftRecord
 from nodes.wal import Wal
+from tests.sample_size import sized
 
 STEPS = st.lists(
     st.sampled_from(
@@ -78,7 +79,7 @@ class Host:
         self.files.refuses = ""
 
 
-@settings(max_examples=300, deadline=None, derandomize=True)
+@settings(max_examples=sized(100, 300), deadline=None, derandomize=True)
 @given(steps=STEPS, seed=st.integers(0, 1000), size=st.sampled_from([0, 40, 700]))
 def test_power_loss_never_loses_a_synced_record(steps, seed, size):
     host = Host(seed)
@@ -175,7 +176,7 @@ def test_power_loss_does_lose_what_was_not_synced():
     assert torn
 
 
-@settings(max_examples=200, deadline=None, derandomize=True)
+@settings(max_examples=sized(65, 200), deadline=None, derandomize=True)
 @given(
     durable=st.binary(max_size=1500),
     loose=st.binary(max_size=1500),

@@ -30,8 +30,11 @@ EARLY = {
     "short-read-quorum",
 }
 """bugs that show within three seconds, so that a shortened run is tried first"""
-REPEATED = {"unproved-valid-round", "votes-counted-twice"}
-"""bugs whose anomalies tests/nodes/bft/test_short_runs.py also requires"""
+REPEATED = {
+    *("unproved-valid-round", "votes-counted-twice"),
+    *("counts-learners", "no-sessions", "refutes-in-vain", "snapshot-without-members", "stale-unlock"),
+}
+"""bugs whose anomalies tests/nodes/bft/test_short_runs.py also requires, or another bug of the same protocol"""
 
 HUNTS = [
     list(runs)

@@ -54,7 +54,7 @@ def test_the_sound_build_is_valid(tmp_path: Path, workload: str) -> None:
         assert payload((tmp_path / "report.html").read_text())["spreading"]
 
 
-@pytest.mark.parametrize("workload", ["g-set", "lww-register"])
+@pytest.mark.parametrize("workload", sized(["g-set"], ["g-set", "lww-register"]))
 def test_members_that_lose_their_disks_get_from_the_others_what_these_have(
     tmp_path: Path, workload: str
 ) -> None:

@@ -11,6 +11,7 @@ from nodes.gossip.messages import Compare, Missing
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.replica import Replica
 from nodes.kernel import Send
+from tests.sample_size import sized
 
 ORIGINS = ("n0", "n1", "n2")
 KINDS = {
@@ -59,7 +60,7 @@ def seen(one, crdt):
 
 
 @pytest.mark.parametrize("crdt", KINDS)
-@settings(max_examples=60, deadline=None, derandomize=True)
+@settings(max_examples=sized(20, 60), deadline=None, derandomize=True)
 @given(steps=STEPS, data=st.data())
 def test_replicas_that_had_the_same_updates_show_the_same(crdt, steps, data):
     replicas = played(steps, crdt)

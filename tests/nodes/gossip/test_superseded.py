@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from nodes.gossip.log import joined
 from tests.nodes.gossip.one import Few, messages
 from tests.nodes.gossip.test_crdt import replica, tell
+from tests.sample_size import sized
 
 ORIGINS = ("n0", "n1", "n2")
 STEPS = st.lists(
@@ -69,7 +70,7 @@ def standing(one):
     return {dot for cell in one.data._cells.values() for slot in cell.values() for dot in slot}
 
 
-@settings(max_examples=150, deadline=None, derandomize=True)
+@settings(max_examples=sized(50, 150), deadline=None, derandomize=True)
 @given(steps=STEPS)
 def test_a_replica_shows_at_any_time_what_the_updates_that_it_has_come_to(steps):
     world = World()
