@@ -22,7 +22,7 @@ READ_METHODS = ("GET", "HEAD")
 SUCCESS = range(200, 300)
 
 _MAY_HAVE_WRITTEN: ContextVar[bool] = ContextVar("may_have_written", default=False)
-"""Whether an earlier request of this operation may have had an effect. Each operation runs in a new thread."""
+"""Whether an earlier request of this operation may have had an effect. Each operation runs in a new context."""
 
 
 class _RejectedError(HttpError, RefusedError):

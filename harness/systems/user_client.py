@@ -16,6 +16,7 @@ import time
 from collections import defaultdict, deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from contextvars import Context
 from functools import partial
 from queue import SimpleQueue
 from typing import Any, TypeVar
@@ -122,7 +123,7 @@ class _Worker:
     def _work(self) -> None:
         since = time.monotonic()
         for served, job in enumerate(iter(self._jobs.get, None), 1):
-            job()
+            Context().run(job)  # what one request notes in its context must not apply to the next
             if served % BUSY_REQUESTS == 0:
                 now = time.monotonic()
                 _share_one_cpu(is_busy=now - since < BUSY_S)

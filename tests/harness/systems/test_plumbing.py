@@ -111,6 +111,20 @@ def test_an_operation_is_rejected_only_if_none_of_its_requests_can_have_written(
         assert outcome(operation) == expected
 
 
+def test_a_write_of_an_earlier_operation_does_not_make_a_rejection_unknown(api: HttpClient) -> None:
+    class Client(HttpClient):
+        def invoke(self, op: dict[str, Any]) -> None:
+            self.put(f"/{op['status']}")
+
+    async def main() -> list[dict[str, Any]]:
+        client = ThreadedClient(Client, (api.host, api.port))
+        return [await reply_to(client, {"type": "cas", "status": status}) for status in (200, 409)]
+
+    written, rejected = asyncio.run(main())
+    assert written["type"] == "cas_ok"
+    assert rejected["code"] in DEFINITE
+
+
 @pytest.mark.parametrize(
     ("name", "parse"), [("a.json", json.loads), ("etc/a.yml", yaml.safe_load), ("a.toml", tomllib.loads)]
 )
