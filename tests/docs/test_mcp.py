@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from tests.command_line import Call
 from tests.docs import pages
+from tests.sample_size import sized
 
 
-def test_the_page_word_for_word(tmp_path: Path) -> None:
+def test_the_page_word_for_word(tmp_path: Path, call: Call) -> None:
     pages.write("mcp.md", tmp_path)
-    assert pages.follow("mcp.md", tmp_path) == 1
+    assert pages.follow("mcp.md", tmp_path, sized(call, None)) == 1

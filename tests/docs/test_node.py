@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from tests.command_line import Call
 from tests.docs import pages
+from tests.sample_size import sized
 
 
-def test_the_page_word_for_word(tmp_path: Path) -> None:
+def test_the_page_word_for_word(tmp_path: Path, call: Call) -> None:
     pages.write("your-node.md", tmp_path)
-    assert pages.follow("your-node.md", tmp_path) == 2
+    assert pages.follow("your-node.md", tmp_path, sized(call, None)) == 2

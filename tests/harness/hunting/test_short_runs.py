@@ -37,7 +37,8 @@ def register(monkeypatch, **fields) -> None:
 @pytest.mark.parametrize(
     ("system", "runs"),
     [
-        *(("raft", 15), ("gossip", 25), ("bft", 10), ("fleet", 20), ("notes", 15)),
+        # tests/nodes has small samples of raft and bft
+        *(("gossip", 25), ("fleet", 20), ("notes", 15)),
         *(pytest.param(name, 3000, marks=pytest.mark.nightly) for name in ("raft", "gossip", "bft", "fleet")),
     ],
 )

@@ -66,7 +66,8 @@ def test_an_explicit_panics_max_tolerates_exceptions(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "defect", [pytest.param("build", marks=pytest.mark.nightly), "held-message", "os-error"]
+    "defect",
+    [*(pytest.param(one, marks=pytest.mark.nightly) for one in ("build", "held-message")), "os-error"],
 )
 def test_the_same_as_processes(tmp_path: Path, defect: str) -> None:
     flags = (

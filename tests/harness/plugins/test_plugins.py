@@ -94,6 +94,7 @@ def test_its_planted_bug_is_caught(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     assert found >= set(CHAIR.bugs["forgetful"].caught_by)
 
 
+@pytest.mark.nightly
 def test_the_same_as_processes(tmp_path: Path) -> None:
     flags = ("--nemesis", "kill:leader", "--time-limit", "4", "--interval", "2", "--nodes", "3")
     patient = ("--option", 'checker={"patience_s": 60}')  # a restart can take seconds on a busy machine

@@ -86,7 +86,7 @@ def end(running: subprocess.Popen[str], number: signal.Signals) -> None:
         assert running.returncode == -number
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+@pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGKILL, marks=pytest.mark.nightly)])
 def test_a_run_on_real_processes(tmp_path: Path, call: Call, number: signal.Signals) -> None:
     flags = ["--env", "process", "--nodes", "3", "--time-limit", "600", "--nemesis", "pause", "--name", "x"]
     running = start(tmp_path, "test", *flags, "--seed", "1")
@@ -112,7 +112,7 @@ seeds: {start: 1, count: 2}
 """
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+@pytest.mark.parametrize("number", [pytest.param(signal.SIGINT, marks=pytest.mark.nightly), signal.SIGKILL])
 def test_a_campaign_on_real_processes(tmp_path: Path, call: Call, number: signal.Signals) -> None:
     (tmp_path / "c.yaml").write_text(CAMPAIGN)
     running = start(tmp_path, "run", "c.yaml", "--jobs", "1")
