@@ -7,9 +7,10 @@ from functools import lru_cache
 from importlib import metadata
 
 
-def entry_points(*, group: str, **wanted: str) -> metadata.EntryPoints:
+def entry_points(*, group: str, name: str | None = None) -> metadata.EntryPoints:
     """Like ``importlib.metadata.entry_points``, but read the packages again only if ``sys.path`` has changed."""
-    return _in_group(group, tuple(sys.path)).select(**wanted)
+    found = _in_group(group, tuple(sys.path))
+    return found if name is None else found.select(name=name)
 
 
 @lru_cache(maxsize=32)
