@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.command_line import Call
+from tests.text import mentions
 
 FIELD = Path(__file__).resolve().parents[4] / "shared" / "field"
 
@@ -107,4 +108,5 @@ def test_nodes_that_all_fall_silent(call: Call) -> None:
     Path("ids.py").chmod(0o755)
     run = "--env process --bin ./ids.py --workload unique-ids --nodes 2 --time-limit 10 --rate 40 --seed 1"
     called = call("test", *run.split())
-    assert (called.code, "sent nothing after" in called.out) == (1, True), called
+    assert called.code == 1, called
+    assert mentions(called.out, "last message", "ZeroDivisionError")
