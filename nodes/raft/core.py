@@ -592,6 +592,7 @@ class Raft:
             if progress.transfer is not None and m.index >= progress.transfer.index and not m.lacks_state:
                 progress.stop_transfer()
             if progress.acknowledge(m.index):
+                progress.acknowledged_ns = self.now_ns
                 self._advance_commit()
             if m.lacks_state and progress.transfer is None and self._may_read():
                 self._send_snapshot(src)

@@ -17,6 +17,7 @@ class Progress:
         "_busy_round",
         "_longest_pause_ns",
         "_match_at_tick",
+        "acknowledged_ns",
         "answered_ns",
         "busy_ns",
         "fresh",
@@ -43,6 +44,8 @@ class Progress:
         """the snapshot that is being sent to the follower"""
         self.answered_ns = LONG_AGO
         """when the follower last responded to a heartbeat"""
+        self.acknowledged_ns = LONG_AGO
+        """when it last acknowledged entries"""
         self.busy_ns = LONG_AGO
         self._busy_round = 0
         """until when large messages may delay its responses, and the heartbeat round in which the last one left"""
@@ -72,9 +75,10 @@ class Progress:
     def is_busy(self, now_ns: int, timeout_ns: int) -> bool:
         """Return whether large messages can explain the follower's silence.
 
-        It responds to the announcement of each, so however many are queued, they explain only the longest pause.
+        It responds between any two, so however many are queued, they explain only the longest pause.
         """
-        return now_ns < self.busy_ns and now_ns - self.answered_ns < self._longest_pause_ns + timeout_ns
+        silence_ns = now_ns - max(self.answered_ns, self.acknowledged_ns)
+        return now_ns < self.busy_ns and silence_ns < self._longest_pause_ns + timeout_ns
 
     def responded(self, now_ns: int, round_: int, timeout_ns: int) -> None:
         """Note a response to a heartbeat. After a large message, those that queued up get one more timeout."""

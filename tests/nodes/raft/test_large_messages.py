@@ -111,6 +111,19 @@ def test_a_leader_without_a_majority_steps_down_although_large_writes_keep_comin
     assert leader.role != "leader"
 
 
+def test_a_leader_stays_while_entries_too_small_to_announce_follow_large_ones():
+    cluster = Cluster()
+    cluster.speeds = dict.fromkeys(NAMES, 2 * MBIT)
+    for number, size in enumerate([66_000] * 4 + [30_000] * 8):
+        cluster.give(
+            cluster.leader, Request(f"c{number}", 1, {"type": "write", "key": "k", "value": "v" * size})
+        )
+        cluster.run(1)
+    cluster.run(5000)
+    assert cluster.replies["c11", 1][cluster.leader]["type"] == "write_ok"
+    assert (cluster.leaders(), cluster.cores[cluster.leader].term) == ([cluster.leader], cluster.term)
+
+
 def test_a_follower_that_rejects_the_large_entries_of_a_repair_gets_earlier_ones():
     cluster = Cluster()
     late = cluster.leader
