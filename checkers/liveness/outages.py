@@ -28,11 +28,6 @@ CONTESTABLE = frozenset(f"`{f}` requests" for f in (*TAKES, *RETURNS, "renew"))
 UNREADY, ELECTING = "a node that they needed was not ready", "elections kept failing"
 
 
-def _was_rejected(error: Any) -> bool:
-    """Return whether the node that was asked first rejected a request. The next that its client tried may be dead."""
-    return refused(error) or (isinstance(error, str) and error.startswith(REJECTED_FIRST))
-
-
 class Outage(NamedTuple):
     """A streak whose ``overdue`` requests failed although ``quorum`` had been healthy since ``healthy``."""
 
@@ -147,13 +142,22 @@ class Rule:
         alone = streak.node is not None or is_part
         quorums = self.quorums(first, failure.ended, streak.needs)
         # Spares and removed nodes may reject requests, and so may a node whose own group is not needed.
-        may_reject = _was_rejected(failure.error) and (streak.node is not None or not self._groups)
+        may_reject = streak.node is not None or not self._groups
         return [
             q
             for q in quorums
             if (q.whole or not alone)
-            and (self._asks_all or failure.node in (q.members if may_reject else q.nodes))
+            and (
+                self._asks_all
+                or failure.node in (q.members if may_reject and self._is_rejection(failure, q) else q.nodes)
+            )
         ]
+
+    def _is_rejection(self, failure: Failure, quorum: Quorum) -> bool:
+        """Return whether a request's node rejected it, and its client may have reached no other healthy one."""
+        if isinstance(failure.error, str) and failure.error.startswith(REJECTED_FIRST):
+            return not self._health.founders.union(self._health.lives) <= quorum.nodes
+        return refused(failure.error)
 
     def _ready(self, quorums: list[Quorum], failure: Failure, first: int) -> Quorum | None:
         """Return one of the quorums that could serve a request without its nodes that were not ready."""

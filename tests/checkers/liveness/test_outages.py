@@ -344,7 +344,9 @@ def test_calls_that_name_no_node_prove_an_outage_that_a_later_fault_ends(until_m
     assert found(outcome, kills, asked=[None], may_fail=0, retries=False) == expected
 
 
-@pytest.mark.parametrize(("asked", "expected"), [("n3", set()), ("n1", CLUSTER)], ids=["spare", "member"])
-def test_a_spare_may_reject_a_request_that_then_times_out_elsewhere(asked, expected) -> None:
+@pytest.mark.parametrize(
+    ("asked", "faults", "expected"), [("n3", KILL, set()), ("n3", [], CLUSTER), ("n1", KILL, CLUSTER)]
+)
+def test_a_spare_may_reject_a_request_that_then_times_out_at_a_dead_node(asked, faults, expected) -> None:
     outcome = failing([asked], error=f"{REJECTED_FIRST} (11: not now), then {TIMEOUT}")
-    assert found(outcome, KILL, asked=[asked], answers=False) == expected
+    assert found(outcome, faults, asked=[asked], answers=False) == expected
