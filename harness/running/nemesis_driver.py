@@ -122,6 +122,8 @@ class NemesisDriver:
         """the numbers of the faults that are over"""
         self._awaits_nodes = True
         self._awaited = None if self._guarded else awaited
+        self._is_stuck = False
+        """whether a fault has waited in vain for the drivers"""
 
     async def prepare(self) -> frozenset[str]:
         """Keep down the nodes that never start, and return them. Call this before the cluster starts."""
@@ -134,15 +136,20 @@ class NemesisDriver:
         """Execute the fault schedule, with times relative to ``origin_ns``, and return once all faults are healed
         or, if they are permanent, verified.
 
-        If an online checker finds a violation, active faults are healed immediately and the rest are skipped.
+        If an online checker finds a violation, active faults are healed immediately and the rest are skipped. They
+        are also skipped once an application stays out of service, because they could restart what is stuck.
         """
         self._origin_ns = origin_ns
         done = self._runtime.mailbox()
         last: dict[str, Mailbox] = {}
         planned = self.schedule.faults
         for number, fault in enumerate(planned):
-            if fault.when_ready:
+            if fault.when_ready and not self._is_stuck:
                 await self._await_turn(planned, number)
+            if self._is_stuck:
+                self._note(fault, {"fault": number, "phase": "unfired"})
+                done.put(number)
+                continue
             before, healed = last.get(fault.family), self._runtime.mailbox()
             if self._families[fault.family].in_turn:
                 last[fault.family] = healed
@@ -158,28 +165,25 @@ class NemesisDriver:
             return
         while not self._ended.issuperset(earlier):
             await runtime.sleep_until(runtime.now() + POLL_NS)
-        deadline_ns = runtime.now() + READY_NS
+        healed_ns = runtime.now()
+        deadline_ns = healed_ns + READY_NS
         while self._awaits_nodes and not self._watch.over() and await self._is_any_starting():
             self._awaits_nodes = runtime.now() < deadline_ns
             await runtime.sleep_until(runtime.now() + POLL_NS)
         calm_ns = min(CALM_NS_MAX, (fault.start_ms - max(earlier.values())) * MS // 2)
         due_ns = runtime.now() + calm_ns
         if len(earlier) == number:  # no fault is active
-            await self._await_calls()
+            await self._await_calls(healed_ns)
         self._origin_ns = max(self._origin_ns, max(due_ns, runtime.now()) - fault.start_ms * MS)
 
-    async def _await_calls(self) -> None:
-        """Wait until each driver has succeeded since the last fault. The next could restart a stuck service.
-
-        After one such wait in vain, the outage is on record, and no later fault waits.
-        """
+    async def _await_calls(self, healed_ns: int) -> None:
+        """Wait until each driver has succeeded since the last fault, or note that the application is stuck."""
         awaited = self._awaited
         if awaited is None:
             return
-        deadline_ns = self._runtime.now() + awaited.limit_ns
         while awaited.drivers - {op.f for op in self._recorder.since_last_fault if op.type == "ok"}:
-            if self._watch.over() or self._runtime.now() >= deadline_ns:
-                self._awaited = None
+            self._is_stuck = self._runtime.now() >= healed_ns + awaited.limit_ns
+            if self._is_stuck or self._watch.over():
                 return
             await self._runtime.sleep_until(self._runtime.now() + POLL_NS)
 

@@ -51,3 +51,4 @@ def test_a_fault_waits_for_each_driver(recovery_s: int, first_stop_ms: int, begi
     driver._ended = {0, 1}
     asyncio.run(driver._await_turn(faults, 2))
     assert driver._origin_ns + 3 * SECOND == begins_s * SECOND
+    assert driver._is_stuck is (begins_s > 60)

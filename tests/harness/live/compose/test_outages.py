@@ -121,8 +121,13 @@ def test_a_slow_starter_serves_between_kills(tmp_path: Path) -> None:
     assert any(op.type == "ok" and first.stop.time < op.time < second.since for op in read(history))
 
 
-@pytest.mark.parametrize(("mistake", "expected"), [("never-reconnects", "invalid"), ("", "valid")])
-def test_a_later_restart_does_not_hide_a_stuck_service(tmp_path: Path, mistake: str, expected: str) -> None:
+@pytest.mark.parametrize(
+    ("mistake", "killed", "expected"),
+    [("never-reconnects", "db", "invalid"), ("hangs-without-db", "api", "invalid"), ("", "db", "valid")],
+)
+def test_a_later_restart_does_not_hide_a_stuck_service(
+    tmp_path: Path, mistake: str, killed: str, expected: str
+) -> None:
     shutil.copy(APP, tmp_path)
     services = {"api": service("api", expose=[8000], **making(mistake)), "db": service("db", expose=[9000])}
     (tmp_path / "compose.yaml").write_text(repr({"services": services}))
@@ -131,12 +136,13 @@ def test_a_later_restart_does_not_hide_a_stuck_service(tmp_path: Path, mistake: 
         str(tmp_path / "compose.yaml"),
         drivers=[call],
         faults=[
-            kill | {"start_ms": 2000, "stop_ms": 3000, "target": ["db"]},
-            kill | {"start_ms": 4000, "stop_ms": 5000, "target": ["api"]},
+            kill | {"start_ms": 1000, "stop_ms": 2000, "target": [killed]},
+            kill | {"start_ms": 1500, "stop_ms": 6000, "target": ["db"], "when_ready": False},
+            kill | {"start_ms": 7000, "stop_ms": 8000, "target": ["api"]},
         ],
-        time_limit=6,
+        time_limit=9,
         op_timeout=2,
-        options={"eventually_s": 8},
+        options={"eventually_s": 8, "init_timeout_s": 20},
         store=tmp_path / "store",
     )
     assert result.verdict == expected

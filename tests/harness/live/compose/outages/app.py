@@ -61,6 +61,11 @@ def api() -> None:
     if RAN.exists():
         if MISTAKE == "needs-db-at-start":
             pool.query()
+        if MISTAKE == "hangs-without-db":
+            try:
+                pool.query()
+            except OSError:
+                threading.Event().wait()
         recover(pool)
     RAN.touch()
 
