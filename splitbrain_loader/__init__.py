@@ -1,7 +1,7 @@
 """Loads users' Python files by path: clients, adapters, MCP servers, workloads, checkers, models and faults.
 
 ``checkers`` and ``nemeses`` both load such files and may not import each other, so this package lies below both. This
-module imports only the standard library.
+module imports only the standard library, and its slow modules only when needed: `splitbrain-mcp` starts through it.
 
 A file's top-level names belong to its author, except for those in ``BARE_NAMES``, which is closed. Any setting may be
 given in the mapping ``__splitbrain__``, and new settings only there (docs/extending.md).
@@ -9,20 +9,19 @@ given in the mapping ``__splitbrain__``, and new settings only there (docs/exten
 
 from __future__ import annotations
 
-import dis
 import sys
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
-from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
-from traceback import extract_tb
 from types import CodeType, ModuleType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from splitbrain_loader import routing
 from splitbrain_loader.names import importing_from, namesakes, own_packages
 from splitbrain_loader.names import package_of as package_of
+
+if TYPE_CHECKING:
+    import dis
 
 PREFIX = "splitbrain_own_"
 """how the module names of loaded files begin"""
@@ -54,17 +53,19 @@ class UserFileError(ValueError):
 OwnFileError = UserFileError  # released name
 
 
-@dataclass(frozen=True, eq=False)
 class UserFile:
     """A user's file after it has run."""
 
-    path: Path
-    settings: Mapping[str, Any]
-    """what the file says to Splitbrain, by top-level names and in ``__splitbrain__``"""
-    declared: frozenset[str]
-    """the keys of ``__splitbrain__``"""
-    module: ModuleType
-    """for names that the user chooses, such as a model's; settings are never read from it"""
+    def __init__(
+        self, path: Path, settings: Mapping[str, Any], declared: frozenset[str], module: ModuleType
+    ) -> None:
+        self.path = path
+        self.settings = settings
+        """what the file says to Splitbrain, by top-level names and in ``__splitbrain__``"""
+        self.declared = declared
+        """the keys of ``__splitbrain__``"""
+        self.module = module
+        """for names that the user chooses, such as a model's; settings are never read from it"""
 
 
 def load(name: str) -> UserFile:
@@ -119,6 +120,8 @@ def _declared(name: str, given: Any) -> Mapping[str, Any]:
         raise UserFileError(f"{name}: {DECLARATIONS}: expected a mapping of settings, got {given!r}")
     for key in given:
         if key not in SETTINGS:
+            from difflib import get_close_matches  # noqa: PLC0415
+
             close = get_close_matches(str(key), SETTINGS, n=1)
             hint = f"did you mean {close[0]!r}?" if close else f"available: {', '.join(sorted(SETTINGS))}"
             raise UserFileError(f"{name}: {DECLARATIONS}: unknown setting {key!r}; {hint}")
@@ -131,6 +134,8 @@ def _compile(path: Path) -> CodeType:
 
 def instructions(path: Path) -> Iterator[dis.Instruction]:
     """Yield the bytecode of a file and of all that it defines; nothing if it cannot be read or compiled."""
+    import dis  # noqa: PLC0415
+
     for code in _codes(path):
         yield from dis.get_instructions(code)
 
@@ -161,6 +166,8 @@ def modules_beside(path: Path, besides: tuple[str, ...] = ()) -> list[Path]:
 
 def failure(name: str, error: BaseException) -> str:
     """Format an exception as one line, with its line number in the file ``name`` if the traceback has one."""
+    from traceback import extract_tb  # noqa: PLC0415
+
     lines = [
         frame.lineno
         for frame in extract_tb(error.__traceback__)
