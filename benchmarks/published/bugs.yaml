@@ -222,7 +222,7 @@ uvicorn-0.29.0:
   source: https://github.com/Kludex/uvicorn/issues/1115
   system: benchmarks/published/stacks/uvicorn/compose.yaml
   checks: benchmarks/published/stacks/checks.py
-  symptoms: ["assertions:*", "progress:*"]
+  symptoms: ["assertions:*", "progress:*", "health:unhealthy"]
   install: {pip: [starlette, "psycopg[binary,pool]"]}
   buggy: {install: {pip: [uvicorn==0.29.0]}}
   fixed: {install: {pip: [uvicorn==0.38.0]}}
