@@ -17,6 +17,7 @@ from checkers.liveness.contention import RETURNS, TAKES
 from checkers.liveness.quorums import CONTESTED, Health, Quorum
 from checkers.liveness.streaks import SHED, UNCODED, Failure, Streak, error_text
 from checkers.liveness.timeline import Timeline
+from checkers.result import Tolerated
 from checkers.runs.stats import REJECTED_FIRST, refused
 from checkers.stepwise import SECOND, names
 
@@ -62,6 +63,11 @@ class Outage(NamedTuple):
         }
 
 
+def _was_passed_on(failure: Failure) -> bool:
+    """Return whether a request's first node rejected it, and its client then tried another in vain."""
+    return isinstance(failure.error, str) and failure.error.startswith(REJECTED_FIRST)
+
+
 class Rule:
     """The rule, applied to the streaks of one run. It remembers which overdue requests it has excused."""
 
@@ -76,6 +82,7 @@ class Rule:
         self._known: dict[tuple[int, int, tuple[str, ...]], list[Quorum]] = {}
         self._excused: dict[int, str] = {}
         """index of a request -> why it was excused"""
+        self._passed_on: set[int] = set()
         self._gaps: list[tuple[int, int, str]] = []
         """(from, until, why) of the times in which the whole cluster was excused from a kind of request"""
 
@@ -106,6 +113,7 @@ class Rule:
             if not self.quorums(failure.sent - self._allowance, failure.ended, streak.needs):
                 found = previous = None
             if not self._owing(streak, failure, failure.sent - self._allowance):
+                self._note_if_passed_on(streak, failure)
                 continue
             first = self._health.extended(failure.sent - self._allowance, failure.sent)
             owing = self._owing(streak, failure, first) if first >= counted else []
@@ -125,6 +133,21 @@ class Rule:
                     return found
             previous = failure
         return None
+
+    def _note_if_passed_on(self, streak: Streak, failure: Failure) -> None:
+        """Remember a request that a quorum would have owed, had a spare not rejected it before it timed out."""
+        first = failure.sent - self._allowance
+        if _was_passed_on(failure) and self._owing(streak, failure._replace(error=None), first):
+            self._passed_on.add(failure.op)
+
+    def tolerated(self) -> Tolerated:
+        """Return the requests that were not held against a quorum, because a dead node may have received them."""
+        what = (
+            "a request was rejected by a spare or removed node and then timed out, while another node was down or "
+            "cut off"
+        )
+        example = f"the first is op {min(self._passed_on)}" if self._passed_on else ""
+        return Tolerated("rejected-by-spare", len(self._passed_on), what, example=example)
 
     def is_failing(self, streak: Streak, since: int) -> bool:
         """Return whether the failures from ``since`` on would prove an outage if there were no allowance."""
@@ -155,7 +178,7 @@ class Rule:
 
     def _is_rejection(self, failure: Failure, quorum: Quorum) -> bool:
         """Return whether a request's node rejected it, and its client may have reached no other healthy one."""
-        if isinstance(failure.error, str) and failure.error.startswith(REJECTED_FIRST):
+        if _was_passed_on(failure):
             return not self._health.founders.union(self._health.lives) <= quorum.nodes
         return refused(failure.error)
 

@@ -187,7 +187,9 @@ class Progress(Running):
         elif why := self._why_unknown(streaks, rule, health, faults):
             result = Result("unknown", self.name, why=why, coverage=coverage)
         else:
-            result = tolerating(self._valid(faults, coverage), *self._unserved(streaks, faults))
+            result = tolerating(
+                self._valid(faults, coverage), *self._unserved(streaks, faults), rule.tolerated()
+            )
         return with_exemptions(result, *rule.exemptions(self._operations, self._end - self._begin))
 
     def _valid(self, faults: Timeline, coverage: dict[str, Any]) -> Result:

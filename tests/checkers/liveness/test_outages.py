@@ -350,3 +350,13 @@ def test_calls_that_name_no_node_prove_an_outage_that_a_later_fault_ends(until_m
 def test_a_spare_may_reject_a_request_that_then_times_out_at_a_dead_node(asked, faults, expected) -> None:
     outcome = failing([asked], error=f"{REJECTED_FIRST} (11: not now), then {TIMEOUT}")
     assert found(outcome, faults, asked=[asked], answers=False) == expected
+
+
+@pytest.mark.parametrize(
+    ("error", "expected"),
+    [(f"{REJECTED_FIRST} (11: not now), then {TIMEOUT}", ["rejected-by-spare"]), (REJECTED, [])],
+)
+def test_a_request_that_timed_out_after_a_spare_rejected_it_is_listed_as_tolerated(error, expected) -> None:
+    result = check(failing(["n3"], error=error), KILL, asked=["n3"], answers=False)
+    assert result.verdict == "valid"
+    assert [one.type for one in result.tolerated] == expected
