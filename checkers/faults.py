@@ -42,6 +42,11 @@ class Fault(msgspec.Struct):
         return self.start is not None and self.start.value.get("permanent") is True
 
     @property
+    def skipped(self) -> str:
+        """Why the run gave up on its remaining faults before this one; an empty string if it did not."""
+        return "" if self.unfired is None else str(self.unfired.value.get("skipped", ""))
+
+    @property
     def detail(self) -> dict[str, Any]:
         """The parameters that the fault was scheduled with; ``{}`` if none were recorded."""
         return _mapping(self.start, "detail")

@@ -8,6 +8,7 @@ meant to. It is also unknown if more than half of the faults of one type had no 
 another fault. Fault A masks fault B if A had an effect, was active on B's targets at the same time, and ``takes``
 what B ``needs`` (docs/formats.md). For example, a clock fault cannot be observed on a node that has been killed.
 The first three pauses of ``pause:stutter`` are short by design, so those without an effect do not count either.
+The verdict is always unknown if faults were skipped because the application stayed out of service.
 """
 
 from __future__ import annotations
@@ -132,6 +133,10 @@ class FaultEffect:
         ]
         if coverage["bit"] and record.options.get("any_fault"):
             reasons = []
+        if skipped := [fault for fault in found if fault.skipped]:
+            reasons = [
+                f"skipped {len(skipped)} of {plural(len(found), 'planned fault')}, because {skipped[0].skipped}"
+            ]
         verdict: Verdict = "unknown" if reasons else "valid"
         return Result(verdict, self.name, missed, "; ".join(reasons), coverage)
 

@@ -25,6 +25,7 @@ from nemeses.family import LIFE, NEW_LEADER, Family
 from nemeses.fault import Fault, Trigger
 from nemeses.kill import NEVER_STARTS
 from nemeses.permanent import GuardedPort
+from nemeses.phrases import duration, listing
 from nemeses.port import FaultPort
 from nemeses.schedule import Schedule
 from nodes.description import LED, Roles
@@ -122,8 +123,8 @@ class NemesisDriver:
         """the numbers of the faults that are over"""
         self._awaits_nodes = True
         self._awaited = None if self._guarded else awaited
-        self._is_stuck = False
-        """whether a fault has waited in vain for the drivers"""
+        self._why_stuck = ""
+        """once a fault has waited in vain for the drivers: for which, and how long"""
 
     async def prepare(self) -> frozenset[str]:
         """Keep down the nodes that never start, and return them. Call this before the cluster starts."""
@@ -144,10 +145,10 @@ class NemesisDriver:
         last: dict[str, Mailbox] = {}
         planned = self.schedule.faults
         for number, fault in enumerate(planned):
-            if fault.when_ready and not self._is_stuck:
+            if fault.when_ready and not self._why_stuck:
                 await self._await_turn(planned, number)
-            if self._is_stuck:
-                self._note(fault, {"fault": number, "phase": "unfired"})
+            if self._why_stuck:
+                self._note(fault, {"fault": number, "phase": "unfired", "skipped": self._why_stuck})
                 done.put(number)
                 continue
             before, healed = last.get(fault.family), self._runtime.mailbox()
@@ -181,9 +182,13 @@ class NemesisDriver:
         awaited = self._awaited
         if awaited is None:
             return
-        while awaited.drivers - {op.f for op in self._recorder.since_last_fault if op.type == "ok"}:
-            self._is_stuck = self._runtime.now() >= healed_ns + awaited.limit_ns
-            if self._is_stuck or self._watch.over():
+        while down := awaited.drivers - {op.f for op in self._recorder.since_last_fault if op.type == "ok"}:
+            if self._runtime.now() >= healed_ns + awaited.limit_ns:
+                self._why_stuck = (
+                    f"no call of {listing(sorted(down))} succeeded within {duration(awaited.limit_ns)} "
+                    "after the last injected fault"
+                )
+            if self._why_stuck or self._watch.over():
                 return
             await self._runtime.sleep_until(self._runtime.now() + POLL_NS)
 

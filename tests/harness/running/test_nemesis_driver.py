@@ -8,11 +8,14 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from checkers.history import Op
+from checkers.runs.fault_effect import FaultEffect
 from harness.planning.spec import SECOND
 from harness.running.nemesis_driver import AwaitedCalls, NemesisDriver, Triggers
 from harness.running.self_checks.ledger import Ledger
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule
+from tests.checkers.histories import History
+from tests.text import mentions
 
 
 class Application:
@@ -51,4 +54,35 @@ def test_a_fault_waits_for_each_driver(recovery_s: int, first_stop_ms: int, begi
     driver._ended = {0, 1}
     asyncio.run(driver._await_turn(faults, 2))
     assert driver._origin_ns + 3 * SECOND == begins_s * SECOND
-    assert driver._is_stuck is (begins_s > 60)
+    assert bool(driver._why_stuck) is (begins_s > 60)
+
+
+@pytest.mark.parametrize("any_fault", [False, True])
+def test_a_run_that_skipped_faults_cannot_pass_although_the_application_recovers(any_fault: bool) -> None:
+    kill = {"family": "kill", "shape": "one", "target": ("db",), "when_ready": True}
+    faults = [Fault(start_ms=start, stop_ms=start + 1000, **kill) for start in (0, 3000, 6000)]
+    application = Application(recovery_s=70)
+    runtime = Mock(now=application.now, sleep_until=application.sleep_until, receive=AsyncMock())
+    runtime.spawn = lambda first_fault: first_fault.close()
+    history = History()
+    history.nemesis("kill", {"fault": 0, "phase": "start", "targets": ["db"]})
+    history.nemesis("kill", {"fault": 0, "phase": "stop", "evidence": {"bit": True}})
+    ledger = Mock(since_last_fault=[Op(-1, 0, 0, "ok", "read")])
+    ledger.nemesis = lambda _, family, value: history.nemesis(family, value)
+    driver = NemesisDriver(
+        Schedule(faults=faults),
+        {"kill": Mock()},
+        runtime,
+        Mock(observe=AsyncMock(return_value={})),
+        ledger,
+        Mock(),
+        Triggers(),
+        Mock(over=lambda: False),
+        awaited=AwaitedCalls(frozenset({"read", "write"}), 60 * SECOND),
+    )
+    driver._ended = {0}
+    asyncio.run(driver.run(0))
+    result = history.judge(FaultEffect(), nemesis=["kill"], any_fault=any_fault)
+    assert result.verdict == "unknown"
+    assert mentions(result.why, "skipped 2 of 3", "write", "60")
+    assert "read" not in result.why
