@@ -86,7 +86,8 @@ class PlainProgress:
         total = self._done + remaining
         every = max(1, self._total // LINES_MAX)
         if surprising(entry) or self._done % every == 0 or not remaining:
-            print(f"{self._done:>5}/{total}  {printable(run_line(entry))}", file=self._out, flush=True)
+            line = f"{self._done:>5}/{total} done  [{entry.number + 1}] {printable(run_line(entry))}"
+            print(line, file=self._out, flush=True)
 
     def end(self) -> None:
         pass
@@ -171,9 +172,9 @@ def show_table(console: Console, table: FaultTable, folder: Path, *, brief: bool
     """Print the table of systems by faults for the campaign in ``folder``.
 
     A terminal links each result to its run's report. The ``brief`` form neither lists these reports below the
-    table nor describes the systems.
+    table nor describes the systems. A run has the same number here, in the lines of progress and in its directory.
     """
-    reports: dict[str, int] = {}
+    reports: dict[int, str] = {}
 
     def text(cell: Cell | None) -> Text:
         if cell is None:
@@ -181,7 +182,8 @@ def show_table(console: Console, table: FaultTable, folder: Path, *, brief: bool
         link = (folder / cell.report).absolute().as_uri() if cell.report else None
         result = Text.assemble((cell.result, Style(color=TONES[cell.tone], bold=True, link=link)))
         if cell.report and not brief:
-            result.append(f" [{reports.setdefault(cell.report, len(reports) + 1)}]")
+            reports[cell.run.number + 1] = cell.report
+            result.append(f" [{cell.run.number + 1}]")
         return Text("\n").join([result, *(Text(printable(detail)) for detail in cell.details)])
 
     grid = Table(box=box.HORIZONTALS, show_lines=True, show_edge=False, pad_edge=False)
@@ -192,7 +194,7 @@ def show_table(console: Console, table: FaultTable, folder: Path, *, brief: bool
     for label, cells in table.rows.items():
         grid.add_row(Text(printable(label)), *map(text, cells))
     console.print(grid, soft_wrap=False)
-    for report, number in reports.items():
+    for number, report in sorted(reports.items()):
         console.print(Text(printable(f"[{number}] {folder / report}")))
 
 
