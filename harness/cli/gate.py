@@ -26,6 +26,7 @@ from harness.cli.common import (
     say,
 )
 from harness.errors import VERDICT_CODES, UsageError, one_line
+from harness.storage.gate_origin import GATES, record_change
 from harness.storage.store import Store, write_atomic
 from splitbrain_loader.names import ROOT
 
@@ -109,6 +110,7 @@ def gate(
     )
     where = open_store(store)
     directory = _new_directory(where, commit, seed)
+    record_change(directory, decision.versions)
     say(decision.versions)
     if protocols:
         say(f"affected: {', '.join(one.name for one in protocols)}; again: {decision.command}")
@@ -181,7 +183,7 @@ def _protocols(names: Sequence[str], options: dict[str, Any]) -> tuple[Path, lis
 def _new_directory(store: Store, commit: str, seed: int) -> Path:
     """Create the gate's directory. If that creates the store, git is told to ignore it."""
     is_new = not store.root.exists()
-    directory = Store(store.root / "gate").new(commit[:10], seed)
+    directory = Store(store.root / GATES).new(commit[:10], seed)
     if is_new:
         write_atomic(store.root / ".gitignore", "*\n")
     return directory

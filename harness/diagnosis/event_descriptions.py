@@ -12,9 +12,9 @@ from harness.diagnosis import prose
 
 
 def _request(identity: str) -> str:
-    """Describe a client request id: ``c4:12`` gives ``process 4's 12th operation``."""
+    """Describe a client request id: ``c4:12`` gives ``client 4's 12th operation``."""
     if found := parse(str(identity)):
-        return f"process {found[0]}'s {ordinal(found[1])} operation"
+        return f"client {found[0]}'s {ordinal(found[1])} operation"
     return "a setup request" if str(identity).startswith(f"{SETUP_CLIENT}:") else identity
 
 

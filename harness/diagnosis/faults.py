@@ -32,7 +32,7 @@ from nodes.wal_files import marker
 _OUTCOMES = {
     "bit": "took effect",
     "did not bite": "no effect",
-    "unfired": "not triggered",
+    "unfired": "not injected",
     "unhealed": "not healed",
 }
 
@@ -168,11 +168,9 @@ def _fault(
     if case.means.get(fault.family) in BY_PACKETS:
         evidence = {**evidence, "unit": "packet"}
     bite = outcome.replace("_", " ")
-    seen = (
-        "the recording ended before the fault's effect was measured"
-        if fault.start
-        else "its trigger never fired"
-    )
+    seen = "the recording ended before the fault's effect was measured"
+    if fault.start is None:
+        seen = _why_not_injected(fault, case)
     if fault.stop or fault.kept:
         seen = _observed(wording, evidence)
     if isinstance(failed := evidence.get("failed_requests"), int):
@@ -195,7 +193,9 @@ def _fault(
         stop=fault.stop.time if fault.stop else None,
         detail=fault.detail,
         bite=bite,
-        phrase=_phrase(wording, fault, case.nodes),
+        phrase=_phrase(wording, fault, case.nodes)
+        if fault.start
+        else _planned_phrase(fault.family, _planned(fault, case)),
         seen=seen,
         after=_describe_availability(measured),
         indexes=[op.index for op in (fault.start, fault.stop, fault.kept, fault.unfired) if op is not None],
@@ -226,6 +226,18 @@ def _fault(
             pairs = zip_longest(strikes, strikes[1:])
             found.strikes = [_at_strike(found, *two, wording, losses) for two in pairs]
     return found.strikes[0] if len(found.strikes) == 1 else found
+
+
+def _planned(fault: checkers.faults.Fault, case: Case) -> dict[str, Any]:
+    return case.schedule[fault.number] if 0 <= fault.number < len(case.schedule) else {}
+
+
+def _why_not_injected(fault: checkers.faults.Fault, case: Case) -> str:
+    if fault.skipped:
+        return f"skipped, because {fault.skipped}"
+    if _planned(fault, case).get("trigger") or fault.family == "step":
+        return "its trigger never fired"
+    return "skipped; the record does not say why"
 
 
 def _at_strike(
@@ -275,12 +287,17 @@ def _describe_availability(row: dict[str, Any]) -> str:
     return "; ".join(parts)
 
 
+def _planned_phrase(family: str, planned: dict[str, Any]) -> Phrase:
+    """Name a fault that never began, without saying that it did anything."""
+    shape, target = planned.get("shape"), planned.get("target")
+    aim = ", ".join(map(str, target)) if isinstance(target, list) else str(target or "")
+    return Phrase(aim or "the cluster", "", f"{family}{f' ({shape})' if shape else ''}")
+
+
 def _unfired(number: int, planned: dict[str, Any]) -> Fault:
     """Describe a planned fault that the history lacks, because the run ended first."""
     family = str(planned.get("family", "fault"))
-    shape, target = planned.get("shape"), planned.get("target")
-    aim = ", ".join(map(str, target)) if isinstance(target, list) else str(target or "")
-    phrase = Phrase(aim or "the cluster", "", f"{family}{f' ({shape})' if shape else ''}")
+    phrase = _planned_phrase(family, planned)
     detail = mapping(planned.get("parameters"))
     seen = "the recording ended before this planned fault started"
     return Fault(

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from heapq import merge
+from operator import attrgetter
 
 import msgspec
 
@@ -15,6 +17,7 @@ from harness.diagnosis.damage import LOSSES, Act, loss_of, missing_reads, of_fin
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import Incident, is_assertion, locate, witnesses
 from harness.diagnosis.outages import SILENCES, silence, unrecovered
+from harness.diagnosis.recoveries import end_at_recovery
 from harness.diagnosis.roles import Roles
 from harness.storage import run_reader
 
@@ -45,8 +48,10 @@ def findings(case: Case, notes: list[str]) -> Findings:
         [] if case.trace is None else list(run_reader.trace(case.trace, roles_.KINDS, trace_indexes, notes))
     )
     faults = faults_.faults(case, [e for e in events if e.kind in ("killed", "power_lost", "paused")])
+    responses = [event for fault in faults for event in end_at_recovery(fault, case, events)]
     events = roles_.with_restarts(events, faults, case.trace)
-    roles = roles_.roles(events, case.nodes, case.end, case.roles)
+    lives = list(merge(events, sorted(responses, key=attrgetter("time")), key=attrgetter("time")))
+    roles = roles_.roles(lives, case.nodes, case.end, case.roles)
     operations = case.operations.by_index(op_indexes)
     by_index = {event.index: event for event in events if event.index in trace_indexes}
     incidents = locate(case, operations, by_index, faults)

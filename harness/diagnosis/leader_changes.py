@@ -90,7 +90,7 @@ def _explained(
         return anomaly
     belief = next((b for b in reversed(beliefs) if b.node == write.node and b.time <= write.time), None)
     words = [
-        f"When process {write.process}'s {write.f} was acknowledged, at {seconds(write.time)}, {_led(then)}"
+        f"When client {write.process}'s {write.f} was acknowledged, at {seconds(write.time)}, {_led(then)}"
     ]
     if belief is not None:
         master = belief.data.get("master")

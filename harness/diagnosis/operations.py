@@ -158,7 +158,7 @@ def steps_on(operation: Operation, keys: Collection[str]) -> list[str]:
     answered = done is not None and done.type == "ok"
     return [
         prose.brief("txn", [[*step[:2], _abbreviate_to_duplicate(step[2])]])
-        + (" = nothing" if answered and step[0] == "r" and step[2] is None else "")
+        + (" = null" if answered and step[0] == "r" and step[2] is None else "")
         for step in steps
         if prose.compact(step[1]) in keys
     ]

@@ -71,7 +71,7 @@ def deed(op: Op) -> str:
 
 
 def plain(v: Any) -> str:
-    """Format a value for a sentence: ``nothing`` for None, the tail of a long list, and a mapping's fields."""
+    """Format a value for a sentence: ``null`` for None, the tail of a long list, and a mapping's fields."""
     if isinstance(v, dict):
         fields = [f"{name} {plain(item)}" for name, item in v.items()]
         return f"({cut(', '.join(fields[:ITEMS_MAX]), VALUE_MAX)})"
@@ -79,7 +79,7 @@ def plain(v: Any) -> str:
         items = ["\u2026", *v[1 - ITEMS_MAX :]] if len(v) > ITEMS_MAX else v
         return f"[{cut(', '.join(map(plain, items)), VALUE_MAX)}]"
     if v is None:
-        return "nothing"
+        return "null"
     return cut(v if isinstance(v, str) and v else compact(v), VALUE_MAX)
 
 

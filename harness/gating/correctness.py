@@ -133,13 +133,24 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
 def _summary(hunter: ChangeHunter, valid: int) -> str:
     known = sum(one.state in ("again", "gone") for one in hunter.state.known)
     retried = f"Retried {count(known, 'known failure')}. " if known else ""
-    text = f"{retried}{valid:,} of {count(hunter.runs, 'run')} with faults were valid."
+    text = f"{retried}{_verdicts(hunter, valid)}"
     if hunter.differing:
         runs = count(hunter.differing, "run")
         return f"{text} In at least {runs}, the base responded differently to copies of the inputs."
     if hunter.new is None and hunter.origins.base_is_complete:
         return f"{text} Apart from timeouts, the short runs showed no difference from the base, which proves nothing."
     return text
+
+
+def _verdicts(hunter: ChangeHunter, valid: int) -> str:
+    """Account for every run. The lines of progress count long and short runs apart, so name both numbers."""
+    invalid = hunter.short.invalid + sum(
+        entry.verdict == "invalid" for entry in hunter.state.runs if entry.group != SHORT
+    )
+    rest = {"invalid": invalid, "unknown": hunter.runs - valid - invalid}
+    others = "".join(f", {number:,} {verdict}" for verdict, number in rest.items() if number > 0)
+    lengths = f"{hunter.runs - hunter.short.runs:,} long, {hunter.short.runs:,} short"
+    return f"Of {count(hunter.runs, 'run')} with faults ({lengths}), {valid:,} were valid{others}."
 
 
 def _undecided(hunter: ChangeHunter, valid: int) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any
@@ -18,6 +19,9 @@ SHOWN_MAX, TEXT_MAX = 3, 80
 """how many actions are listed for a version, and the length of each"""
 CONTEXT = 16
 """how many characters are shown before the first difference in a value"""
+CLOSING = {"(": ")", "[": "]", "{": "}"}
+TOKEN = re.compile(r"""(?:(?<!\w)|(?<=\bb))(['"])(?:\\.|(?!\1)[^\\])*\1|[][(){}]""")
+"""a string as ``repr`` writes it, or a bracket"""
 
 
 class Moment(msgspec.Struct, frozen=True):
@@ -151,7 +155,10 @@ def _listed(actions: Sequence[Action], others: Sequence[Action]) -> str:
 def _from_difference(text: str, other: str) -> str:
     """Leave out most of a long beginning that two values share."""
     shared = next((n for n, (a, b) in enumerate(zip(text, f"{other}\0", strict=False)) if a != b), len(text))
-    return "\u2026" + text[shared - CONTEXT :] if shared > CONTEXT else text
+    if shared <= CONTEXT:
+        return text
+    first = shared - CONTEXT
+    return "".join(_open_at(text, first)) + "\u2026" + text[first:]
 
 
 def _event(event: Any) -> str:
@@ -170,4 +177,24 @@ def _event(event: Any) -> str:
 
 
 def _short(text: str) -> str:
-    return text if len(text) <= TEXT_MAX else text[: TEXT_MAX - 1] + "\u2026"
+    """Cut a long text, if possible after an item of a list, and close the brackets and quotes that are open there."""
+    if len(text) <= TEXT_MAX:
+        return text
+    comma = text.rfind(", ", TEXT_MAX // 2, TEXT_MAX)
+    end = TEXT_MAX - 1 if comma < 0 else comma + len(", ")
+    closing = (CLOSING.get(opening, opening) for opening in reversed(_open_at(text, end)))
+    return text[:end] + "\u2026" + "".join(closing)
+
+
+def _open_at(text: str, end: int) -> list[str]:
+    """Return the brackets and the quote that are open before the position ``end``, outermost first."""
+    opened: list[str] = []
+    for token in TOKEN.finditer(text):
+        if token.start() >= end:
+            break
+        first = token[0][0]
+        if first in CLOSING or token.end() > end:
+            opened.append(first)
+        elif opened and CLOSING[opened[-1]] == first:
+            opened.pop()
+    return opened

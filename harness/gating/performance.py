@@ -40,7 +40,7 @@ COUNTED_BY = {"bytes": "messages", "idle_bytes": "idle_messages", "repair_bytes"
 FLOORS = {"latency_p50": 0.001, "latency_p99": 0.001, "unanswered": 0.05}
 """Smaller values count as these: a latency is then that of the clients' links, and a share a few operations."""
 STALLS: Key = ("stalls", "")
-HEADINGS = ["Metric", "Measured", "Base", "Change", "Difference", "Tolerance", "Pairs", "Outcome"]
+HEADINGS = ["Metric", "Worst setup", "Base", "Change", "Difference", "Tolerance", "Its pairs", "Outcome"]
 
 Pair = tuple[Measurements, Measurements]
 Series = dict[Key, list[sequential.Pair]]
@@ -127,7 +127,7 @@ def answer(inquiry: Inquiry, tolerances: Mapping[str, float]) -> Answer:
         spec = replace(trial.setup.spec, seed=Streams(inquiry.seed).stream(name).bits() >> 1)
         return Batch(name, partial(_pair, spec, trial.setup.scenario, inquiry.base, inquiry.left_s()), spec)
 
-    inquiry.note(f"measuring both versions in {count(len(trials), 'setup')}")
+    inquiry.note(f"measuring both versions in {count(len(trials), 'setup')}, each with several pairs of runs")
     with LocalPool(inquiry.jobs) as pool:
         for batch, pair in results(pool, next_pair):
             trial, number = running.pop(batch.name)
@@ -309,7 +309,8 @@ def _summary(trials: list[_Trial]) -> str:
     sizes = listing([str(size) for size in sorted({trial.setup.spec.nodes for trial in trials})])
     absent = [name for name in OF_THE_GATE if name not in measured]
     return (
-        f"Compared {count(len(measured), 'metric')} in {count(len(pairs), 'pair')} of simulated runs on {sizes} nodes"
+        f"Compared {count(len(measured), 'metric')} in {count(len(pairs), 'pair')} of simulated runs, "
+        f"spread over {count(len(trials), 'setup')} on {sizes} nodes"
         + ("; both versions measured the same" if pairs and all(old == new for old, new in pairs) else "")
         + (f"; not measured: {', '.join(absent)}." if pairs and absent else ".")
     )

@@ -194,7 +194,7 @@ class HuntProgress:
             if self._live is None:
                 verdicts = self._summary[: 2 if self._short.runs else 1]
                 running = [] if self._space.base.simulated else [f"{len(self._under_way)} running"]
-                self._console.print(Text("; ".join([*verdicts, *running, self._left()])))
+                self._console.print(Text("so far " + "; ".join([*verdicts, *running, self._left()])))
 
     def end(self) -> None:
         if self._live is not None:

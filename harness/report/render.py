@@ -50,6 +50,8 @@ class About(msgspec.Struct, kw_only=True):
     notes: list[str] = []
     parents: list[tuple[str, str]] = []
     """the name and the URL of the reports that this run belongs to: its campaign, and the run it was shrunk from"""
+    gate: tuple[str, str] | None = None
+    """for a run of a gate: the change that the gate tested, and the URL of its report"""
     smallest_page: str = ""
     """the URL of the report of the shrunk run"""
     smallest_command: str = ""

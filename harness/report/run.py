@@ -22,6 +22,7 @@ from harness.planning.spec import RunSpec, known
 from harness.report import assets, render
 from harness.report.tested import tested
 from harness.storage import run_reader
+from harness.storage.gate_origin import change_of
 from harness.storage.provenance import CHECKER_OPTIONS, local_objects, recorded_system, recorded_test
 from harness.storage.redaction import Redactor
 from harness.storage.run_reader import Run
@@ -45,6 +46,7 @@ def run_report(folder_: Path) -> Path:
         title=f"{run.verdict.capitalize()}: {name}, seed {run.spec.get('seed', 'unknown')}",
         place=_location(run.folder),
         parents=_parents(run.folder),
+        gate=_gate(run.folder),
         rows=_timeline_rows(run),
         smallest_rows=_timeline_rows(run_reader.read(run.folder / FOLDER)) if case.smallest else {},
         checker_options=mapping(run.made_by.get(CHECKER_OPTIONS)),
@@ -80,6 +82,15 @@ def _parents(folder: Path) -> list[tuple[str, str]]:
     is_campaign = _STAMP.match(runs.parent.name) or (runs.parent / CAMPAIGN_FILE).is_file()
     found = [("Campaign", f"{up}../../report.html")] if runs.name == "runs" and is_campaign else []
     return [*found, ("Original run", "../report.html")] if is_shrunk else found
+
+
+def _gate(folder: Path) -> tuple[str, str] | None:
+    """Return the change that the run's gate tested, and the relative URL of the gate's report."""
+    if (found := change_of(folder)) is None:
+        return None
+    directory, change = found
+    up = [".."] * len(folder.resolve().relative_to(directory).parts)
+    return change, "/".join([*up, "report.html"])
 
 
 def _location(folder: Path) -> str:

@@ -91,7 +91,15 @@ def _versions(run: Run) -> Iterator[str]:
     elif banners := list(dict.fromkeys(_banners(log_files(run.folder).values())))[:VERSIONS_MAX]:
         yield f"{', '.join(banners)} (from the logs)"
     elif digest := run.made_by.get("program") or mapping(run.made_by.get("files")).get(system):
-        yield f"SHA-256 {str(digest)[:12]} of {Path(str(run.spec.get('bin') or system)).name}"
+        yield _hashed(run, system, str(digest)[:12])
+
+
+def _hashed(run: Run, system: str, digest: str) -> str:
+    """Describe the hash of a program or a protocol. That of a client file is no version of the system."""
+    name = Path(str(run.spec.get("bin") or system)).name
+    if run.spec.get("bin") or run.made_by.get("roles") or run.spec.get("env", "sim") == "sim":
+        return f"SHA-256 {digest} of {name}"
+    return f"not recorded (only the client file {name} was hashed: SHA-256 {digest})"
 
 
 def _built_in(run: Run) -> str:

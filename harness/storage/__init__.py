@@ -6,6 +6,7 @@
 | `opening` | opens the store that a user has named |
 | `node_data` | bounds the data directories of real clusters that a store keeps |
 | `provenance` | identifies the build that produced a run |
+| `gate_origin` | `change.txt`, the change to which the runs of a gate belong |
 | `run_reader` | reads a run directory, even an incomplete one |
 | `launch` | `launch.json`, the command and configuration files of a real node |
 | `logs` | the nodes' log lines with their times, and the line templates of a campaign's runs |

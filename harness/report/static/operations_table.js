@@ -7,7 +7,7 @@ function tableColumns() {
     ["Index", "num", (o) => link({ op: D.index[O.invoke[o]] }, indexOf(o))],
     D.has.times && ["Start", "num", (o) => moment(O.start[o], 6)],
     D.has.times && ["Latency", "num", (o) => (O.type[o] === OPEN ? "" : took(O.stop[o] - O.start[o]))],
-    ["Process", "num", processOf],
+    ["Client", "num", processOf],
     D.has.nodes && ["Node", "", nodeOf],
     ["Operation", "", fOf],
     D.has.keys && ["Key", "data", keyOf],

@@ -286,7 +286,7 @@ def test_an_abbreviated_list_marks_exactly_what_it_leaves_out(read, shown):
 def test_only_a_read_of_null_is_said_to_return_nothing(value):
     run = Run()
     run.does(1 * S, 2 * S, "n0", "txn", [["r", 7, None]], [["r", 7, value]])
-    assert ("nothing" in steps_on(Operation(*run.ops), {"7"})[0]) is (value is None)
+    assert ("null" in steps_on(Operation(*run.ops), {"7"})[0]) is (value is None)
 
 
 def test_something_that_never_happened_is_told_with_the_faults_after_its_evidence(tmp_path):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -103,7 +104,11 @@ def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
     assert failure["functions"] == ["Member.serve"]
     line = next(n for n, text in enumerate(PROTOCOL.splitlines(), 1) if "sync=False" in text)
     assert f"::error file=protocol.py,line={line}," in called.out
-    assert (Path(failure["run"]) / "report.html").is_file()
+    head = git(project.root, "rev-parse", "--short=10", "HEAD")
+    assert mentions((Path(failure["run"]) / "report.html").read_text(), head, "uncommitted changes")
+    summary = json.loads(project.result("gate.json"))["sections"][0]["answer"]["summary"]
+    total, long, short, *verdicts = map(int, re.findall(r"\d+", summary.partition(".")[0]))
+    assert total == long + short == sum(verdicts)
     for name in ("summary.md", "report.html", "junit.xml"):
         assert mentions(project.result(name), "Member.serve")
         assert git(project.root, "rev-parse", "--short=10", "HEAD") in project.result(name)

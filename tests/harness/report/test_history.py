@@ -59,8 +59,8 @@ def test_a_history_without_times_is_told_by_its_order(tmp_path):
 def test_a_cycle_without_times_names_its_ops(tmp_path):
     found = made(CYCLE)
     text = report(tmp_path, found, [check(found, checker="list-append")]).text
-    assert "process 0, ops 0, 2" in text
-    assert any(line.startswith("T1: process 0, ops 0, 2: append x 1") for line in text)
+    assert "client 0, ops 0, 2" in text
+    assert any(line.startswith("T1: client 0, ops 0, 2: append x 1") for line in text)
     assert "0.000000" not in " ".join(text)
 
 
@@ -101,7 +101,7 @@ def test_moments_of_a_history_without_times_are_op_indexes(tmp_path):
     found = made([*lines, (1, "invoke", "read", None), (1, "ok", "read", [])])
     text = report(tmp_path, found, [check(found, checker="set-full")]).text
     told = next(line for line in text if line.startswith("Element 1"))
-    assert "process 0 at op 1," in told
+    assert "client 0 at op 1," in told
     assert "0.000000" not in told
 
 

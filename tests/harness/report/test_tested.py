@@ -38,3 +38,10 @@ def test_a_patched_protocol_is_told_from_the_release_whose_number_it_has(tmp_pat
     released, patched = (version(tmp_path, described.replace("HASH", one)) for one in ("abc1", "def2"))
     assert mentions(released, "0.5.0")
     assert released != patched
+
+
+@pytest.mark.parametrize(("roles", "is_version"), [("", False), (", roles: {first: member}", True)])
+def test_the_hash_of_a_protocol_is_its_version_but_that_of_a_client_file_is_not(tmp_path, roles, is_version):
+    shown = version(tmp_path, f"{{system: a.py, env: process, made_by: {{files: {{a.py: abc1}}{roles}}}}}")
+    assert "abc1" in shown
+    assert mentions(shown, "not recorded", "client file") is not is_version

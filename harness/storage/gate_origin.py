@@ -1,0 +1,26 @@
+"""Tells which change a gate's runs belong to. The gate records that before its first run."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from harness.storage.store import write_atomic
+
+CHANGE_FILE = "change.txt"
+GATES = "gate"
+"""the directory of the store that has one for each base, with one for each gate in it"""
+
+
+def record_change(gate: Path, versions: str) -> None:
+    """Store the sentence that names the working tree and the base in a gate's directory."""
+    write_atomic(gate / CHANGE_FILE, f"{versions}\n")
+
+
+def change_of(run: Path) -> tuple[Path, str] | None:
+    """Return the directory of the gate that holds a run, and its sentence; None if there is no such record."""
+    for directory in run.resolve().parents:
+        if directory.parent.parent.name == GATES:
+            with suppress(OSError):
+                return directory, (directory / CHANGE_FILE).read_text("utf-8", errors="replace").strip()
+    return None
