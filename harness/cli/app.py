@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import lru_cache
 from importlib import import_module
 from typing import Annotated, Any
 
@@ -19,7 +20,7 @@ HELP = ("-h", "--help")
 def invoke(argv: list[str]) -> int:
     """Run the command that ``argv`` names and return its exit code. Raises UsageError for invalid arguments."""
     try:
-        code = app_of(argv)(args=argv, prog_name="splitbrain", standalone_mode=False)
+        code = _parser(*argv[:1])(args=argv, prog_name="splitbrain", standalone_mode=False)
     except typer.Abort as e:
         raise KeyboardInterrupt from e
     except _ParserError as e:
@@ -27,6 +28,12 @@ def invoke(argv: list[str]) -> int:
     if code == INTERRUPTED:  # on Ctrl-C, newer versions of typer return this code instead of raising
         raise KeyboardInterrupt
     return code if isinstance(code, int) else 0
+
+
+@lru_cache(maxsize=64)
+def _parser(*first_argument: str) -> Callable[..., object]:
+    """Build a command's parser once in each process, because that takes longer than many commands do."""
+    return typer.main.get_command(app_of(first_argument))
 
 
 class _Grouped(TyperGroup):
