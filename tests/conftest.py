@@ -12,8 +12,10 @@ from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from tests.command_line import _remembered, call, recall
+from tests.sample_size import sized
 
 __all__ = ["_remembered", "call", "recall"]
 
@@ -22,6 +24,10 @@ pytest_plugins = ["pytest_splitbrain", "tests.needs.plugin"]
 # a busy machine is no defect, so Hypothesis sets no deadline
 settings.register_profile("house", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("house")
+
+# Hypothesis parses every imported module of the project for constants to try. Only large samples are worth that.
+if sized(True, False):
+    providers.is_local_module_file = lambda _: False
 
 # Hundreds of tests provoke a failure. Only those of the experiments pay for replaying it.
 os.environ.setdefault("SPLITBRAIN_EXPERIMENTS_S", "0")

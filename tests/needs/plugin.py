@@ -47,7 +47,6 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     stack = ExitStack()
     config.add_cleanup(stack.close)
     directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="needs-")))
-    directory.chmod(0o755)  # nodes may run as another user
     directory.chmod(0o755)  # tests may start programs as another user
     config.stash[MACHINE] = machine = Machine(directory)
     stack.enter_context(machine.restricted(frozenset()))
