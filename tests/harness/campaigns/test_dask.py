@@ -22,8 +22,6 @@ from tests.command_line import Call, refused
 from tests.sample_size import sized
 from tests.text import mentions
 
-distributed = pytest.importorskip("distributed", reason="the extra dask is not installed")
-
 CAMPAIGN = """
 name: c
 baseline: false
@@ -35,6 +33,7 @@ gate: {invalid: 100, unknown: 100}
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Any]:
     """Yield a cluster. It is small, because each campaign starts a process on each worker."""
+    distributed = pytest.importorskip("distributed", reason="the extra dask is not installed")
     with distributed.LocalCluster(
         n_workers=sized(1, 2), threads_per_worker=1, dashboard_address=":0", host="127.0.0.1"
     ) as started:
@@ -64,7 +63,16 @@ def test_runs_come_back_as_local_ones_do(call: Call, cluster: Any) -> None:
 
 
 def test_short_runs_of_a_hunt_go_to_workers_in_batches(call: Call, cluster: Any) -> None:
-    flags = ("--runs", "1", "--short-runs", "6", "--seed", "1", "--dask", cluster.scheduler_address)
+    flags = (
+        "--runs",
+        sized("0", "1"),
+        "--short-runs",
+        "6",
+        "--seed",
+        "1",
+        "--dask",
+        cluster.scheduler_address,
+    )
     hunted = call("hunt", "--nodes", "3", *flags)
     assert hunted.code == 0, hunted
     assert "6 short runs: " in hunted.out
@@ -164,13 +172,15 @@ def test_a_run_whose_workers_have_all_left_executes_locally(
 
 
 def test_a_worker_that_dies_costs_no_run(call: Call, cluster: Any) -> None:
+    from distributed import Client  # noqa: PLC0415  too slow for every worker that collects this file
+
     Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 6}\n")
     cluster.scale(2)
     cluster.wait_for_workers(2)
     killed: list[int] = []
 
     def kill() -> None:
-        with distributed.Client(cluster.scheduler_address, set_as_default=False) as client:
+        with Client(cluster.scheduler_address, set_as_default=False) as client:
             while not any(client.processing().values()):
                 time.sleep(0.01)
             killed.append(next(iter(client.run(os.getpid).values())))

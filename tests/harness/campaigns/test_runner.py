@@ -81,7 +81,7 @@ def test_exit_codes(call: Call, monkeypatch: pytest.MonkeyPatch, verdicts: list[
 def test_runs_under_way_are_shown(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.campaigns.jobs.PATIENCE_S", 0.05)  # a worker process takes longer to start
     Path("c.yaml").write_text(
-        "name: c\nbaseline: false\ndefaults: {time_limit: 1}\nseeds: {start: 1, count: 2}\n"
+        "name: c\nbaseline: false\ndefaults: {time_limit: 1, rate: 30}\nseeds: {start: 1, count: 2}\n"
     )
     called = call("run", "c.yaml", "--jobs", "2")
     assert called.code == 0, called.out + called.err

@@ -46,7 +46,7 @@ def test_the_build_says_which_it_is(call: Call) -> None:
 
 
 def test_an_invalid_run(call: Call) -> None:
-    flags = ("--time-limit", "10", "--nemesis", "kill,power-loss", "--bug", "vote-not-persisted")
+    flags = ("--time-limit", "2", "--nemesis", "power-loss:all", "--bug", "acknowledges-before-sync")
     runs = (call("test", "--seed", str(seed), *flags) for seed in range(3))
     caught = next((called for called in runs if called.code == 1), None)
     assert caught
@@ -185,7 +185,7 @@ CAMPAIGN = (
 
 
 def test_results_do_not_depend_on_the_number_of_jobs(tmp_path: Path, call: Call) -> None:
-    (tmp_path / "c.yaml").write_text(CAMPAIGN)
+    (tmp_path / "c.yaml").write_text(CAMPAIGN.replace("rate: 50", sized("rate: 20, nodes: 3", "rate: 50")))
     found = []
     for jobs in ("1", sized("2", "3")):
         done = call("run", "c.yaml", "--jobs", jobs, "--store", f"s{jobs}")

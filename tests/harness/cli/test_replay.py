@@ -58,7 +58,8 @@ def test_faults_that_were_given_are_played_again(call: Call, folder: Path) -> No
     assert "identical: trace.jsonl" in call("replay", called.out.split()[5]).out
 
 
-def test_a_schedule_is_played_in_another_environment(call: Call, folder: Path) -> None:
+def test_a_schedule_is_played_in_another_environment(call: Call) -> None:
+    folder = Path(call(*RUN, "--nodes", "2", "--rate", "20").out.split()[5])
     called = call("replay", str(folder), "--env", "process")
     assert called.code in {0, 2}, called
     assert "real time (process)" in called.out

@@ -12,6 +12,7 @@ from harness.gating import deployment, real_upgrades, simulated_upgrades
 from harness.gating.answers import Answer, Inquiry
 from harness.planning.spec import RunSpec
 from splitbrain_loader.names import ROOT
+from tests.sample_size import sized
 from tests.text import mentions
 
 PROTOCOL = """\
@@ -62,9 +63,12 @@ def edited(text: str, edits: tuple[str, ...]) -> str:
     return text
 
 
-def ask(directory: Path, system: str, *, host_changed: bool = False, seconds: float = 600) -> Answer:
+def ask(
+    directory: Path, system: str, *, host_changed: bool = False, seconds: float = 600, **fields
+) -> Answer:
     until = time.monotonic() + seconds
-    inquiry = Inquiry(RunSpec(system=system), str(directory / "old"), 1, 1, directory / "runs", until, print)
+    spec = RunSpec(system=system, **fields)
+    inquiry = Inquiry(spec, str(directory / "old"), 1, 1, directory / "runs", until, print)
     return deployment.answer(inquiry, host_changed=host_changed)
 
 
@@ -77,7 +81,9 @@ def deploy(tmp_path, monkeypatch):
         for name, changes in (("old", old), ("new", edits)):
             (tmp_path / name).mkdir()
             (tmp_path / name / "pings.py").write_text(edited(PROTOCOL, changes))
-        return ask(tmp_path, str(tmp_path / "new" / "pings.py"), **arguments)
+        # measuring the recovery time is a third of the work, so the small sample does it only for a broken base
+        recovery_s = None if old else sized(0.2, None)
+        return ask(tmp_path, str(tmp_path / "new" / "pings.py"), recovery_s=recovery_s, **arguments)
 
     return answer
 

@@ -22,12 +22,14 @@ from harness.gating.change import Change
 from harness.gating.gate import affected
 from harness.gating.origin import is_more_frequent
 from harness.hunting import execute_short_runs
+from harness.hunting.scheduler import Bounds
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
 from tests.command_line import refused
+from tests.sample_size import sized
 from tests.text import mentions
 
 pytestmark = pytest.mark.needs("git")
@@ -80,13 +82,19 @@ def project(tmp_path, tmp_path_factory, call, monkeypatch):
     return found
 
 
+def end_hunts_after(monkeypatch, short_runs):
+    def bounds(seconds, first):
+        return Bounds(seconds, runs=0, first=first, short_runs=short_runs)
+
+    monkeypatch.setattr(correctness, "Bounds", bounds)
+
+
 @pytest.fixture
 def only_the_hunt(monkeypatch):
     """Skip the other questions, and end the hunt after a number of runs, however long they take."""
     for question in (deployment, performance):
         monkeypatch.setattr(question, "answer", lambda *_, **__: Answer(summary="Skipped."))
-    bounds = correctness.Bounds
-    monkeypatch.setattr(correctness, "Bounds", lambda s, first: bounds(s, runs=0, first=first, short_runs=70))
+    end_hunts_after(monkeypatch, 70)
     monkeypatch.setattr(correctness, "RUNS_MIN", 10)
     monkeypatch.setattr(correctness, "SHRINK_S", 1.0)
     monkeypatch.setattr(correctness, "EXPLAIN_S", 300.0)
@@ -114,6 +122,7 @@ def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
         assert git(project.root, "rev-parse", "--short=10", "HEAD") in project.result(name)
     assert len(ET.fromstring(project.result("junit.xml")).findall(".//failure")) == 1
     project.edit(REFACTORED)
+    end_hunts_after(monkeypatch, sized(20, 70))
     fixed = project.gate("--minutes=30")
     assert fixed.code == 0, fixed
     assert "1 known failure" in fixed.out
@@ -131,6 +140,7 @@ def test_a_failure_of_the_base_is_only_a_warning(project):
 @pytest.mark.usefixtures("only_the_hunt")
 def test_too_few_runs_are_inconclusive_and_unexecuted_lines_are_listed(project, monkeypatch):
     monkeypatch.setattr(correctness, "RUNS_MIN", 1000)
+    end_hunts_after(monkeypatch, sized(20, 70))
     helpers = "def at_import():\n    return 0\n\n\ndef unused():\n    return 1\n\n\nZERO = at_import()\n"
     project.edit(REFACTORED + helpers)
     assert project.gate("--minutes=30").code == 2
@@ -147,7 +157,9 @@ def test_a_node_that_hangs_does_not_pass(project, monkeypatch):
 
 
 @pytest.mark.usefixtures("only_the_hunt")
-def test_a_new_protocol_is_hunted_alone(project):
+@pytest.mark.usefixtures("no_code_coverage")
+def test_a_new_protocol_is_hunted_alone(project, monkeypatch):
+    end_hunts_after(monkeypatch, sized(20, 70))
     git(project.root, "rm", "--quiet", "protocol.py")
     git(project.root, "commit", "--quiet", "--message=none")
     project.edit(CORRECT)
@@ -279,7 +291,7 @@ def test_a_protocol_depends_on_what_it_imports_or_names(tmp_path, name):
     ("file", "simulated", "as_processes"),
     [
         ("nodes/raft/core.py", {"raft", "fleet", "fleet-bft", "hybrid"}, set()),
-        ("nodes/bft/rules.py", {"bft", "fleet-bft"}, set()),
+        pytest.param("nodes/bft/rules.py", {"bft", "fleet-bft"}, set(), marks=pytest.mark.nightly),
         ("fleet/notes.py", {"notes", "hybrid"}, set()),
         ("nodes/wal.py", set(SYSTEMS), set(SYSTEMS)),
         ("nodes/__main__.py", set(), set(SYSTEMS)),

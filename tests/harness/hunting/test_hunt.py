@@ -10,15 +10,18 @@ from types import SimpleNamespace
 import pytest
 
 import splitbrain
+from harness.campaigns.runner import read_state
 from harness.cli.hunt import OUTCOMES, outcome_line
 from harness.errors import UsageError
 from harness.hunting.generate_long_run import drawn
+from harness.hunting.generate_short_run import short_run
 from harness.hunting.space import search_space
 from harness.planning.plan import checked
 from harness.planning.spec import RunSpec
 from nemeses.registry import FAMILIES, SIMULATED
 from tests.command_line import Call, refused
 from tests.harness.campaigns.fakes import install
+from tests.sample_size import sized
 from tests.text import mentions
 
 
@@ -26,7 +29,11 @@ def newest(name: str) -> Path:
     return (Path("store") / name / "latest").resolve()
 
 
-def test_the_sound_build_passes_and_the_account_says_what_was_tried(call: Call) -> None:
+def test_the_sound_build_passes_and_the_account_says_what_was_tried(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # code coverage is measured on one more run, which need not be long
+    monkeypatch.setattr("harness.hunting.execute_short_runs.drawn", sized(short_run, drawn))
     called = call("hunt", "--runs", "4", "--short-runs", "10", "--seed", "1", "--jobs", "1")
     assert called.code == 0, called
     state = json.loads((newest("hunt-raft") / "campaign.json").read_bytes())
@@ -135,7 +142,12 @@ def test_an_interrupted_hunt_says_so(call: Call, monkeypatch: pytest.MonkeyPatch
 
     install(monkeypatch, lambda _: "valid")
     monkeypatch.setattr("harness.hunting.hunter.Hunter.more", interrupt)
-    assert mentions(call("hunt", "--seed", "1", "--jobs", "1").out, "interrupted", "1 run", "no failures")
+    called = call("hunt", "--seed", "1", "--jobs", "1")
+    assert mentions(called.out, "interrupted", "1 run", "no failures")
+    state = read_state(newest("hunt-raft"))
+    assert state is not None
+    assert (state.state, called.code) == ("finished", 0)
+    assert (newest("hunt-raft") / "report.html").is_file()
 
 
 def test_clients_of_tendermint_wait_for_the_batch_before_their_own() -> None:
@@ -144,6 +156,7 @@ def test_clients_of_tendermint_wait_for_the_batch_before_their_own() -> None:
         assert run.op_timeout >= 8 * run.options["disk"]["max_us"] / 1e6
 
 
+@pytest.mark.usefixtures("no_code_coverage")
 def test_no_long_runs_means_short_runs_only(call: Call) -> None:
     called = call("hunt", "--runs", "0", "--short-runs", "5", "--seed", "1", "--jobs", "1")
     assert called.code == 0, called
@@ -156,6 +169,7 @@ def test_no_long_runs_means_short_runs_only(call: Call) -> None:
     assert "leaves nothing to run" in call("hunt", "--runs", "0", "--short-runs", "0").err
 
 
+@pytest.mark.usefixtures("no_code_coverage")
 def test_a_hunt_keeps_to_the_named_workloads_and_faults(call: Call) -> None:
     named = (
         "--workload",
@@ -186,8 +200,11 @@ def test_a_hunt_rejects_unknown_names(call: Call, flag: str, value: str) -> None
     refused(call("hunt", flag, value), flag[2:])
 
 
+@pytest.mark.usefixtures("no_code_coverage")
 def test_the_outcome_of_a_hunt_counts_its_runs(tmp_path: Path) -> None:
-    outcome = splitbrain.hunt(runs=6, workload="register", nemesis=["partition"], nodes=3, store=tmp_path)
+    outcome = splitbrain.hunt(
+        runs=6, seed=1, workload="register", nemesis=["partition"], nodes=3, store=tmp_path
+    )
     assert outcome.runs == 6
 
 

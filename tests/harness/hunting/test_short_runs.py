@@ -22,6 +22,7 @@ from nodes.raft.core import Raft
 from nodes.systems import RAFT, SYSTEMS
 from tests.command_line import Call
 from tests.harness.plugins.variants import made
+from tests.sample_size import sized
 
 NOTHING = frozenset()
 
@@ -38,7 +39,7 @@ def register(monkeypatch, **fields) -> None:
     ("system", "runs"),
     [
         # tests/nodes has small samples of raft and bft
-        *(("gossip", 25), ("fleet", 20), ("notes", 15)),
+        *(("gossip", sized(12, 25)), ("fleet", sized(8, 20)), ("notes", sized(8, 15))),
         *(pytest.param(name, 3000, marks=pytest.mark.nightly) for name in ("raft", "gossip", "bft", "fleet")),
     ],
 )
@@ -105,6 +106,7 @@ def few_terms(cores):
     return all(core.term < 2 for core in cores.values())
 
 
+@pytest.mark.usefixtures("no_code_coverage")
 def test_a_failed_short_run_is_printed_once_and_replays_and_shrinks(call: Call, monkeypatch):
     register(monkeypatch, invariants=(few_terms,))
     monkeypatch.setattr(

@@ -21,8 +21,8 @@ from nemeses.fault import Trigger
 from tests.harness.live.clusters import Client
 
 
-def drive(folder: Path, *rest: Any) -> dict[str, Any]:
-    subject = looked_up(RunSpec(env="process", nodes=3))
+def drive(folder: Path, *rest: Any, nodes: int = 3) -> dict[str, Any]:
+    subject = looked_up(RunSpec(env="process", nodes=nodes))
     return subject.environment.drive(subject, folder, *rest)
 
 
@@ -93,7 +93,7 @@ def test_faults_on_one_node_take_turns(tmp_path: Path) -> None:
             assert (state.up, state.paused) == (True, False)
         assert (await cluster.observe())["n0"].incarnation == 4
 
-    drive(tmp_path, io.BytesIO(), [], Triggers().observe, main)
+    drive(tmp_path, io.BytesIO(), [], Triggers().observe, main, nodes=1)
 
 
 def test_a_tail_gives_whole_lines_only(tmp_path: Path) -> None:

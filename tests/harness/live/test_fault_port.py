@@ -172,7 +172,7 @@ def test_a_rule_alters_what_a_link_carries_until_it_is_released(play: Play) -> N
     play(scene, 2)
 
 
-@everywhere(nightly=())
+@everywhere(nightly=("tcp",))
 def test_kills_pauses_power_losses_and_clocks_are_seen_and_what_was_acknowledged_stays(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)

@@ -17,6 +17,7 @@ from harness.campaigns.limits import Limits, SpentError, within
 from harness.campaigns.runner import CampaignRunner
 from harness.storage.store import Store
 from nodes.systems import RAFT, SYSTEMS
+from tests.sample_size import sized
 from tests.text import mentions
 
 CAMPAIGN = """
@@ -33,7 +34,7 @@ def endless(*_: Any) -> Any:
         def handle(self, event: object, now: object) -> list[Any]:
             del event, now
             while True:
-                pass
+                time.sleep(sized(0.01, 0))  # in the large sample, it keeps the processor busy
 
     return Core()
 
@@ -61,7 +62,8 @@ def hoard() -> None:
         sum(range(20_000))
 
 
-def test_memory() -> None:
+def test_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.campaigns.limits.LOOK_S", 0.02)
     with pytest.raises(SpentError, match="memory limit of 20 MB"), within(Limits(memory_mb=20)):
         hoard()
 

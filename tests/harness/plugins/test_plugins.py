@@ -25,6 +25,7 @@ from nodes.systems import RAFT, SYSTEMS, System, completed
 from tests.harness.live.engines import held_engine
 from tests.harness.plugins.chair import SYSTEM as CHAIR
 from tests.harness.plugins.variants import BY_HAND, STORMY, TWO_LEADERS
+from tests.sample_size import seeds
 
 ROOT = Path(__file__).parents[3]
 MEMORY = "memory = tests.harness.plugins.chair:Memory"
@@ -195,7 +196,7 @@ def test_a_variant_of_raft_has_all_that_raft_has() -> None:
 def test_defects_that_only_monitors_see(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, system: System
 ) -> None:
-    for seed in range(1, 30):
+    for seed in seeds(30, first=7 if system is BY_HAND else 2):
         spec = {"nemesis": ["partition", "kill"], "seed": seed, "rate": 30.0}
         outcome = played(monkeypatch, system, tmp_path / str(seed), **spec)
         found = {r.checker: {a.type for a in r.anomalies} for r in outcome.results if r.verdict == "invalid"}

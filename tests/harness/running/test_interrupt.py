@@ -58,6 +58,7 @@ def start(folder: Path, *argv: str) -> subprocess.Popen[str]:
     )
 
 
+@pytest.mark.nightly
 def test_an_interrupted_hunt_says_what_it_has_tried(tmp_path: Path) -> None:
     process = start(tmp_path, "hunt", "--minutes", "60", "--jobs", "1", "--seed", "1", "--store", "store")
     journal = tmp_path / "store/hunt-raft/latest"

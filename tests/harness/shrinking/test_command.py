@@ -65,7 +65,7 @@ def test_a_campaign_shrinks_the_first_failure_of_a_kind(
     monkeypatch.setattr(cli.shrink_failures, "__defaults__", (3600.0,))
     (tmp_path / "c.yaml").write_text(
         "name: c\nbaseline: false\nseeds: {count: 4}\n"
-        "defaults: {bug: acknowledges-before-sync, nemesis: [power-loss:all], time_limit: 2, nodes: 3}\n"
+        "defaults: {bug: acknowledges-before-sync, nemesis: [power-loss:all], time_limit: 2, nodes: 3, rate: 40}\n"
     )
     called = call("run", "c.yaml", "--jobs", "1")
     failed = [run for run in read_journal(tmp_path / "store/c/latest")[1] if run.verdict == "invalid"]

@@ -50,7 +50,7 @@ def test_short_runs_with_few_faults_get_the_most_seeds() -> None:
 
 
 def test_of_a_run_that_need_not_fail_again_the_record_is_kept(tmp_path: Path) -> None:
-    spec = RunSpec(bug="no-sessions", nemesis=["partition", "link"], seed=2)
+    spec = RunSpec(bug="no-sessions", nemesis=["partition", "link"], seed=2, nodes=3, time_limit=5, rate=100)
     kept = tmp_path / "kept"
     (kept / "older").mkdir(parents=True)
     assert not fails("set-full:lost", kept, spec)

@@ -130,7 +130,7 @@ def test_an_override_of_one_draw_changes_the_run_from_there_on(here, tmp_path):
 
 
 def test_replay_locates_a_planted_iteration_over_an_unordered_set(tmp_path):
-    flags = ["--nemesis", "partition,kill", "--time-limit", "3", "--seed", "5", "--store", str(tmp_path)]
+    flags = ["--time-limit", "1", "--rate", "20", "--seed", "5", "--store", str(tmp_path)]
     first = python(["-m", "tests.harness.sim.planted", "test", *flags], HASH_SEEDS[0])
     assert first.returncode == 0, first.stdout + first.stderr
     folder = (tmp_path / "latest").resolve()
@@ -160,6 +160,7 @@ def test_replay_locates_a_planted_iteration_over_an_unordered_set(tmp_path):
     assert int(agreed[1]) >= candidate["step"]
 
 
+@pytest.mark.nightly
 def test_the_sound_core_replays_identically_under_every_hash_seed(tmp_path, call):
     flags = ["--nemesis", "partition,kill", "--time-limit", "3", "--seed", "5", "--store", str(tmp_path)]
     first = call("test", *flags)

@@ -15,10 +15,14 @@ from tests.sample_size import sized
 CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"), Path("hybrid-bugs"))
 FIRST = {
     "acknowledges-before-sync": 6,
+    "death-without-incarnation": 3,
     "early-change": 14,
+    "ignores-lag": 3,
     "index-before-term": 11,
     "no-checksums": 5,
     "no-sessions": 3,
+    "reads-before-own-commit": 2,
+    "trusts-one-reply": 2,
     "vote-not-persisted": 3,
 }
 """seeds that show a bug which most do not; where a change has moved them, the others are tried"""
@@ -30,8 +34,13 @@ EARLY = {
     "short-read-quorum",
 }
 """bugs that show within three seconds, so that a shortened run is tried first"""
+FEW_REQUESTS = {
+    *("index-before-term", "reads-before-own-commit", "rot-as-torn-tail", "vote-not-persisted"),
+    *("accuses-across-rounds", "lock-ignored", "short-quorum", "unchecked-signatures", "unverified-state"),
+}
+"""bugs that show with a fifth of the requests, so that such a run is tried first"""
 REPEATED = {
-    *("unproved-valid-round", "votes-counted-twice"),
+    *("hidden-lock", "unproved-valid-round", "votes-counted-twice"),
     *("counts-learners", "no-sessions", "refutes-in-vain", "snapshot-without-members", "stale-unlock"),
 }
 """bugs whose anomalies tests/nodes/bft/test_short_runs.py also requires, or another bug of the same protocol"""
@@ -57,6 +66,8 @@ def test_a_planted_bug_is_caught(hunt: list[Planned], tmp_path: Path) -> None:
     specs = sorted((run.spec for run in hunt), key=lambda spec: (spec.seed != first, spec.seed))
     if specs[0].bug in EARLY:
         specs.insert(0, replace(specs[0], time_limit=sized(3.0, specs[0].time_limit)))
+    if specs[0].bug in FEW_REQUESTS:
+        specs.insert(0, replace(specs[0], rate=specs[0].rate / sized(5, 1)))
     for number, spec in enumerate(specs):
         results = execute(spec, tmp_path / str(number), report=False).results
         missing -= {f"{result.checker}:{anomaly.type}" for result in results for anomaly in result.anomalies}

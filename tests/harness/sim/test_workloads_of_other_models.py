@@ -6,6 +6,7 @@ import pytest
 
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
+from tests.sample_size import sized
 
 
 def outcome(tmp_path, workload, **changes):
@@ -24,7 +25,7 @@ def outcome(tmp_path, workload, **changes):
 
 @pytest.mark.parametrize("workload", ["bank", "g-counter", "pn-counter", "kafka", "long-fork"])
 def test_the_sound_build_is_valid(tmp_path, workload):
-    found = outcome(tmp_path, workload)
+    found = outcome(tmp_path, workload, rate=sized(100.0, 200.0))
     assert found.verdict == "valid", [r.why for r in found.results]
     own = found.results[0]
     assert own.checker == {"g-counter": "pn-counter"}.get(workload, workload)
@@ -32,7 +33,7 @@ def test_the_sound_build_is_valid(tmp_path, workload):
 
 
 def test_a_request_that_is_executed_twice_is_a_message_at_two_offsets(tmp_path):
-    found = outcome(tmp_path, "kafka", nodes=5, bug="no-sessions", time_limit=10.0)
+    found = outcome(tmp_path, "kafka", nodes=5, bug="no-sessions", time_limit=10.0, rate=sized(50.0, 200.0))
     assert {a.type for a in found.results[0].anomalies} == {"duplicate"}
 
 

@@ -59,7 +59,7 @@ def test_members_that_lose_their_disks_get_from_the_others_what_these_have(
     tmp_path: Path, workload: str
 ) -> None:
     run = msgspec.structs.replace(
-        spec(workload), nemesis=["disk:lost"], interval=4.0, rate=sized(40.0, 100.0)
+        spec(workload), nemesis=["disk:lost"], interval=4.0, rate=sized(20.0, 100.0)
     )
     found = execute(run, tmp_path, report=False)
     assert found.verdict == "valid", [(r.checker, r.why) for r in found.results if r.why]

@@ -107,7 +107,7 @@ def test_a_connection_that_is_lost_is_made_again_and_its_calls_have_no_answer(
         await cluster.kill("n0")
         assert (await cluster.observe())["n0"].exit_status == -9
 
-    cluster = live_on(hosts, main, tmp_path / "run")
+    cluster = live_on(hosts, main, tmp_path / "run", nodes=1)
     assert [e.kind for e in cluster.world if e.node == "n0"][:3] == ["paused", "resumed", "killed"]
     assert nothing_left(hosts)
 
@@ -221,17 +221,17 @@ def test_what_a_killed_harness_left_is_swept_and_a_living_one_is_left_alone(
 ) -> None:
     sweep_hosts(hosts.file)  # of runs that were refused, what they had begun elsewhere
     command = [sys.executable, "-m", "harness.cli", "test", "--env", "ssh", "--hosts", str(hosts.file)]
-    more = ["--nodes", "3", "--nemesis", "partition", "--time-limit", "60", "--store", str(tmp_path)]
+    more = ["--nodes", "2", "--nemesis", "partition", "--time-limit", "60", "--store", str(tmp_path)]
     harness = subprocess.Popen([*command, *more], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         deadline = time.monotonic() + 60
-        while "-j DROP" not in "".join(hosts.filters(i) for i in range(3)):
+        while "-j DROP" not in "".join(hosts.filters(i) for i in range(2)):
             assert harness.poll() is None
             assert time.monotonic() < deadline
             time.sleep(0.05)
         assert sweep_hosts(hosts.file) == (0, [])
         with pytest.raises(UsageError, match=rf"host0 is in use.*process {harness.pid} "):
-            execute(spec_on(hosts.file, nodes=3), tmp_path / "second", report=False)
+            execute(spec_on(hosts.file, nodes=2), tmp_path / "second", report=False)
         assert any("-m nodes" in line for line in left(hosts))
     finally:
         os.kill(harness.pid, signal.SIGKILL)

@@ -141,7 +141,7 @@ def test_a_checker_that_cannot_judge_is_unknown_and_one_that_breaks_is_no_verdic
         return check
 
     monkeypatch.setattr(Linearizability, "check", raising(ValueError("no such\nmodel")))
-    outcome = run(tmp_path, nemesis=[])
+    outcome = run(tmp_path, nemesis=[], time_limit=1.0)
     assert outcome.verdict == "unknown"
     assert {checker: "no such model" in why for checker, why in whys(outcome).items()} == {
         "linearizability": True
@@ -149,4 +149,4 @@ def test_a_checker_that_cannot_judge_is_unknown_and_one_that_breaks_is_no_verdic
     for error in (KeyError("key"), ZeroDivisionError("by zero"), RuntimeError("stack")):
         monkeypatch.setattr(Linearizability, "check", raising(error))
         with pytest.raises(HarnessError, match=f"^checker linearizability: {type(error).__name__}: "):
-            run(tmp_path / type(error).__name__, nemesis=[])
+            run(tmp_path / type(error).__name__, nemesis=[], time_limit=1.0)
