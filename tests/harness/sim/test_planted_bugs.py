@@ -40,7 +40,7 @@ FEW_REQUESTS = {
 }
 """bugs that show with a fifth of the requests, so that such a run is tried first"""
 REPEATED = {
-    *("hidden-lock", "unproved-valid-round", "votes-counted-twice"),
+    *("unproved-valid-round", "votes-counted-twice"),
     *("counts-learners", "no-sessions", "refutes-in-vain", "snapshot-without-members", "stale-unlock"),
 }
 """bugs whose anomalies tests/nodes/bft/test_short_runs.py also requires, or another bug of the same protocol"""
