@@ -32,6 +32,9 @@ if sized(True, False):
 # Hundreds of tests provoke a failure. Only those of the experiments pay for replaying it.
 os.environ.setdefault("SPLITBRAIN_EXPERIMENTS_S", "0")
 
+# numpy starts a thread for each core when it is imported, in each of the hundreds of processes that tests start
+os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+
 # a shell starts background jobs with SIGINT ignored, and the programs that tests interrupt would inherit that
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -8,7 +8,7 @@ import re
 import subprocess
 import sys
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
 
@@ -127,6 +127,12 @@ def sources(*folders: str) -> list[Path]:
     return sorted(path for folder in folders for path in (ROOT / folder).rglob("*.py"))
 
 
+def sources_that_call(names: Iterable[str], *folders: str) -> list[Path]:
+    """Return the files in which a parenthesis follows one of these names. The others need not be parsed."""
+    call = re.compile(rf"\b(?:{'|'.join(map(re.escape, names))})\(")
+    return [path for path in sources(*folders) if call.search(path.read_text())]
+
+
 @cache
 def parsed(path: Path) -> ast.Module:
     return ast.parse(path.read_text())
@@ -185,7 +191,7 @@ def test_import_arrows() -> None:
 
 
 def test_banned_calls() -> None:
-    found = [line for path in sources(*PACKAGES) for line in banned(path, parsed(path))]
+    found = [line for path in sources_that_call(BANS, *PACKAGES) for line in banned(path, parsed(path))]
     assert found == []
 
 
@@ -223,7 +229,7 @@ def test_protocols_do_not_import_one_another(protocol: str) -> None:
 def test_nothing_decides_by_address_or_hash() -> None:
     found = [
         f"{path}:{line}: {name}()"
-        for path in sources(*DECIDING)
+        for path in sources_that_call(UNSTABLE, *DECIDING)
         for name, line in calls(parsed(path))
         if name in UNSTABLE
     ]
@@ -257,11 +263,16 @@ def test_no_benchmark_hides_a_package() -> None:
     assert {path.stem for path in (ROOT / "benchmarks").glob("*.py")}.isdisjoint(PACKAGES)
 
 
+DOCSTRING = re.compile(r'"""[^\s"\\]')
+"""the usual beginning of a module, which saves parsing it"""
+
+
 def test_modules_say_what_may_live_in_them() -> None:
     silent = [
         path
         for path in sources(*PACKAGES)
-        if path.read_text().strip() and not ast.get_docstring(parsed(path))
+        if (text := path.read_text()).strip() and not DOCSTRING.match(text)
+        if not ast.get_docstring(parsed(path))
     ]
     assert silent == []
 

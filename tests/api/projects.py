@@ -8,6 +8,15 @@ from pathlib import Path
 from harness.cli.init_templates import PROTOCOL
 
 CORRECT_PROTOCOL = PROTOCOL.replace("sync=False", "sync=True")
+PYTEST = """
+import gc, sys
+gc.set_threshold(100_000)
+import pytest
+code = pytest.main(["-p", "no:unraisableexception", *sys.argv[1:]])
+gc.freeze()
+sys.exit(code)
+"""
+"""``python -m pytest`` with little garbage collection, which is a large part of a short session"""
 
 
 def pytest_in(directory: Path, *arguments: str, python: tuple[str, ...] = (), stdin: str = "") -> str:
@@ -15,8 +24,9 @@ def pytest_in(directory: Path, *arguments: str, python: tuple[str, ...] = (), st
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     if old := os.environ.get("SPLITBRAIN_OLD_PYTEST"):  # a directory, from `.ci/nightly old-pytest`
         inherited["PYTHONPATH"] = old
+    start = (*python, "-m", "pytest") if python else ("-c", PYTEST)
     done = subprocess.run(
-        [sys.executable, *python, "-m", "pytest", "-p", "pytest_splitbrain", *arguments],
+        [sys.executable, *start, "-p", "pytest_splitbrain", *arguments],
         cwd=directory,
         env={**inherited, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "SPLITBRAIN_STORE": "store"},
         input=stdin,

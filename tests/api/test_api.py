@@ -20,6 +20,7 @@ from harness.planning.spec import RunSpec
 from splitbrain import strategies
 from tests.api.projects import pytest_in
 from tests.harness.report.reader import entries
+from tests.sample_size import sized
 
 RUN = {"nodes": 3, "time_limit": 2, "rate": 20}
 
@@ -28,7 +29,7 @@ def never_holds(_):
     return False
 
 
-@pytest.mark.splitbrain(seeds=2)
+@pytest.mark.splitbrain(seeds=sized(1, 2))
 def test_raft_gives_the_same_run_as_the_command_and_a_campaign(seed, call, tmp_path):
     result = splitbrain.run(nemesis=["kill"], **RUN)
     result.assert_valid()

@@ -72,7 +72,8 @@ def test_pdb_stops_in_the_test_and_its_command_repeats_it_under_coverage(project
 def test_a_green_hunt_counts_its_verdicts_in_the_terminal_and_in_its_summary(tmp_path):
     (tmp_path / "test_gate.py").write_text(
         "import splitbrain\n"
-        "def test_hunt(): assert splitbrain.hunt(runs=6, nodes=3, rate=5, store='kept').verdict != 'invalid'"
+        "def test_hunt():\n"
+        "    assert splitbrain.hunt(runs=6, nodes=3, rate=5, time_limit=2, store='kept').verdict != 'invalid'"
     )
     out = pytest_in(tmp_path)
     counts = re.search(r"test_hunt: (6 runs \(1 long, 5 short\): (\d) valid, 0 invalid, (\d) unknown)", out)

@@ -16,6 +16,7 @@ from checkers.history import Op
 from checkers.kernels.paired import Paired
 from checkers.record import TraceEvent
 from checkers.replicas.agreement import Agreement
+from tests.sample_size import sized
 
 
 def parts(value: Any) -> Iterator[Any]:
@@ -89,7 +90,7 @@ def of_a_log(length: int) -> Iterator[TraceEvent]:
 def test_of_a_decided_value_little_is_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("checkers.replicas.agreement.REMEMBERED", 500)
     judge = Agreement({"nodes": ["n0", "n1"]})
-    size, marks = 5000, []
+    size, marks = sized(2000, 5000), []
     tracemalloc.start()
     try:
         for n, event in enumerate(of_a_log(4 * size)):

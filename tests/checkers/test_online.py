@@ -75,7 +75,7 @@ def test_online_says_what_the_batch_says_on_every_prefix(
 
 @pytest.mark.parametrize(("name", "kind", "options"), CASES, ids=lambda x: x if isinstance(x, str) else "")
 def test_columnar_histories_are_judged_alike(name: str, kind: str, options: dict[str, Any]) -> None:
-    for seed in range(10):
+    for seed in range(sized(4, 10)):
         ops = scramble(kind, seed, 60)
         columns = History.from_ops(ops)
         assert said(batch(name, columns, options)) == said(batch(name, ops, options))
@@ -97,7 +97,7 @@ def test_columnar_histories_are_judged_alike(name: str, kind: str, options: dict
 
 @pytest.mark.parametrize(("name", "kind", "options"), CASES, ids=lambda x: x if isinstance(x, str) else "")
 def test_names_do_not_matter(name: str, kind: str, options: dict[str, Any]) -> None:
-    for seed in range(10):
+    for seed in range(sized(4, 10)):
         ops = scramble(kind, seed, 60)
         renamed = [
             Op(

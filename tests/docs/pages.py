@@ -74,17 +74,20 @@ def _execute(line: str, folder: Path, call: Call | None) -> Called:
     return Called(done.returncode, done.stdout, done.stderr)
 
 
-def follow(page: str, folder: Path, call: Call | None = None, *, campaign_flags: str = "") -> int:
+def follow(
+    page: str, folder: Path, call: Call | None = None, *, campaign_flags: tuple[str, str] = ("", "")
+) -> int:
     """Run the page's commands in a folder, in order. Returns how many there are.
 
     With ``call``, which must work in that folder, our commands run in this process and need not import everything
-    again. ``campaign_flags`` are added to each ``splitbrain run``, to make it shorter.
+    again. ``campaign_flags`` are added to each ``splitbrain run``, to make it shorter: the first if it must pass,
+    the second if it must fail.
     """
     output = ""
     for command in commands(page):
         line, _, code = command.partition("  # exit ")
         if line.startswith("splitbrain run "):
-            line += f" {campaign_flags}"
+            line += f" {campaign_flags[bool(code)]}"
         done = _execute(line, folder, call)
         assert done.code == int(code or 0), f"{command}\n{done.out}{done.err}"
         output += done.out

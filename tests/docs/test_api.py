@@ -6,6 +6,7 @@ from pathlib import Path
 
 from tests.api.projects import CORRECT_PROTOCOL, pytest_in
 from tests.docs import pages
+from tests.sample_size import sized
 
 CONFTEST = """
 import pytest
@@ -19,6 +20,12 @@ def raft_where_nodes_stay_down(request, monkeypatch):
     if request.node.originalname == "test_failover":
         monkeypatch.setattr(request.module, "PAXOS", "raft")
 """
+SHORT_RUNS = """
+import functools, splitbrain
+
+splitbrain.run = functools.partial(splitbrain.run, time_limit=3)
+splitbrain.hunt = functools.partial(splitbrain.hunt, rate=20)
+"""
 PROJECT = {
     "paxos.py": f"{CORRECT_PROTOCOL}\nPAXOS = SYSTEM\n",
     "history.edn": "".join(
@@ -27,7 +34,7 @@ PROJECT = {
         for kind in ("invoke", "ok")
     ),
     "test_example.py": "def test_example():\n    import example\n",  # in a test, so that the effort applies
-    "conftest.py": CONFTEST,
+    "conftest.py": CONFTEST + sized(SHORT_RUNS, ""),
 }
 
 

@@ -10,12 +10,13 @@ import pytest
 
 from pytest_splitbrain import PACKAGES
 from tests.docs import pages
+from tests.sample_size import sized
 
 
 @pytest.mark.parametrize("page", ["concepts.md", "reports.md"])
-def test_the_first_command(tmp_path, page):
+def test_the_first_command(tmp_path, page, call):
     """The campaign of campaigns.md runs in tests/harness/campaigns/test_fault_table.py."""
-    assert pages.follow(page, tmp_path) == 1
+    assert pages.follow(page, tmp_path, sized(call, None)) == 1
 
 
 @pytest.mark.nightly

@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.command_line import Call
 from tests.docs import pages
+from tests.sample_size import sized
 
 PAGE = "../examples/job_queue/README.md"
 
@@ -17,8 +19,9 @@ def example(tmp_path: Path) -> Path:
     return shutil.copytree((pages.DOCS / PAGE).parent, tmp_path / "example")
 
 
-def test_the_page_word_for_word(example: Path) -> None:
-    assert pages.follow(PAGE, example) == 1
+def test_the_page_word_for_word(example: Path, call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(example)
+    assert pages.follow(PAGE, example, sized(call, None)) == 1
 
 
 @pytest.mark.nightly

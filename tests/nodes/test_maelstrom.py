@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 
 import nodes
+from nodes.__main__ import main
 from tests.text import mentions
 
 ROOT = Path(nodes.__file__).parent.parent
@@ -236,14 +237,16 @@ def test_over_tcp(tmp_path: Path) -> None:
         (["raft", "--data", "x", "--listen", "here"], "--listen: expected HOST:PORT, got 'here'"),
     ],
 )
-def test_bad_usage_is_one_line(arguments: list[str], expected: str) -> None:
-    done = subprocess.run(
-        [sys.executable, "-m", "nodes", *arguments], cwd=ROOT, capture_output=True, text=True, check=False
-    )
-    assert done.returncode == 2
-    assert done.stdout == ""
-    assert len(done.stderr.splitlines()) == 1
-    assert expected in done.stderr
+def test_bad_usage_is_one_line(
+    arguments: list[str], expected: str, capfd: pytest.CaptureFixture[str]
+) -> None:
+    with pytest.raises(SystemExit) as raised:
+        main(arguments)
+    out, err = capfd.readouterr()
+    assert raised.value.code == 2
+    assert out == ""
+    assert len(err.splitlines()) == 1
+    assert expected in err
 
 
 @pytest.mark.needs("strace")

@@ -23,9 +23,12 @@ from workloads.port import CallError, CallTimeoutError
 from workloads.tasks import WORKLOAD, _checked_fields, _nothing_left
 
 MS = 1_000_000
+REQUESTS = sized(1500, 3000)
 
 
-def judged(board: Board, seed: int = 1, unanswered: int = 0, options: Any = None) -> tuple[list[Op], Result]:
+def judged(
+    board: Board, seed: int = 1, unanswered: int = 0, options: Any = None, requests: int = REQUESTS
+) -> tuple[list[Op], Result]:
     """Run the workload and judge it.
 
     One in ``unanswered`` requests gets no answer. Half of these are carried out at once, half some time later.
@@ -57,7 +60,7 @@ def judged(board: Board, seed: int = 1, unanswered: int = 0, options: Any = None
             return MS, "info", op.value
         return MS, done.type, done.value
 
-    main = limit(sized(1500, 3000), stagger(5 * MS, WORKLOAD.generator(options or {})))
+    main = limit(requests, stagger(5 * MS, WORKLOAD.generator(options or {})))
     phase = nemesis(one("phase", None, {"name": "final"}))
     history = drive(
         then(main, concat(phase, WORKLOAD.final(options or {}))),
@@ -98,7 +101,8 @@ def test_a_sound_board_finishes_every_task_once(unanswered: int) -> None:
     ],
 )
 def test_each_defect_is_found(defect: str, shown: str) -> None:
-    _, result = judged(Board(defect))
+    is_endless = shown == "reopened"  # the final phase then runs to its limit, which grows with the requests
+    _, result = judged(Board(defect), requests=sized(150, REQUESTS) if is_endless else REQUESTS)
     assert result.verdict == "invalid"
     assert shown in {anomaly.type for anomaly in result.anomalies}
 

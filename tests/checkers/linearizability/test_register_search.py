@@ -113,8 +113,9 @@ KINDS = [
 
 
 def small(kinds, size, crashes=None):
+    spans = list(intervals(size))
     for chosen in product(kinds, repeat=size):
-        for number, span in enumerate(intervals(size)):
+        for number, span in enumerate(spans):
             for crashed in range(1 << size) if crashes is None else [crashes[number % len(crashes)]]:
                 yield [
                     (f, i, c, begin, None if crashed >> k & 1 else end)

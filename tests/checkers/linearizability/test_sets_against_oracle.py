@@ -13,6 +13,7 @@ from checkers.operations import Operation, operations
 from checkers.record import Record
 from tests.checkers.random_histories import Draw
 from tests.kernels import uncompiled
+from tests.sample_size import sized
 
 
 def orders(found: list[Operation], name: object) -> bool:
@@ -66,7 +67,7 @@ def small(seed: int, *changes: str) -> list[Op]:
 
 def tried(*changes: str) -> list[tuple[str, bool]]:
     """Return (verdict, whether there is an order) for many small histories."""
-    histories = [small(seed, *changes) for seed in range(700)]
+    histories = [small(seed, *changes) for seed in range(sized(350, 700))]
     return [
         (
             SetFull().check(Record(ops, options={"linearizable": True})).verdict,
