@@ -41,11 +41,12 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
 
 
 SPREAD = {
-    "tests/docs/": 0.5,
-    "tests/harness/live/": 0.6,
-    "tests/fleet/": 0.7,
-    "tests/harness/": 0.8,
-    "tests/nodes/": 0.9,
+    "tests/docs/": 0.45,
+    "tests/harness/live/": 0.55,
+    "tests/fleet/": 0.65,
+    "tests/harness/sim/": 0.65,
+    "tests/harness/": 0.75,
+    "tests/nodes/": 0.75,
     "": 1.0,
 }
 """directory -> the first part of the queue, over which its files are spread evenly

@@ -39,7 +39,11 @@ def test_what_a_core_keeps_is_measured_and_nothing_else() -> None:
     assert data_bytes(Core(kept=1 << 70)) is None
 
 
-@pytest.mark.parametrize("where", [{}, {"env": "process"}, {"env": "process", "transport": "tcp"}], ids=str)
+@pytest.mark.parametrize(
+    "where",
+    [{}, {"env": "process"}, pytest.param({"env": "process", "transport": "tcp"}, marks=pytest.mark.nightly)],
+    ids=str,
+)
 def test_members_tell_now_and_then_what_they_hold_and_have_sent(
     tmp_path: Path, where: dict[str, str]
 ) -> None:

@@ -151,8 +151,8 @@ THREE = [
     "env",
     [
         "sim",
-        pytest.param("process", marks=pytest.mark.nightly),
-        pytest.param("docker", marks=pytest.mark.needs("docker")),
+        "process",
+        pytest.param("docker", marks=[pytest.mark.needs("docker"), pytest.mark.nightly]),
     ],
 )
 def test_a_family_of_others_bites_is_hidden_and_speaks_for_itself(

@@ -95,7 +95,7 @@ def test_an_element_that_should_be_gone_is_told_to_somebody_who_was_not_there(tm
             break
     assert headline is not None
     assert re.search(
-        rf"{headline[1]} was present.* process \d+ at n\d .*removed.*\(invoked at \d+\.\d+ s\)", page
+        rf"{headline[1]} was present.* client \d+ at n\d .*removed.*\(invoked at \d+\.\d+ s\)", page
     )
     assert "never learned" in page
     assert "discard tombstones" in page
