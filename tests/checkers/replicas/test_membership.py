@@ -295,3 +295,37 @@ def test_a_final_list_may_have_suspects_and_omit_its_own_node(
     h.nemesis("phase", {"name": "final"}, at_ms=60_000)
     h.done(0, "read", None, members, node="n0")
     assert found(told("n0", "n2", "suspect", 1, 59_000), history=h.ops) == expected
+
+
+SPARE: list[Event] = [
+    ("n3", "started", {}, 700),
+    ("n3", "ready", {"ready": False}, 700),
+    ("n0", "synced", {"events": 1}, 701),
+    told("n3", "n3", "left", 0, 702),
+    told("n3", "n3", "alive", 1, 740),
+]
+"""a node that starts outside the cluster and joins, with other events between its start and its first view"""
+
+
+def test_a_spare_that_came_and_went_is_absent_for_those_who_never_heard_of_it() -> None:
+    leaves = told("n3", "n3", "left", 1, 5000)
+    assert found(*SPARE, leaves) == []
+    assert found(*SPARE, told("n0", "n3", "alive", 1, 800), leaves) == ["dead-seen-alive"]
+
+
+def test_everybody_must_hear_of_a_spare_that_stays() -> None:
+    heard = [told(node, "n3", "alive", 1, 800) for node in ("n0", "n1", "n2")]
+    assert found(*SPARE, *heard) == []
+    assert found(*SPARE, *heard[1:]) == ["live-seen-dead"]
+
+
+@pytest.mark.parametrize(
+    "views",
+    [
+        [told("n3", "n3", "alive", 0, 700), told("n3", "n3", "left", 0, 701)],
+        [told("n3", "n3", "left", 0, 5000)],
+    ],
+    ids=["at once", "without an earlier view"],
+)
+def test_everybody_must_hear_that_a_founder_has_left(views: list[Event]) -> None:
+    assert found(("n3", "started", {}, 700), *views) == ["dead-seen-alive"]
