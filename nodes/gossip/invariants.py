@@ -138,11 +138,7 @@ class _Node:
         if self._logged.syncing or kind is Start:
             self._sync.step(event, effects, now)
         if kind is Receive:
-            if type(event.message) is Ack:
-                self._view.unanswered.pop(event.message.seq, None)
-                self._time.answered(event.message)
-            if type(event.message) in WITH_CLAIMS and event.message.claims:
-                self._view.heard(event.src, event.message, effects)
+            self._received(event.src, event.message, effects)
         elif kind is Stored:
             while self._unstored and self._unstored[0][0] <= event.token:
                 self._now_stored(self._unstored.popleft()[1])
@@ -150,7 +146,7 @@ class _Node:
         for effect in effects:
             if type(effect) is Send:
                 message = effect.message
-                if self._unstored:
+                if self._unstored or type(message) is Compare:
                     self._check_durable(message, effect.after or 0)
                 if type(message) is Ping and message.seq:
                     self._time.probes.append(message.seq)
@@ -177,6 +173,17 @@ class _Node:
                 self._check_collected()
             elif event.name == PUSH_PULL and self._logged.syncing:
                 self._sync.check_pending()
+
+    def _received(self, src: str, message: Any, effects: Sequence[Effect]) -> None:
+        if type(message) is Ack:
+            self._view.unanswered.pop(message.seq, None)
+            self._time.answered(message)
+        elif type(message) is Compare and is_well_formed(message):
+            # A host sends what waited for a write before it tells the core, so the sender may never see ``Stored``.
+            # ``_check_durable`` has shown that this vector could leave only after the writes that it covers.
+            merge(self._cluster.stored.setdefault(src, {}), message.have.items())
+        if type(message) in WITH_CLAIMS and message.claims:
+            self._view.heard(src, message, effects)
 
     # --- the log ------------------------------------------------------------------------------------------
 

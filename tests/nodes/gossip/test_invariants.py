@@ -16,7 +16,7 @@ from nodes.gossip.membership import Membership
 from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, News, Ping, PushPull
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.replica import Replica
-from tests.nodes.gossip.one import MS, Few, One, messages, news, removed_while_cut_off, sent
+from tests.nodes.gossip.one import MS, Few, One, messages, news, removed_while_cut_off, sent, traced
 
 
 def checked():
@@ -244,3 +244,46 @@ def test_an_answered_probe_leaves_a_single_accuser(monkeypatch):
     monkeypatch.setattr(Membership, "_is_lone_verdict", lambda *_: False)
     with pytest.raises(AssertionError, match="only one node"):
         a_death_follows_a_probe(answered=True)
+
+
+def a_peer_crashes_as_its_write_completes(*, vector_leaves):
+    """Let n1 log a remove of n0 and hold back its version vector, but never see ``Stored``. Return n0."""
+    core = checked()
+    writer = One("n0", n=2, core=core, records=[Born("n0")])
+    peer = One("n1", n=2, core=core, records=[Born("n1")], slow=True)
+    writer.ask(type="add", element="x")
+    writer.ask(type="remove", element="x")
+    writer.ask(type="add", element="y")
+    for answer in messages(writer.receive("n1", Compare({}, answer=False)), Missing):
+        peer.receive("n0", answer)
+    [held] = sent(peer.timer("push_pull"), Compare)
+    assert held.after == peer.core.out.token
+    if vector_leaves:
+        writer.receive("n1", held.message)
+    return writer
+
+
+def forgotten(one):
+    return [event["id"] for _ in range(2) for event in traced(one.timer("probe"), "forgot")]
+
+
+def test_a_version_vector_that_arrives_proves_the_write_that_it_waited_for():
+    assert forgotten(a_peer_crashes_as_its_write_completes(vector_leaves=True)) == ["n0:2"]
+
+
+def test_a_version_vector_that_is_still_held_back_proves_nothing(monkeypatch):
+    assert forgotten(a_peer_crashes_as_its_write_completes(vector_leaves=False)) == []
+    monkeypatch.setattr(log.Log, "_everywhere", lambda _, have, __: dict(have))
+    with pytest.raises(AssertionError, match="tombstone n0:2 before n1 had stored"):
+        forgotten(a_peer_crashes_as_its_write_completes(vector_leaves=False))
+
+
+@pytest.mark.parametrize("is_logged", [True, False])
+def test_a_version_vector_that_is_ahead_of_the_disk_is_reported(monkeypatch, is_logged):
+    one = One(core=checked(), records=[Born("n0")], slow=True)
+    if is_logged:
+        one.ask(type="add", element="x")
+    vector = Compare({"n0": 1}, answer=False)
+    monkeypatch.setattr(Replica, "compare", lambda _, to, **__: one.core.out.send(to, vector))
+    with pytest.raises(AssertionError, match="before they were durable"):
+        one.timer("push_pull")
