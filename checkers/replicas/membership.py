@@ -227,7 +227,7 @@ class Membership(FaultAware):
             if state == ALIVE:
                 self._announced[member] = incarnation, event.time
             if state == LEFT:
-                if not incarnation and self._is_starting(member, event.time):
+                if not incarnation and member not in self._announced:
                     self._outsiders.add(member)
                 self._stopped(member, event, "left")
             elif lives and lives[-1].how == "left":  # the member was outside the cluster and has now joined
@@ -260,13 +260,6 @@ class Membership(FaultAware):
         first = self._claims.get((member, DEAD, incarnation)) if state == DEAD and running else None
         if first is not None and (before is None or before.state not in GONE):
             self._deaths.append(_Claim(member, DEAD, first.since, event.time, event.index, event.node))
-
-    def _is_starting(self, node: str, time: int) -> bool:
-        """Return whether ``node`` is still tracing its initial view, and has never declared itself alive."""
-        lives = self._lives.get(node)
-        if not lives or node in self._announced:
-            return False
-        return lives[-1].up and time < lives[-1].time + RECOVERY
 
     def _size(self, observer: str) -> int:
         """Return how many members ``observer`` knows of, including itself and the dead, but not those that left."""

@@ -319,13 +319,13 @@ def test_everybody_must_hear_of_a_spare_that_stays() -> None:
     assert found(*SPARE, *heard[1:]) == ["live-seen-dead"]
 
 
-@pytest.mark.parametrize(
-    "views",
-    [
-        [told("n3", "n3", "alive", 0, 700), told("n3", "n3", "left", 0, 701)],
-        [told("n3", "n3", "left", 0, 5000)],
-    ],
-    ids=["at once", "without an earlier view"],
-)
-def test_everybody_must_hear_that_a_founder_has_left(views: list[Event]) -> None:
+def test_a_spare_may_stall_before_it_reports_its_first_view() -> None:
+    stalled: list[Event] = [*SPARE[:3], told("n3", "n3", "left", 0, 3000), told("n3", "n3", "alive", 1, 3040)]
+    assert found(*stalled, told("n3", "n3", "left", 1, 5000)) == []
+    assert found(*stalled) == ["live-seen-dead"]
+
+
+@pytest.mark.parametrize("at_ms", [701, 5000])
+def test_everybody_must_hear_that_a_founder_has_left(at_ms: int) -> None:
+    views = [told("n3", "n3", "alive", 0, 700), told("n3", "n3", "left", 0, at_ms)]
     assert found(("n3", "started", {}, 700), *views) == ["dead-seen-alive"]
