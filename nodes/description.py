@@ -6,6 +6,7 @@ Each protocol defines a ``SYSTEM`` in ``nodes/<protocol>/system.py``; nodes/syst
 from __future__ import annotations
 
 import re
+from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
@@ -39,6 +40,17 @@ StepInvariant = Callable[[str, Any, Any, Any, Any], object]
 """
 
 C = TypeVar("C", bound=Core)
+
+
+class WatchesSyncs(ABC):
+    """A step invariant that the simulator also tells of each completed sync.
+
+    ``Stored`` does not show them all: a host first sends what waited for the write, and may crash in between.
+    """
+
+    @abstractmethod
+    def synced(self, node: str, token: int) -> None:
+        """Note that the writes of ``node`` up to ``token`` are durable. Its core does not know that yet."""
 
 
 class Draws(Protocol):

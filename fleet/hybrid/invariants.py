@@ -9,7 +9,7 @@ from typing import Any
 from fleet.hybrid.messages import Seek, View
 from fleet.hybrid.node import Hybrid
 from fleet.invariants import BoardState
-from nodes.description import StepInvariant
+from nodes.description import StepInvariant, WatchesSyncs
 from nodes.gossip.invariants import Steps
 from nodes.gossip.members import GONE
 from nodes.kernel import Effect, Now, Receive, Reply, Start, Trace
@@ -19,24 +19,35 @@ from nodes.raft.invariants import RaftState, ViolationError
 from nodes.raft.messages import Appended, HeartbeatReply
 
 
-class PartsState:
+class PartsState(WatchesSyncs):
     """Checks each step of a node's Raft and gossip parts with their own invariants.
 
     One step of the node can be several of a part, so they are observed as they happen.
     """
 
     def __init__(self) -> None:
-        self._of_raft: list[StepInvariant] = [RaftState(), BoardState()]
-        self._of_gossip: list[StepInvariant] = [Steps()]
+        self._raft = RaftState()
+        self._gossip = Steps()
+        self._of_raft: list[StepInvariant] = [self._raft, BoardState()]
+        self._of_gossip: list[StepInvariant] = [self._gossip]
+        self._cores: dict[str, Hybrid] = {}
         self._failure: Exception | None = None
 
     def __call__(self, name: str, core: Hybrid, event: Any, _: object, now: Now) -> None:
         if type(event) is Start:
+            self._cores[name] = core
             for part, invariants in ((core.raft, self._of_raft), (core.gossip, self._of_gossip)):
                 part.observer = partial(self._check, invariants, name, part.core)
                 part.observer(*part.first, now)
         if self._failure is not None:
             raise self._failure
+
+    def synced(self, node: str, token: int) -> None:
+        core = self._cores[node]
+        if done := core.raft.covered(token):
+            self._raft.synced(node, done[-1])
+        if done := core.gossip.covered(token):
+            self._gossip.synced(node, done[-1])
 
     def _check(self, invariants: list[StepInvariant], *step: Any) -> None:
         try:

@@ -34,9 +34,13 @@ class Part(Generic[C]):
         if self.observer is not None:
             self.observer(given, effects, now)
 
+    def covered(self, token: int) -> list[int]:
+        """Return the protocol's pending writes that are durable with the node's write ``token``, oldest first."""
+        return [own for own, shared in self.tokens.items() if shared <= token]
+
     def stored(self, token: int) -> int:
         """Return the protocol's last write that became durable with the node's write ``token``; 0 if none did."""
-        done = [own for own, shared in self.tokens.items() if shared <= token]
+        done = self.covered(token)
         for own in done:
             del self.tokens[own]
         return done[-1] if done else 0

@@ -202,6 +202,7 @@ class SimCluster:
                 stepped,
                 on_message,
                 check_step if on_step is None else observed_step,
+                None if check_step is None else self.invariants.synced,
             )
             self._nodes[name] = make_node(
                 self.world,

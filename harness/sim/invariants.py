@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from harness.errors import one_line
 from harness.sim.event_loop import World
 from harness.sim.node import SimNode
-from nodes.description import System
+from nodes.description import System, WatchesSyncs
 from nodes.kernel import Core, Now
 
 SOURCE_LINES, LINES_BEFORE, LINES_AFTER = 60, 12, 2
@@ -80,6 +80,12 @@ class Invariants:
                 self._stepwise = [other for other in self._stepwise if other is not invariant]
                 self._report(node, invariant, violation)
         self._steps += self._counts_steps
+
+    def synced(self, node: str, token: int) -> None:
+        """Tell the step invariants that watch syncs that a sync of ``node`` has completed."""
+        for invariant in self._stepwise:
+            if isinstance(invariant, WatchesSyncs) and node not in self._byzantine:
+                invariant.synced(node, token)
 
     def _report(self, node: str, invariant: object, violation: _Violation) -> None:
         self.violated = True

@@ -58,6 +58,8 @@ class Program(msgspec.Struct, frozen=True):
     """called with the time, the name of the node and each message that it sends"""
     stepping: Callable[[str, Core | None, Any, list[Any], kernel.Now], None] | None = None
     """called with the name, honest core, event, effects and time of each step, before the effects are performed"""
+    synced: Callable[[str, int], None] | None = None
+    """called with the name and the token when the disk completes a sync, before the node reacts to that"""
 
 
 class SimNode:
@@ -500,6 +502,8 @@ class SimNode:
             self._accept(Stored(token))
 
     def _stored(self, token: int) -> None:
+        if self._program.synced is not None:
+            self._program.synced(self.name, token)
         self._accept(Stored(token))
 
     def _timer_due(self, name: str) -> None:

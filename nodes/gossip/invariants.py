@@ -24,6 +24,7 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from nodes.description import WatchesSyncs
 from nodes.gossip import clocks
 from nodes.gossip.core import NEED_DATA, PUSH_PULL, RECONNECT, Gossip
 from nodes.gossip.detector import PROBE
@@ -93,7 +94,7 @@ class _Cluster:
         """whether no disk was lost and no node removed, so that no update can have vanished"""
 
 
-class Steps:
+class Steps(WatchesSyncs):
     """Checks each step of a run against the protocol's rules."""
 
     def __init__(self) -> None:
@@ -106,6 +107,9 @@ class Steps:
                 self._cluster.intact = False
             self._nodes[node] = _Node(core, self._cluster, event.recovered)
         self._nodes[node].step(event, effects, now)
+
+    def synced(self, node: str, token: int) -> None:
+        self._nodes[node].synced(token)
 
 
 class _Node:
@@ -138,7 +142,11 @@ class _Node:
         if self._logged.syncing or kind is Start:
             self._sync.step(event, effects, now)
         if kind is Receive:
-            self._received(event.src, event.message, effects)
+            if type(event.message) is Ack:
+                self._view.unanswered.pop(event.message.seq, None)
+                self._time.answered(event.message)
+            if type(event.message) in WITH_CLAIMS and event.message.claims:
+                self._view.heard(event.src, event.message, effects)
         elif kind is Stored:
             while self._unstored and self._unstored[0][0] <= event.token:
                 self._now_stored(self._unstored.popleft()[1])
@@ -173,17 +181,6 @@ class _Node:
                 self._check_collected()
             elif event.name == PUSH_PULL and self._logged.syncing:
                 self._sync.check_pending()
-
-    def _received(self, src: str, message: Any, effects: Sequence[Effect]) -> None:
-        if type(message) is Ack:
-            self._view.unanswered.pop(message.seq, None)
-            self._time.answered(message)
-        elif type(message) is Compare and is_well_formed(message):
-            # A host sends what waited for a write before it tells the core, so the sender may never see ``Stored``.
-            # ``_check_durable`` has shown that this vector could leave only after the writes that it covers.
-            merge(self._cluster.stored.setdefault(src, {}), message.have.items())
-        if type(message) in WITH_CLAIMS and message.claims:
-            self._view.heard(src, message, effects)
 
     # --- the log ------------------------------------------------------------------------------------------
 
@@ -312,6 +309,12 @@ class _Node:
         )
 
     # --- durability ---------------------------------------------------------------------------------------
+
+    def synced(self, token: int) -> None:
+        """Let peers rely on the writes up to ``token``. The node itself must still wait for ``Stored``."""
+        for written, have in self._unstored:
+            if written <= token:
+                merge(self._cluster.stored.setdefault(self._core.id, {}), have.items())
 
     def _now_stored(self, have: Have) -> None:
         self._stored.update(have)

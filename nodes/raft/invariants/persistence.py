@@ -38,10 +38,15 @@ def written(node: Node, write: Persist) -> None:
             node.hard_writes.append((write.token, node.hard))
 
 
-def stored(node: Node, token: int) -> None:
-    node.stored, reign = token, node.reign
+def synced(node: Node, token: int) -> None:
+    """Note the term and vote that a restart must find, even if the node never gets ``Stored``."""
     while node.hard_writes and node.hard_writes[0][0] <= token:
         node.durable_hard = node.hard_writes.popleft()[1]
+
+
+def stored(node: Node, token: int) -> None:
+    node.stored, reign = token, node.reign
+    synced(node, token)
     while node.log_writes and node.log_writes[0][0] <= token:
         _, _, last, term = node.log_writes.popleft()
         if reign is not None and term == reign.term:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from nodes import kernel
+from nodes.description import WatchesSyncs
 from nodes.kernel import CancelTimer, Persist, Receive, Reply, Request, Send, SetTimer, Stored, Timer
 from nodes.raft.core import CANDIDATE, LEADER, Raft
 from nodes.raft.invariants import clients, elections, leases, membership, persistence, replication, snapshots
@@ -28,12 +29,16 @@ from nodes.raft.messages import (
 )
 
 
-class RaftState:
+class RaftState(WatchesSyncs):
     """Raft's step invariants for one run. They end when a node has lost its disk, which Raft does not tolerate."""
 
     def __init__(self) -> None:
         self._ended = False
         self._cluster = Cluster()
+
+    def synced(self, node: str, token: int) -> None:
+        if node in self._cluster.nodes:
+            persistence.synced(self._cluster.nodes[node], token)
 
     def __call__(self, name: str, core: Any, given: Any, effects: Sequence[Any], _: kernel.Now) -> None:
         cluster = self._cluster

@@ -246,8 +246,8 @@ def test_an_answered_probe_leaves_a_single_accuser(monkeypatch):
         a_death_follows_a_probe(answered=True)
 
 
-def a_peer_crashes_as_its_write_completes(*, vector_leaves):
-    """Let n1 log a remove of n0 and hold back its version vector, but never see ``Stored``. Return n0."""
+def a_peer_has_yet_to_sync(*, vector_leaves):
+    """Let n1 log a remove of n0 and hold its version vector for a sync that never completes. Return n0."""
     core = checked()
     writer = One("n0", n=2, core=core, records=[Born("n0")])
     peer = One("n1", n=2, core=core, records=[Born("n1")], slow=True)
@@ -267,15 +267,16 @@ def forgotten(one):
     return [event["id"] for _ in range(2) for event in traced(one.timer("probe"), "forgot")]
 
 
-def test_a_version_vector_that_arrives_proves_the_write_that_it_waited_for():
-    assert forgotten(a_peer_crashes_as_its_write_completes(vector_leaves=True)) == ["n0:2"]
+def test_a_version_vector_that_a_host_releases_before_the_sync_is_noticed():
+    with pytest.raises(AssertionError, match="tombstone n0:2 before n1 had stored"):
+        forgotten(a_peer_has_yet_to_sync(vector_leaves=True))
 
 
 def test_a_version_vector_that_is_still_held_back_proves_nothing(monkeypatch):
-    assert forgotten(a_peer_crashes_as_its_write_completes(vector_leaves=False)) == []
+    assert forgotten(a_peer_has_yet_to_sync(vector_leaves=False)) == []
     monkeypatch.setattr(log.Log, "_everywhere", lambda _, have, __: dict(have))
     with pytest.raises(AssertionError, match="tombstone n0:2 before n1 had stored"):
-        forgotten(a_peer_crashes_as_its_write_completes(vector_leaves=False))
+        forgotten(a_peer_has_yet_to_sync(vector_leaves=False))
 
 
 @pytest.mark.parametrize("is_logged", [True, False])
