@@ -197,10 +197,10 @@ class Voter(Member):
             return
         if self._hangs(self.id) and self.commit > self.own.match and self._hand_over():
             self._send_take_over()
-        elif not self.edge.membership.left:
-            self._steer(self.members)
-        elif self._waits_in_vain() and self._hand_over():
+        elif self.edge.membership.left and self._waits_in_vain() and self._hand_over():
             self._send_take_over()
+        else:
+            self._steer(self.members)
 
     def _waits_in_vain(self) -> bool:
         """Return whether a voter is silent for long. A leader that has left gossip cannot tell if it is dead."""
@@ -221,7 +221,8 @@ class Voter(Member):
         if not size % 2:
             self._add(members, best, f"the core has an even number of voters, {size}")
         elif lost:
-            if self._commits_without(members, lost):
+            # A leader that has left gossip may add a node that polls it, but its view of the dead is outdated.
+            if not self.edge.membership.left and self._commits_without(members, lost):
                 self._remove(members, lost, best)
         elif len(healthy) > 1 and all(map(self._is_active, self.peers)):
             self._add(members, best, f"the core has {size} of {self.settings.voters} voters")

@@ -211,6 +211,15 @@ def test_a_dead_voter_is_replaced_although_the_leader_has_left_gossip():
     assert net.run(7000).voters("d") == sorted({*"abcd"} - {dead})
 
 
+@pytest.mark.parametrize(("founders", "spares"), [("a", "bc"), ("abc", "de")])
+def test_the_core_grows_although_the_leader_has_left_gossip(founders, spares):
+    net = Net(voters=5, healthy_after_ms=3000).found(*founders).join(*spares, seed="a")
+    leader = net.run(1000).leader("a")
+    assert net.voters("a") == [*founders]
+    assert net.ask(leader, type="leave")["type"] == "leave_ok"
+    assert net.run(6000).voters(spares[0]) == [*founders, *spares]
+
+
 @pytest.mark.parametrize("hangs", ["follower", "leader"])
 def test_a_voter_whose_disk_hangs_is_replaced_so_that_another_may_die(hangs):
     net = Net().found(*"abcd")
