@@ -13,7 +13,7 @@ class Seek(Message, frozen=True, tag="seek", omit_defaults=True, gc=False):
     """A request for a ``View``. To the leader it also shows that the sender is alive."""
 
     healthy: bool = False
-    """whether the sender has its notes, and the leader responded to its previous request"""
+    """whether the sender has its notes and has not left, and the leader responded to its previous request"""
     member: bool = False
     """whether the sender takes itself for a voter or learner"""
     pieces: bool = False

@@ -91,7 +91,8 @@ class Relay:
         if self._silent_ns is None:
             self._silent_ns = self.now_ns
             is_storing = self.voter.stored < self.voter.token  # on a former voter, the disk may hang
-            self._seek([self.view.leader], healthy=not (self.edge.replica.syncing or is_storing))
+            is_unfit = self.edge.replica.syncing or is_storing or self.edge.membership.left
+            self._seek([self.view.leader], healthy=not is_unfit)
             self._resend()
             self._arm(self._timeout_ns)
             return

@@ -150,10 +150,14 @@ class Voter(Member):
     def _healthy_ms(self, name: str) -> int:
         """Return for how long a node has been alive to gossip and in contact with this leader; -1 if it is not."""
         state, alive_ms = self.edge.lasted(name, self.now_ns)
-        if state != "alive" or not self._polls_on(name):
+        return min(alive_ms, self._polled_ms(name)) if state == "alive" else -1
+
+    def _polled_ms(self, name: str) -> int:
+        """Return for how long a node has polled this leader without a break; -1 if it does not."""
+        if not self._polls_on(name):
             return -1
         first_ns, last_ns = self._polls[name]
-        return min(alive_ms, (last_ns - first_ns) // MS)
+        return (last_ns - first_ns) // MS
 
     def _is_healthy(self, name: str) -> bool:
         return self._healthy_ms(name) >= self.settings.healthy_after_ms
@@ -197,15 +201,22 @@ class Voter(Member):
             return
         if self._hangs(self.id) and self.commit > self.own.match and self._hand_over():
             self._send_take_over()
-        elif self.edge.membership.left and self._waits_in_vain() and self._hand_over():
-            self._send_take_over()
-        else:
+        elif not self.edge.membership.left or not self.peers:  # the only voter cannot leave this to another
             self._steer(self.members)
+        elif self._change_may_be_due() and self._hand_over():
+            self._send_take_over()
 
-    def _waits_in_vain(self) -> bool:
-        """Return whether a voter is silent for long. A leader that has left gossip cannot tell if it is dead."""
+    def _change_may_be_due(self) -> bool:
+        """Return whether the core seems to need a change. A leader that has left gossip cannot tell for sure."""
         patience_ms = max(self.settings.replace_after_ms, 2 * self.config.election_ms_max)
-        return any(self._silent_ms(peer) >= patience_ms for peer in self.peers)
+        if any(self._silent_ms(peer) >= patience_ms or self._hangs(peer) for peer in self.peers):
+            return True
+        polling = [name for name in self._polls if name not in self.members]
+        spares = sum(self._polled_ms(name) >= self.settings.healthy_after_ms for name in polling)
+        size = len(self.members.voters)
+        if not size % 2:
+            return spares > 0
+        return size < self.settings.voters and spares > 1
 
     def _steer(self, members: Configuration) -> None:
         """Begin the next change, if one is needed and safe. The core rests only at odd sizes."""
@@ -221,8 +232,7 @@ class Voter(Member):
         if not size % 2:
             self._add(members, best, f"the core has an even number of voters, {size}")
         elif lost:
-            # A leader that has left gossip may add a node that polls it, but its view of the dead is outdated.
-            if not self.edge.membership.left and self._commits_without(members, lost):
+            if self._commits_without(members, lost):
                 self._remove(members, lost, best)
         elif len(healthy) > 1 and all(map(self._is_active, self.peers)):
             self._add(members, best, f"the core has {size} of {self.settings.voters} voters")

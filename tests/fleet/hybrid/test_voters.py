@@ -217,7 +217,26 @@ def test_the_core_grows_although_the_leader_has_left_gossip(founders, spares):
     leader = net.run(1000).leader("a")
     assert net.voters("a") == [*founders]
     assert net.ask(leader, type="leave")["type"] == "leave_ok"
-    assert net.run(6000).voters(spares[0]) == [*founders, *spares]
+    assert net.run(10_000).voters(spares[0]) == [*founders, *spares]
+
+
+@pytest.mark.parametrize(("founders", "spares"), [("a", "bc"), ("abc", "de")])
+def test_a_leader_that_has_left_gossip_adds_no_node_that_left_after_it(founders, spares):
+    net = Net(voters=5, healthy_after_ms=3000).found(*founders).join(*spares, seed="a")
+    leader = net.run(1000).leader("a")
+    for node in (leader, *spares):
+        assert net.ask(node, type="leave")["type"] == "leave_ok"
+        net.run(300)
+    assert net.run(10_000).voters("a") == [*founders]
+
+
+def test_a_voter_whose_disk_hangs_is_replaced_although_the_leader_has_left_gossip():
+    net = Net().found(*"abcd")
+    hung = follower(net)
+    assert net.ask(net.leader("d"), type="leave")["type"] == "leave_ok"
+    net.hung = {hung}
+    net.ask("d", type="add", name="early")
+    assert net.run(12_000).voters("d") == sorted({*"abcd"} - {hung})
 
 
 @pytest.mark.parametrize("hangs", ["follower", "leader"])
