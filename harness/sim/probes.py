@@ -63,9 +63,7 @@ class Probes:
             return
         self._modules = len(sys.modules)
         real_path = cache(os.path.realpath)
-        for function in gc.get_objects():
-            if type(function) is not FunctionType:
-                continue
+        for function in _functions():
             code = function.__code__
             probed = self._codes.get((real_path(code.co_filename), code.co_qualname, code.co_firstlineno))
             if probed is not None and probed.co_freevars == code.co_freevars and not _has_probe(code):
@@ -105,6 +103,16 @@ def probing(statements: Sequence[Statement]) -> Iterator[Probes]:
             del os.environ[VARIABLE]
             _of_directory.cache_clear()
             probes.close()
+
+
+def _functions() -> list[FunctionType]:
+    """Return all functions of this process, including those that ``gc.freeze`` hides from ``gc.get_objects``."""
+    is_frozen = gc.get_freeze_count() > 0
+    gc.unfreeze()
+    found = [one for one in gc.get_objects() if type(one) is FunctionType]
+    if is_frozen:
+        gc.freeze()
+    return found
 
 
 def _probed(path: str, numbers: Mapping[int, int]) -> Iterator[CodeType]:

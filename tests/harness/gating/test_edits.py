@@ -127,10 +127,14 @@ def test_probes_mark_exactly_the_executed_statements(tmp_path, n, result, missed
     assert module.Core.step.__code__ is code
 
 
-def test_probes_see_what_another_process_executes(tmp_path):
+@pytest.mark.parametrize("after_import", ["pass", "gc.freeze()"])  # workers and commands freeze their modules
+def test_probes_see_what_another_process_executes(tmp_path, after_import):
     file = tmp_path.resolve() / "elsewhere.py"
     file.write_text(BEFORE)
-    program = "import elsewhere; from harness.sim import probes; probes.attach(); elsewhere.Core().step(0)"
+    program = (
+        f"import elsewhere, gc; from harness.sim import probes; {after_import}; "
+        "probes.attach(); elsewhere.Core().step(0)"
+    )
     with probes.probing([(str(file), 7), (str(file), 9)]) as marks:
         subprocess.run([sys.executable, "-c", program], cwd=tmp_path, check=True)
         assert marks.executed() == {(str(file), 9)}
