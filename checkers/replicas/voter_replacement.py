@@ -4,7 +4,8 @@ The checker compares the changes that leaders make (``members`` events) with the
 
 A voter counts as connected if no fault has affected it, the leader or the link between them. A voter counts as dead
 from the ``member`` event in which the leader says so, and a spare as healthy from its ``contact`` event that names
-the leader.
+the leader, while it has its data and has not left. A leader that has left has no current view, so its ``member``
+events do not count.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ CRASHES = frozenset({"kill", "power-loss", "upgrade"})
 ABRUPT = frozenset({"partition", "pause"})
 """fault types whose effect ends with them. Others may leave delayed messages or a backlog behind"""
 UP, CONTACT = "up", "contact"
+SYNCING = "syncing"
 
 
 class _Change(msgspec.Struct):
@@ -124,6 +126,7 @@ class VoterReplacement(Stepwise):
         if kind == "started" or kind in ENDS:
             self._note((UP, node), event.time, kind == "started")
             self._note((CONTACT, node), event.time, "")
+            self._note((SYNCING, node), event.time, value=False)
             for fact in [fact for fact in self._facts if fact[0] == node]:
                 self._note(fact, event.time, "alive")  # a process begins with this view of the others
             self._lead(event, leads=False)
@@ -143,6 +146,8 @@ class VoterReplacement(Stepwise):
         elif kind == "member" and (data.get("state") != "alive" or (node, data.get("member")) in self._facts):
             state = "dead" if data.get("state") == "left" else data.get("state")
             self._note((node, str(data.get("member"))), event.time, state)
+        elif kind == "ready" and data.get("part") == "replica":
+            self._note((SYNCING, node), event.time, not data.get("ready"))
         elif kind == "receiving":
             insort(self._receiving, event.time)
         elif kind == "members":
@@ -271,13 +276,15 @@ class VoterReplacement(Stepwise):
             for node in up
             if node not in t.voters
             and self._held((CONTACT, node), t.leader, first, last)
-            and self._held((t.leader, node), "alive", first, last, initial="alive")
+            and self._held((SYNCING, node), False, first, last)
+            and self._held((node, node), "alive", first, last, initial="alive")
+            and self._may_take_for("alive", t.leader, node, first, last)
         ]
         dead = [
             node
             for node in sorted(t.voters)
             if self._held((UP, node), False, first, last)
-            and self._held((t.leader, node), "dead", first, last)
+            and self._may_take_for("dead", t.leader, node, first, last)
         ]
         even = not len(t.voters) % 2
         small = len(t.voters) < self.option("voters") and len(spares) > 1 and t.voters <= {*up}
@@ -294,6 +301,11 @@ class VoterReplacement(Stepwise):
         )
         data = {"leader": t.leader, "dead": dead, "since_ns": first, "until_ns": last}
         return Anomaly(self.anomalies[2], [], [t.event], text, data)
+
+    def _may_take_for(self, state: str, leader: str, node: str, first: int, last: int) -> bool:
+        """Return whether the leader's view had a node in ``state`` throughout, or the leader had left before."""
+        has_left = self._held((leader, leader), "dead", first, last)
+        return has_left or self._held((leader, node), state, first, last, initial="alive")
 
     def _without_quorum(self, faults: Sequence[Fault]) -> Iterator[Anomaly]:
         limit = (self._contact or self._allowance) + self._slack

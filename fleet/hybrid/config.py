@@ -57,6 +57,11 @@ class HybridConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """How long a living voter may store nothing. A slow disk gets at least the time that a learner gets."""
         return max(self.replace_after_ms, changes.PATIENCE * self.raft.election_ms_max)
 
+    @property
+    def silent_after_ms(self) -> int:
+        """How long a voter may be silent to a leader that has left gossip. A late heartbeat must not suffice."""
+        return max(self.replace_after_ms, 2 * self.raft.election_ms_max)
+
     def poll_ms(self, nodes: int) -> int:
         """Return how often an idle node polls the leader. The time in the response must stay fit for forwarding."""
         return min(self.gossip.probe_interval_ms * -(-nodes // POLLERS), self.raft.forward_ms // 2)

@@ -91,6 +91,18 @@ class Edge(Notes):
         since_ns = self.membership.since_ns.get(name, self._started_ns)
         return self.members.of(name)[1], (now_ns - since_ns) // MS
 
+    def address_for(self, name: str) -> str:
+        """Return this node's address if the node ``name`` has left, and so cannot learn it by gossip; else "".
+
+        A node that lacks its notes withholds it. It must get them from a member, or it would gossip with nobody.
+        """
+        return self.address(self.id) if self.members.has_left(name) and not self.replica.syncing else ""
+
+    def note_address(self, name: str, address: str) -> None:
+        """Accept the address that a node has sent, if gossip no longer supplies addresses."""
+        if address and self.membership.left:
+            self.membership.addresses[name] = address
+
     def _on_start(self, event: kernel.Start) -> None:
         self._started_ns = self._now.monotonic_ns
         super()._on_start(event)

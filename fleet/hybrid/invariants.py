@@ -86,7 +86,7 @@ class CoreChanges:
         seen = self._nodes[name]
         events = given if type(given) is list else (given,)
         received = [(event.src, event.message) for event in events if type(event) is Receive]
-        seen.polled_ns.update((src, now_ns) for src, message in received if type(message) is Seek)
+        seen.polled_ns.update((src, now_ns) for src, m in received if type(m) is Seek and m.healthy)
         for effect in effects:
             if type(effect) is not Trace:
                 continue
@@ -125,7 +125,9 @@ class CoreChanges:
         )
         if lives and now_ns - stored_ns >= core.config.hung_after_ms * MS:
             return
-        if state != "gone" or since_ns > due_ns:
+        if core.gossip.core.membership.left:
+            due_ns = now_ns - core.config.silent_after_ms * MS
+        elif state != "gone" or since_ns > due_ns:
             why = f"{core.id} removed {voter} before that voter had been considered dead for replace_after_ms"
             raise ViolationError("VoterLost", why)
         if max(seen.elected_ns, seen.answered_ns.get(voter, LONG_AGO)) > due_ns:
@@ -134,7 +136,8 @@ class CoreChanges:
 
     def _added(self, core: Hybrid, seen: _Seen, node: str, now_ns: int) -> None:
         config = core.config
-        state, since_ns = seen.states.get(node, ("alive", seen.started_ns))
+        view = {} if core.gossip.core.membership.left else seen.states
+        state, since_ns = view.get(node, ("alive", seen.started_ns))
         if state != "alive" or max(since_ns, seen.elected_ns) > now_ns - config.healthy_after_ms * MS:
             raise ViolationError(
                 "SuccessorHealthy", f"{core.id} added {node}, which had not been healthy for long enough"

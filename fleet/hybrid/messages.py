@@ -18,6 +18,8 @@ class Seek(Message, frozen=True, tag="seek", omit_defaults=True, gc=False):
     """whether the sender takes itself for a voter or learner"""
     pieces: bool = False
     """whether the sender knows ``Piece``"""
+    address: str = ""
+    """the sender's address, for a receiver that has left gossip and so cannot learn it there"""
 
 
 class View(Message, frozen=True, tag="view", omit_defaults=True, gc=False):

@@ -161,6 +161,8 @@ class Hybrid:
         message = event.message
         if type(message) is Seek or type(message) is View:
             self.pieces.able[event.src] = message.pieces
+        if type(message) is Seek:
+            self.gossip.core.note_address(event.src, message.address)
         if type(message) in OF_GOSSIP:
             self._to_gossip(event)
         elif type(message) is Piece:

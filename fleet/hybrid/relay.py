@@ -112,7 +112,8 @@ class Relay:
     def _seek(self, names: list[str], *, healthy: bool) -> None:
         for name in dict.fromkeys(names):
             if name not in ("", self.id):
-                self.out.append(Send(name, Seek(healthy, self.voter.is_member, pieces=True)))
+                seek = Seek(healthy, self.voter.is_member, pieces=True, address=self.edge.address_for(name))
+                self.out.append(Send(name, seek))
 
     def on_view(self, src: str, m: View) -> None:
         is_news = m.term > self.view.term

@@ -5,6 +5,7 @@ quorum commits. A dead voter is removed *before* its successor is added. In the 
 three of four in between, and the death of the successor would stop the cluster for good.
 
 A voter is also replaced if it lives but stores nothing, as when its disk hangs. Such a leader first hands over.
+A leader that has left gossip has an outdated view of the others, so it relies on polls and heartbeats alone.
 On a board with identities, only the nodes that the operator has admitted get a vote.
 
 Each guard is a small method, so that bugs.py can weaken one at a time.
@@ -149,15 +150,14 @@ class Voter(Member):
 
     def _healthy_ms(self, name: str) -> int:
         """Return for how long a node has been alive to gossip and in contact with this leader; -1 if it is not."""
-        state, alive_ms = self.edge.lasted(name, self.now_ns)
-        return min(alive_ms, self._polled_ms(name)) if state == "alive" else -1
-
-    def _polled_ms(self, name: str) -> int:
-        """Return for how long a node has polled this leader without a break; -1 if it does not."""
         if not self._polls_on(name):
             return -1
         first_ns, last_ns = self._polls[name]
-        return (last_ns - first_ns) // MS
+        polled_ms = (last_ns - first_ns) // MS
+        if self.edge.membership.left:
+            return polled_ms
+        state, alive_ms = self.edge.lasted(name, self.now_ns)
+        return min(alive_ms, polled_ms) if state == "alive" else -1
 
     def _is_healthy(self, name: str) -> bool:
         return self._healthy_ms(name) >= self.settings.healthy_after_ms
@@ -167,6 +167,8 @@ class Voter(Member):
         return (self.now_ns - max(self.followers[voter].answered_ns, self.followers.since_ns)) // MS
 
     def _is_lost(self, voter: str) -> bool:
+        if self.edge.membership.left:
+            return self._silent_ms(voter) >= self.settings.silent_after_ms
         state, dead_ms = self.edge.lasted(voter, self.now_ns)
         return state in GONE and min(dead_ms, self._silent_ms(voter)) >= self.settings.replace_after_ms
 
@@ -179,7 +181,8 @@ class Voter(Member):
             else:
                 progress, responds = self.followers[voter], self._is_active(voter)
                 stored, received = progress.match, progress.transfer.bytes if progress.transfer else 0
-            if stored < self.log.last_index and (responds or self.edge.members.of(voter)[1] == "alive"):
+            gossips = not self.edge.membership.left and self.edge.members.of(voter)[1] == "alive"
+            if stored < self.log.last_index and (responds or gossips):
                 state, before = (stored, received, responds), self._stalls.get(voter)
                 stalls[voter] = before if before and before[0] == state else (state, self.now_ns)
         self._stalls = stalls
@@ -201,22 +204,8 @@ class Voter(Member):
             return
         if self._hangs(self.id) and self.commit > self.own.match and self._hand_over():
             self._send_take_over()
-        elif not self.edge.membership.left or not self.peers:  # the only voter cannot leave this to another
+        else:
             self._steer(self.members)
-        elif self._change_may_be_due() and self._hand_over():
-            self._send_take_over()
-
-    def _change_may_be_due(self) -> bool:
-        """Return whether the core seems to need a change. A leader that has left gossip cannot tell for sure."""
-        patience_ms = max(self.settings.replace_after_ms, 2 * self.config.election_ms_max)
-        if any(self._silent_ms(peer) >= patience_ms or self._hangs(peer) for peer in self.peers):
-            return True
-        polling = [name for name in self._polls if name not in self.members]
-        spares = sum(self._polled_ms(name) >= self.settings.healthy_after_ms for name in polling)
-        size = len(self.members.voters)
-        if not size % 2:
-            return spares > 0
-        return size < self.settings.voters and spares > 1
 
     def _steer(self, members: Configuration) -> None:
         """Begin the next change, if one is needed and safe. The core rests only at odd sizes."""
@@ -224,7 +213,8 @@ class Voter(Member):
         size = len(members.voters)
         if not lost and size % 2 and size >= self.settings.voters:
             return
-        admitted = (name for name in self.edge.members.names if may_vote(self.machine.identities, name))
+        known = sorted(self._polls) if self.edge.membership.left else self.edge.members.names
+        admitted = (name for name in known if may_vote(self.machine.identities, name))
         healthy = [name for name in admitted if name not in members and self._is_healthy(name)]
         if not healthy or not self._has_quorum_without(members, ""):
             return
@@ -264,6 +254,9 @@ class Voter(Member):
             dead_ms, stalled = 0, seconds(self._stalled_ms(voter))
             why = f"{voter} was removed: it is alive, but has stored no entry of the leader {self.id} for {stalled}"
             self._tried_ns[voter] = self.now_ns
+        elif self.edge.membership.left:
+            dead_ms = 0
+            why = f"{voter} was removed: the leader {self.id} has not reached it for {seconds(silent_ms)}"
         data = {"voter": voter, "by": successor, "dead_ms": dead_ms, "silent_ms": silent_ms, "why": why}
         self._trace("replacing", data)
         change = Change("", self.log.last_index + 1, changes.REMOVE, leaves=voter)

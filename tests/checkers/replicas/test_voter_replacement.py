@@ -58,6 +58,25 @@ def test_a_fault_or_a_snapshot_excuses_only_its_own_seconds(healed_ms: int, foun
     )
 
 
+@pytest.mark.parametrize(
+    "unfit",
+    [
+        ("n3", "member", {"member": "n3", "state": "left"}, 1500),
+        ("n3", "ready", {"ready": False, "part": "replica"}, 1500),
+    ],
+)
+def test_a_node_that_has_left_or_lacks_its_data_is_no_spare(unfit: Event) -> None:
+    assert types(down_until(7000, unfit)) == []
+
+
+@pytest.mark.parametrize(("member", "state"), [("n2", "alive"), ("n3", "dead")])
+def test_an_outdated_view_does_not_excuse_a_leader_that_has_left(member: str, state: str) -> None:
+    view: Event = ("n0", "member", {"member": member, "state": state}, 1100)
+    left: Event = ("n0", "member", {"member": "n0", "state": "left"}, 1200)
+    assert types(down_until(7000, view)) == []
+    assert types(down_until(7000, view, left)) == ["voter-not-replaced"]
+
+
 def test_a_run_that_is_mostly_excused_is_unknown() -> None:
     run = History()
     run.permanent("pause", "n1", at_ms=0)

@@ -230,6 +230,55 @@ def test_a_leader_that_has_left_gossip_adds_no_node_that_left_after_it(founders,
     assert net.run(10_000).voters("a") == [*founders]
 
 
+def leave(net, *nodes):
+    for node in nodes:
+        assert net.ask(node, type="leave")["type"] == "leave_ok"
+
+
+@pytest.mark.parametrize("trouble", ["dead", "hung"])
+def test_a_voter_is_replaced_without_an_election_although_all_others_have_left_gossip(trouble):
+    net = Net().found(*"abcd")
+    lost = follower(net)
+    leave(net, *sorted({*"abc"} - {lost}))
+    leader = net.leader("d")
+    roles = len(net.traced("role", leader))
+    if trouble == "dead":
+        net.kill(lost)
+    else:
+        net.hung = {lost}
+    net.ask("d", type="add", name="early")
+    assert net.run(6000).voters("d") == sorted({*"abcd"} - {lost})
+    assert len(net.traced("role", leader)) == roles
+
+
+def test_a_leader_that_has_left_gossip_keeps_healthy_voters_however_short_the_waiting_time():
+    net = Net(replace_after_ms=0).found(*"abcd")
+    leave(net, net.leader("d"))
+    assert not net.run(3000).traced("replacing")
+
+
+def test_a_sole_voter_that_has_left_gossip_does_not_rest_at_two_voters():
+    net = Net(healthy_after_ms=3000).found("a").join("b", "c", seed="a").run(1000)
+    leave(net, "a")
+    assert net.run(3000).voters("b") == list("abc")
+
+
+def test_nodes_that_join_after_all_voters_have_left_gossip_are_served_and_promoted():
+    net = Net(voters=5).found(*"abc").join("d", seed="a").run(1000)
+    leave(net, *"abc")
+    net.run(1000).join("e", seed="d").run(3000)
+    assert net.ask("e", type="add", name="late")["type"] == "add_ok"
+    assert net.voters("e") == list("abcde")
+
+
+def test_a_node_cannot_join_through_a_leader_that_has_left_gossip():
+    net = Net().found("a").join("b", seed="a").run(1000)
+    leave(net, "a")
+    net.run(1000).join("c", seed="a").run(3000)
+    assert net.cores["c"].unavailable
+    assert net.voters("b") == ["a"]
+
+
 def test_a_voter_whose_disk_hangs_is_replaced_although_the_leader_has_left_gossip():
     net = Net().found(*"abcd")
     hung = follower(net)
