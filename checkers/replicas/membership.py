@@ -507,7 +507,7 @@ class Membership(FaultAware):
             if member in self._liars:
                 continue
             views = {o: self._views.get(o, {}).get(member) for o in observers if o != member}
-            absent = member in self._outsiders or (member in self._joiners and not process.up)
+            absent = member in self._outsiders or (self._joins(member) and not process.up)
             initial = LEFT if absent else ALIVE
             wrong = {o: v for o, v in views.items() if ((v.state if v else initial) in GONE) == process.up}
             wrong = {o: v for o, v in wrong.items() if v is None or held_from is None or v.time <= held_from}
@@ -518,6 +518,11 @@ class Membership(FaultAware):
                     )
                 )
         return found
+
+    def _joins(self, member: str) -> bool:
+        """Return whether a node is no founder, so that its peers know of it only once they have heard of it."""
+        first_members = names(self.options, "nodes")
+        return member in self._joiners or (bool(first_members) and member not in first_members)
 
     def _wrong_lists(self, settled: dict[str, _Process], *, is_calm: bool) -> list[Anomaly]:
         """Check what clients were told. Under a permanent fault, rumours may make a single read wrong."""

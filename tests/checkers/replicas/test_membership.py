@@ -240,6 +240,12 @@ def test_nobody_need_know_of_a_node_that_died_before_it_joined(founders, heard, 
     assert found(*events, nodes=["n0", "n1", "n2"], founders=founders) == anomalies
 
 
+@pytest.mark.parametrize(("heard", "anomalies"), [(False, []), (True, ["dead-seen-alive"])])
+def test_a_stopped_spare_is_alive_only_to_those_that_have_heard_of_it(heard, anomalies) -> None:
+    events = [*([told("n0", "n2", "alive", 1, 50)] if heard else []), ("n2", "killed", {}, 100)]
+    assert found(*events, nodes=["n0", "n1"]) == anomalies
+
+
 def after_permanent(family: str, *events: Event, at_ms: int = 1000, **options: Any) -> Result:
     """Check a run of 60 s in which a permanent fault hits n2."""
     h = History()
