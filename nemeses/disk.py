@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from typing import Any
 
@@ -25,6 +25,8 @@ from nemeses.targets import resolve
 
 DELAY_US_MAX = 10_000_000
 PPM = 1_000_000
+CORE_MIN = 3
+"""the fewest voters of which one may fail"""
 LOST = "lost"
 LOST_SNAPSHOTS = "lost-snapshots"
 ERRORS = ("failed-sync", "full")
@@ -38,7 +40,7 @@ _RESTARTING = (*DAMAGES, LOST_SNAPSHOTS)
 async def applied(fault: Fault, port: DiskPort, stream: Draws) -> AsyncIterator[Effect]:
     chosen = await resolve(fault.target, port, stream)
     before = chosen.states
-    spared = _last_copies(port, chosen.nodes) if fault.shape in _RESTARTING else []
+    spared = _last_copies(port, chosen.nodes, before) if fault.shape in _RESTARTING else []
     struck = [node for node in chosen.nodes if node not in spared]
     record = {
         "shape": fault.shape,
@@ -70,15 +72,16 @@ async def applied(fault: Fault, port: DiskPort, stream: Draws) -> AsyncIterator[
         await each(port, struck, lambda node: _heal(fault, port, node))
 
 
-def _last_copies(port: DiskPort, nodes: Sequence[str]) -> list[str]:
+def _last_copies(port: DiskPort, nodes: Sequence[str], states: Mapping[str, NodeState]) -> list[str]:
     """Return the nodes to exempt from a corruption fault on ``nodes``, so that an intact replica remains.
 
-    This matters only if the cluster has shrunk since the fault was planned; at most ``port.may_fail`` members may
-    then be corrupted.
+    If the cluster has shrunk since the fault was planned, at most ``port.may_fail`` members may be corrupted. If
+    only a core of voters holds the log, none of them may be while the core is too small to tolerate a failure.
     """
-    if len(port.members) >= port.size:
-        return []
-    return [node for node in nodes if node in port.members][port.may_fail :]
+    has_shrunk = len(port.members) < port.size
+    surplus = [node for node in nodes if node in port.members][port.may_fail :] if has_shrunk else []
+    needed = [node for node in nodes if node in states[node].core and len(states[node].core) < CORE_MIN]
+    return [node for node in nodes if node in surplus or node in needed]
 
 
 async def _heal(fault: Fault, port: DiskPort, node: str) -> None:
@@ -235,5 +238,5 @@ FAMILY = Family(
     "clean, a second sync succeeds, and the data is gone at the node's next start. At most one sync a second fails. "
     "A corruption fault kills the node, modifies its largest file and restarts the node. If the node refuses to "
     "start, the file is restored when the fault ends. Generated schedules corrupt at most a minority of the "
-    "nodes.",
+    "nodes. A hybrid's voters are spared while there are fewer than three.",
 )

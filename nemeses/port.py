@@ -125,6 +125,8 @@ class NodeState(msgspec.Struct):
     """``old`` or ``new``: the version of its latest start, in a run with upgrades (nemeses/upgrade.py)"""
     starting: bool = False
     """whether a real node has started but is not ready yet, or has crashed and is about to be restarted"""
+    core: tuple[str, ...] = ()
+    """the voters as the node last reported them, if the system chooses a few of its members to hold the log"""
 
 
 class BasePort(Protocol):

@@ -113,6 +113,7 @@ class LiveCluster(LiveRuntime):
         self.capabilities = able
         self.size = spec.nodes
         self._may_fail = system.may_fail if system is not None else minority
+        self._has_core = system is not None and "voter-replacement" in system.monitors
         self._fair = partial(fair_damage, spec, system)
         self.may_lie = subject.sut.may_lie(spec.nodes)
         self._roster = Roster(self, spec, subject.membership)
@@ -730,7 +731,10 @@ class LiveCluster(LiveRuntime):
 
     async def observe(self) -> dict[str, NodeState]:
         observed = await asyncio.gather(*(self._observe(self._members[name]) for name in self.nodes))
-        return dict(zip(self.nodes, observed, strict=True))
+        states = dict(zip(self.nodes, observed, strict=True))
+        for name in self.nodes if self._has_core else ():
+            states[name].core = self._follower.voters(name)
+        return states
 
     async def _observe(self, member: Member) -> NodeState:
         runner = member.runner

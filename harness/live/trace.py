@@ -72,6 +72,8 @@ class Follower:
         self._leading: dict[str, int] = {}
         self.panicked: dict[str, str] = {}
         """node -> ``cause``, if its latest process wrote a ``panic`` event itself"""
+        self._members: dict[str, dict[str, Any]] = {}
+        """node -> the data of its latest ``members`` event"""
 
     def started(self, node: str, path: Path) -> None:
         """Begin tailing the trace file of a newly started node process."""
@@ -96,6 +98,11 @@ class Follower:
         self.poll()
         return max(self._leading, key=self._leading.__getitem__, default=None)
 
+    def voters(self, node: str) -> tuple[str, ...]:
+        """Return the voters as a node last reported them."""
+        self.poll()
+        return tuple(self._members.get(node, {}).get("voters") or ())
+
     def close(self) -> None:
         for node in list(self._tails):
             self.ended(node)
@@ -106,6 +113,8 @@ class Follower:
                 self._leading.pop(node, None)
                 if self._roles.leads(line.data):
                     self._leading[node] = line.time
+            elif line.kind == "members":
+                self._members[node] = line.data
             elif line.kind == "panic":
                 self.panicked[node] = line.data.get("cause", "")
             self._hear(node, line)

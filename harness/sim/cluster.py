@@ -140,6 +140,8 @@ class SimCluster:
         self._has_core = "voter-replacement" in system.monitors
         self.core: Container[str] = self.nodes
         """the nodes that replicate the log: all, unless a node has named fewer in a ``voters`` event"""
+        self._voters: dict[str, tuple[str, ...]] = {}
+        """node -> the voters in its latest ``members`` event, if the system has a core"""
         self._waiting: dict[tuple[str, int], Callable[[dict[str, Any], str], None]] = {}
         """(client, msg_id) -> a function to call with each answer and the name of the node that gave it"""
         self._in_force = ActiveFaults()
@@ -376,6 +378,8 @@ class SimCluster:
             self.positions = {place: at for place, at in self.positions.items() if place[1] != node}
         elif kind == "voters" and self._has_core and self._leader in (None, node):
             self.core = data["voters"]
+        elif kind == "members" and self._has_core:
+            self._voters[node] = tuple(data.get("voters") or ())
         elif kind == "role" and self._roles.leads(data):
             self._leader = node
             self._prompts.elected(node)
@@ -560,6 +564,8 @@ class SimCluster:
         states = {name: self._nodes[name].state() for name in self.nodes}
         for name in self._roster.asleep:
             states[name].asleep = True
+        for name, voters in self._voters.items():
+            states[name].core = voters
         for name, version in self._mixed.running.items() if self._mixed else ():
             states[name].version = version
         return states

@@ -14,6 +14,7 @@ from harness.cli import main
 from harness.hunting.space import search_space
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
+from nemeses.fault import Fault
 from nodes import systems
 
 
@@ -40,6 +41,26 @@ def test_the_order_of_notes_is_checked_by_their_timestamps(tmp_path):
     writes = [op for op in ops if (op["type"], op["f"]) == ("ok", "write")]
     assert writes
     assert all(op["value"]["timestamp"] > 0 for op in writes)
+
+
+@pytest.mark.parametrize(("voters", "node", "spared"), [(1, "n0", ["n0"]), (1, "n1", None), (3, "n0", None)])
+def test_corruption_spares_a_core_that_tolerates_no_failure(tmp_path, voters, node, spared):
+    fault = Fault(
+        start_ms=500,
+        stop_ms=600,
+        family="disk",
+        shape="truncated",
+        target=(node,),
+        parameters={"position_ppm": 900_000},
+    )
+    options = {"config": {"voters": voters}}
+    spec = RunSpec(
+        system="hybrid", workload="tasks", faults=[fault], time_limit=1.0, rate=20, nodes=4, options=options
+    )
+    execute(spec, tmp_path / "run", report=False)
+    ops = map(json.loads, (tmp_path / "run" / "history.jsonl").read_text().splitlines())
+    start = next(op["value"] for op in ops if op["f"] == "disk")
+    assert start["detail"].get("spared") == spared
 
 
 def test_a_run_repeats_byte_for_byte(tmp_path):
