@@ -63,6 +63,27 @@ def test_corruption_spares_a_core_that_tolerates_no_failure(tmp_path, voters, no
     assert start["detail"].get("spared") == spared
 
 
+def test_a_replacement_by_a_leader_that_has_left_gossip_passes_the_checks(tmp_path):
+    faults = [
+        Fault(start_ms=1000, stop_ms=5000, family="membership", shape="remove", target="leader"),
+        Fault(start_ms=2000, stop_ms=5000, family="kill", shape="one", target="follower"),
+    ]
+    options = {"config": {"replace_after_ms": 500, "healthy_after_ms": 200}}
+    spec = RunSpec(
+        system="hybrid",
+        workload="tasks",
+        faults=faults,
+        time_limit=5.0,
+        rate=10,
+        nodes=4,
+        seed=1,
+        options=options,
+    )
+    assert execute(spec, tmp_path / "run", report=False).verdict == "valid"
+    events = map(json.loads, (tmp_path / "run" / "trace.jsonl").read_text().splitlines())
+    assert [event["data"]["dead_ms"] for event in events if event["kind"] == "replacing"] == [0]
+
+
 def test_a_run_repeats_byte_for_byte(tmp_path):
     spec = RunSpec(
         system="hybrid", workload="notes-tasks-locks", nemesis=["kill"], time_limit=1.0, rate=50, nodes=4
