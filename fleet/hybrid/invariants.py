@@ -142,7 +142,10 @@ class CoreChanges:
             raise ViolationError(
                 "SuccessorHealthy", f"{core.id} added {node}, which had not been healthy for long enough"
             )
-        if now_ns - seen.polled_ns.get(node, LONG_AGO) > config.fresh_ms(core.gossip.core.members.size) * MS:
+        size = core.gossip.core.members.size
+        if core.gossip.core.membership.left:
+            size = max(size, len(seen.polled_ns) + len(seen.voters))
+        if now_ns - seen.polled_ns.get(node, LONG_AGO) > config.fresh_ms(size) * MS:
             raise ViolationError(
                 "SuccessorHealthy", f"{core.id} added {node} without having heard from it recently"
             )

@@ -146,7 +146,10 @@ class Voter(Member):
 
     def _polls_on(self, name: str) -> bool:
         last_ns = self._polls.get(name, (0, LONG_AGO))[1]
-        return self.now_ns - last_ns <= self.settings.fresh_ms(self.edge.members.size) * MS
+        size = self.edge.members.size
+        if self.edge.membership.left:  # the fleet may have grown since, and then its nodes poll less often
+            size = max(size, len(self._polls) + len(self.members.voters))
+        return self.now_ns - last_ns <= self.settings.fresh_ms(size) * MS
 
     def _healthy_ms(self, name: str) -> int:
         """Return for how long a node has been alive to gossip and in contact with this leader; -1 if it is not."""

@@ -279,6 +279,17 @@ def test_a_node_cannot_join_through_a_leader_that_has_left_gossip():
     assert net.voters("b") == ["a"]
 
 
+def test_a_leader_that_has_left_gossip_allows_for_the_rarer_polls_of_a_larger_fleet(monkeypatch):
+    monkeypatch.setattr("fleet.hybrid.config.POLLERS", 4)
+    net = Net(election_ms_min=150, election_ms_max=300, probe_interval_ms=1000, healthy_after_ms=10_000)
+    net.found(*"abcd").run(3000)
+    dead, leader = follower(net), net.leader("d")
+    assert net.ask(leader, type="leave")["type"] == "leave_ok"
+    net.run(2000).join(*"efgh", seed="d").run(5000)
+    net.kill(dead)
+    assert dead not in net.run(30_000).voters("d")
+
+
 def test_a_voter_whose_disk_hangs_is_replaced_although_the_leader_has_left_gossip():
     net = Net().found(*"abcd")
     hung = follower(net)
