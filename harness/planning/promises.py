@@ -162,6 +162,8 @@ def default_workload(sut: SystemUnderTest) -> str:
     """Return ``register``, unless the system does not support it or promise what it checks, and another one fits."""
     if sut.workloads and "register" not in sut.workloads:
         return sut.workloads[0]
+    if sut.requests == {"add", "read"}:
+        return "g-set"
     is_disclaimed = "linearizability" in sut.unpromised and sut.promises.consistency is None
     if _is_promised(sut.promises, "linearizability") and not is_disclaimed:
         return "register"

@@ -13,10 +13,12 @@ import pytest
 from checkers.runs.stats import refused
 from harness.errors import UsageError
 from harness.planning.plan import make_plan
+from harness.planning.promises import default_workload
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import adapter
 from harness.planning.system_under_test import of_adapter
 from harness.systems.http import code_of
+from harness.systems.nats import Nats
 from harness.systems.port import Adapter, NotReadyError, Place, RefusedError, UnknownError, blame
 from harness.systems.user_client import ThreadedClient, reply
 
@@ -292,3 +294,7 @@ def test_an_adapters_own_default_nodes_do_not_size_the_cluster(own):
         default_nodes = own
 
     assert "nodes" not in of_adapter(Own()).run_defaults
+
+
+def test_a_system_that_only_adds_and_reads_gets_the_workload_of_a_set():
+    assert default_workload(of_adapter(Nats())) == "g-set"
