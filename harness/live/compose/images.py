@@ -90,10 +90,10 @@ class Images:
     @asynccontextmanager
     async def locked(self) -> AsyncIterator[None]:
         """Keep other runs of the Compose file from moving the tags. Two builds of one tag at once can fail."""
-        import fcntl  # noqa: PLC0415 (Windows lacks it)
-
         with ExitStack() as leaving:
-            with suppress(OSError):  # not every file system has locks
+            with suppress(OSError, ImportError):  # Windows and some file systems have no such locks
+                import fcntl  # noqa: PLC0415
+
                 file = leaving.enter_context(self._project.files[0].open("rb"))
                 while self._builds:
                     with suppress(BlockingIOError):
