@@ -91,7 +91,6 @@ MOVED = {
     "harness.report.case": "harness.diagnosis.case",
     "harness.report.columns": "harness.report.compact_history",
     "harness.report.comparison": "harness.comparing.html_report",
-    "harness.report.effects": "harness.diagnosis.fault_effects",
     "harness.report.faults": "harness.diagnosis.faults",
     "harness.report.findings": "harness.diagnosis.findings",
     "harness.report.folder": "harness.storage.run_reader",

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 from importlib import import_module
+from importlib.util import find_spec
 from operator import attrgetter
 from pathlib import Path
 
@@ -106,6 +107,10 @@ print(json.dumps([outcome.verdict, sys.modules["harness"].__file__, run.__file__
 def test_an_old_name_is_the_same_module(old, new):
     assert import_module(old) is import_module(new)
     assert import_module(new).__spec__.name == new
+
+
+def test_every_old_name_leads_to_a_module():
+    assert [new for old, new in MOVED.items() if ":" not in old and find_spec(new) is None] == []
 
 
 @pytest.mark.parametrize("name", ["harness.nothing", "harness.accounts.nothing", "harness.spec.nothing"])
