@@ -225,7 +225,9 @@ def test_later_valid_operations_do_not_hide_a_violation(name: str, number: int) 
     case = CASES[name]
     ops = case.draw(number)
     found, other = judged(case, ops), judged(case, disguises.followed(ops, *case.after))
-    if found.verdict != "unknown":
+    # Only the polls at the end of a history must have seen every message.
+    is_about_the_end = {anomaly.type for anomaly in found.anomalies} == {"unseen"}
+    if found.verdict != "unknown" and not is_about_the_end:
         assert other.verdict == found.verdict, (found, other)
 
 

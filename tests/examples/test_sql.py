@@ -27,6 +27,7 @@ def test_a_correct_database_is_valid(call, store, name, flags, workload):
 @pytest.mark.needs("mariadb", "namespaces")
 def test_repeatable_read_without_snapshot_isolation_is_invalid(call, store):
     system = str(EXAMPLES / "mariadb.py")
-    called = call("test", "--system", system, "--workload", "txn-list-append", "--store", str(store), *LOAD)
+    workload = ("--workload", "txn-list-append")
+    called = call("test", "--system", system, *workload, "--store", str(store), "--verbose", *LOAD)
     assert called.code == 1, called
     assert "snapshot-isolation" in called.out

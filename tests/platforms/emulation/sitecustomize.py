@@ -75,7 +75,10 @@ def audit(event, arguments):
         raise OSError(errno.EINVAL, "A required privilege is not held by the client")
     if event not in {"open", "os.listdir", "os.scandir", "os.mkdir", "os.rename", "os.remove"}:
         return
-    if sys._getframe(1).f_globals.get("__name__", "").startswith("psutil"):
+    caller = sys._getframe(1)
+    if caller.f_code is open_on_windows.__code__:
+        caller = caller.f_back
+    if caller.f_globals.get("__name__", "").startswith("psutil"):
         return
     for path in arguments[: 2 if event == "os.rename" else 1]:
         name = "" if path is None or isinstance(path, int) else os.fsdecode(path)

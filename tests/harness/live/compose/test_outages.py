@@ -73,8 +73,8 @@ def making(mistake: str, **keys: Any) -> dict[str, Any]:
 def test_recreate_exposes_a_stale_address(tmp_path: Path, mistake: str, expected: str) -> None:
     verdict, found = run(tmp_path, "recreate:db", making(mistake))
     assert verdict == expected
-    seen = [fault.evidence["nodes"]["db"] for fault in found]
-    assert len({seen[0]["address_before"], *(one["address_after"] for one in seen)}) == len(found) + 1
+    seen = [fault.evidence["nodes"]["db"] for fault in found if not fault.skipped]
+    assert len({seen[0]["address_before"], *(one["address_after"] for one in seen)}) == len(seen) + 1
 
 
 @pytest.mark.parametrize(
