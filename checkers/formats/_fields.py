@@ -92,6 +92,8 @@ class Fields:
         """whether ``_records`` read the file, and whether it found operations with equal times"""
         self.filled: set[str] = set()
         """the roles that no field has, but that ``_records`` filled in"""
+        self.stand_ins: set[str] = set()
+        """the processes that ``_records`` made up for operations without one, in a file where others have one"""
         self.is_split = False
         """whether the ops are in several lists, so that only times can order them"""
 

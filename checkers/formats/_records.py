@@ -422,8 +422,11 @@ class _Reader:
                 lane = lanes[event.operation]
                 busy.discard(lane)
             owner, number = lane
-            if owner is None:
-                owner = f"#{event.operation}" if "process" in self._names else event.operation
+            if owner is None and "process" in self._names:
+                owner = f"#{event.operation}"
+                self._fields.stand_ins.add(owner)
+            elif owner is None:
+                owner = event.operation
             elif number:
                 what = f"operations of one process overlap (first at line {event.line}), and are not ordered"
                 self._unused.setdefault("lanes", Unused(what))

@@ -27,6 +27,8 @@ _TROUBLE = re.compile(
 """a note with such a word may be an outcome"""
 TRIED_MAX = 64
 """how many readings of one kind are tried"""
+_QUERIES = ("read", "dequeue", "pop", "contains", "txn")
+"""the functions whose results are always checked"""
 
 
 def unused(fields: Fields, history: History) -> Iterator[Unused]:
@@ -73,6 +75,7 @@ def unused(fields: Fields, history: History) -> Iterator[Unused]:
     ]
     what = "the " + " or ".join(dict.fromkeys(role for some in roles.values() for role in some))
     yield doubt([*arguments, *mappings[2 - TRIED_MAX :]], what, INVALID | {ERROR}, Then.REFUSE)
+    yield doubt([*_missing_results(fields, samples)], "a result", INVALID, Then.REFUSE)
     # A key, a process or a time that splits a history at random could make a correct one invalid.
     splits = {"key", "key-part", "process", "time"} - fields.met
     if any(_is_result(r) and r.get("value") is not None for sample in samples.values() for r in sample):
@@ -97,7 +100,26 @@ def _type(record: Record) -> str:
 
 
 def _is_result(record: Record) -> bool:
-    return usual(str(record.get("f"))) in ("read", "dequeue", "pop") and _type(record) == "ok"
+    return usual(str(record.get("f"))) in _QUERIES and _type(record) == "ok"
+
+
+def _missing_results(fields: Fields, samples: Mapping[str, list[Record]]) -> Iterator[tuple[str, Options]]:
+    """Yield the readings of fields as the results of the completions that have none, whatever their function.
+
+    If other updates return something, such as the previous value, a missing result is checked as nil.
+    """
+    has_outputs = fields.is_translated and "output" not in fields.filled
+    role = "output" if has_outputs else "value"
+    names = [
+        name
+        for name, sample in samples.items()
+        if {*map(_type, sample)} & {"invoke", "ok"} == {"ok"}
+        and (has_outputs or fields.replaces(name, "value"))
+    ]
+    if len(names) > 1:
+        yield ", ".join(names), {OPTION: dict.fromkeys(names, role)}
+    for name in names:
+        yield name, {OPTION: {name: role}}
 
 
 def _roles(fields: Fields, name: str, sample: list[Record], functions: int) -> list[str]:
@@ -111,6 +133,9 @@ def _roles(fields: Fields, name: str, sample: list[Record], functions: int) -> l
     is_flag = spelled(name) in FLAGS or all(usual(str(record.get("f"))) == "cas" for record in sample)
     is_for_swaps = not any(record[name] for record in requests if usual(str(record.get("f"))) != "cas")
     is_keyed = any(record.get("key") is not None for record in requests)
+    is_anonymous = fields.replaces(name, "process") or all(
+        str(record.get("process")) in fields.stand_ins for record in sample
+    )
     fits = {
         "expected": swaps and not any(isinstance(r.get("value"), list) for r in swaps) and is_for_swaps,
         "value": requests and all(record.get("value") is None for record in requests),
@@ -118,8 +143,7 @@ def _roles(fields: Fields, name: str, sample: list[Record], functions: int) -> l
         or (is_flag and not fields.is_translated and any(value is False for value in values)),
         "key": requests and is_plain and fields.replaces(name, "key") and (is_common or "key" in fields.met),
         "key-part": is_plain and is_common and is_keyed and sense_of(name) in ("input", "scope", None),
-        "process": is_plain
-        and (fields.replaces(name, "process") or (is_common and "process" in fields.filled)),
+        "process": is_plain and (is_anonymous or (is_common and "process" in fields.filled)),
         "f": is_plain and fields.replaces(name, "f"),
         "time": all(map(is_time, values)) and fields.replaces(name, "time"),
     }

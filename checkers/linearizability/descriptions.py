@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from checkers.columns import FAIL, Column
+from checkers.columns import FAIL, LIST, Column
 from checkers.history import Op
 from checkers.linearizability.objects import CRASHED, Objects
 from checkers.models import Role
@@ -94,6 +94,9 @@ def failures(objects: Objects, reader: int) -> list[Operation]:
     begin, end = begin[same[1:] == same[0]], end[same[1:] == same[0]]
     writes, changes = begin[role[begin] == Role.WRITE], begin[role[begin] == Role.CAS]
     value, pool = history.value, history.pool
+    # No model has seen the failed operations, so their arguments may have any shape.
+    changes = changes[value.kind[changes] == LIST]
+    changes = changes[pool.word[value.word[changes]] == 2]
     if objects.model.roles is not None and objects.role_of[objects.f[reader]] == Role.READ:
         at = objects.end[reader]
         needed = (value.kind[at], value.word[at])

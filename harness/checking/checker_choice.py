@@ -36,7 +36,10 @@ RUN_CHECKERS = MEASURES | {"progress"}
 
 TRACE_FILE = "trace.jsonl"
 _READING = "(?:fields|types|names|keys|initial|prefilled|returns)"
-PROPOSED = re.compile(rf"(?:--option (?:'{_READING}=[^']*'|{_READING}=[\w.-]+)(?: (?=--option))?)+")
+PROPOSED = re.compile(
+    rf"(?P<counter>--model counter )?"
+    rf"(?P<options>(?:--option (?:'{_READING}=[^']*'|{_READING}=[\w.-]+)(?: (?=--option))?)+)"
+)
 """options in a message. It may quote the history, so this matches none that could load code."""
 
 UNWRITTEN = (
@@ -107,7 +110,9 @@ class _Check:
         more: Options = {}
         said = [message]
         while len(said) < 5 and (proposed := PROPOSED.search(said[-1])):
-            more = merged(more, given_options(shlex.split(proposed[0])[1::2]))
+            if proposed["counter"]:
+                more = merged(more, {"model": "counter"})
+            more = merged(more, given_options(shlex.split(proposed["options"])[1::2]))
             try:
                 results = self.settled(merged(options, more)).results
                 said.append(next((result.why for result in results if result.reason == UNUSED), ""))

@@ -220,6 +220,72 @@ def test_a_wrong_result_is_never_bare_valid_and_a_renamed_field_never_invalid(
             )
 
 
+SWAPS: list[Step] = [("put", "a", 1, None), ("put", "a", 2, 1), ("put", "a", 3, 2), ("get", "a", None, 3)]
+TOTALS: list[Step] = [("add", None, 2, 2), ("add", None, 3, 5), ("add", None, 4, 9), ("read", None, None, 9)]
+MEMBER: list[Step] = [("set", "a", 1, 1), ("contains", "a", None, True), ("del", "a", None, True)]
+
+
+@pytest.mark.parametrize(
+    ("layout", "steps", "name", "renamed", "model"),
+    [
+        (events, MEMBER, "value", [3], []),
+        (events, MEMBER, "value", [1, 3, 5], []),
+        (operations, MEMBER, "output", [0, 1, 2], []),
+        (operations, transactions("append", [1]), "output", [0, 1], []),
+        (events, SWAPS, "value", [3], []),
+        (events, TOTALS, "value", [3], []),
+        (operations, LOCK, "client", [1], ["--model", "owner-aware-mutex"]),
+    ],
+)
+def test_an_unread_field_withholds_the_verdict_and_the_first_advice_reads_it(
+    *, layout: Any, steps: list[Step], name: str, renamed: list[int], model: list[str], call: Call
+) -> None:
+    records = layout(steps)
+    for at in renamed:
+        records[at]["x"] = records[at].pop(name)
+    as_lines(records, Path("h"))
+    called = call("check", "h", *model)
+    assert called.code in (2, 254), called
+    advice = re.findall(r"(?:--model counter )?(?:--option '[^']*' ?)+", called.out + called.err)[0]
+    assert call("check", "h", *model, *shlex.split(advice)).code == 0, called
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        [*SWAPS[:3], ("get", "a", None, 2)],
+        [*SWAPS[:2], ("put", "a", 3, 1), SWAPS[3]],
+        [*TOTALS[:3], ("read", None, None, 5)],
+        [MEMBER[0], ("contains", "a", None, False), MEMBER[2]],
+    ],
+)
+def test_a_violation_that_an_unread_result_cannot_explain_stays_invalid(
+    steps: list[Step], call: Call
+) -> None:
+    records = events(steps)
+    records[3]["x"] = records[3].pop("value")
+    as_lines(records, Path("h"))
+    called = call("check", "h")
+    assert called.code == 1, called
+
+
+def test_a_cas_whose_argument_is_in_an_unread_field_is_unknown(call: Call) -> None:
+    records = operations(CAS)
+    records[4]["x"] = records[4].pop("input")
+    as_lines(records, Path("h"))
+    called = call("check", "h")
+    assert (called.code, "not read (x)" in called.out) == (2, True), called
+
+
+@pytest.mark.parametrize("argument", [None, 0, 10**9, "text", [], [3], [1, 3, 5], {"from": 3}])
+def test_a_failed_cas_without_a_pair_is_not_blamed_for_a_value(argument: Any, call: Call) -> None:
+    records = events([("write", "a", 1, 1), ("cas", "a", argument, argument), ("read", "a", None, 3)])
+    records[3]["type"] = "fail"
+    as_lines(records, Path("h"))
+    called = call("check", "h", "--model", "cas-register", "--report", "page.html")
+    assert (called.code, "failed write took effect" in called.out) == (1, False), called
+
+
 def ended(process: int, *micro: Any) -> dict[str, Any]:
     return {"process": process, "type": "ok", "f": "txn", "value": list(micro)}
 
