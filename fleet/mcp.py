@@ -229,10 +229,22 @@ def _response(request_id: Any, outcome: Json | RpcError) -> Json:
     return {"jsonrpc": "2.0", "id": request_id, **content}
 
 
+USAGE = """Usage: splitbrain-mcp [--identity FILE]
+
+  Serve the board's notes, locks and tasks to an MCP client, on standard input and output.
+
+Options:
+  --identity FILE  The agent's key file, from `splitbrain fleet agents`.
+"""
+
+
 def main() -> None:
     """Handle messages from standard input until EOF, SIGINT or SIGTERM. The only option is ``--identity FILE``."""
     for word, following in pairwise([*sys.argv[1:], ""]):
         option, equals, value = word.partition("=")
+        if option in ("-h", "--help"):
+            sys.stdout.write(USAGE)
+            return
         if option == "--identity":
             path = value if equals else following
             os.environ[IDENTITY_VARIABLE] = path or sys.exit("splitbrain-mcp: --identity needs a key file")

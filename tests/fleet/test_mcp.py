@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from fleet.client import Fleet
-from fleet.mcp import VERSIONS
+from fleet.mcp import VERSIONS, main
 from fleet.tools import TOOLS
 from tests.fleet.running import running
 from tests.nodes.tcp.test_node import ENVIRONMENT, PATIENCE_S, metric
@@ -438,3 +438,10 @@ def test_a_token_ends_the_claim_of_another_server_process(agents):
     token = one.tool("task_claim")["token"]
     assert not other.tool("task_fail", **claim, token=token - 1)["success"]
     assert other.tool("task_fail", **claim, token=token)["state"] == "failed"
+
+
+def test_help_names_the_option_instead_of_serving(monkeypatch, capsys):
+    monkeypatch.setattr("sys.argv", ["splitbrain-mcp", "--help"])
+    monkeypatch.delattr("fleet.mcp.Server")
+    main()
+    assert "--identity" in capsys.readouterr().out
