@@ -102,7 +102,7 @@ async def operations(cluster: LiveCluster, repeat: int) -> tuple[list[float], li
         body = {"type": "splitbrain_clock"}
         through.append(await timed(lambda i=i, body=body: cluster.call("c1", "n0", body, i + 1, SECOND)))  # type: ignore[misc]
     runtime = LiveRuntime(lambda _client, _node, data: door.write(data))
-    door = Connection(lambda line: runtime.replied("c2", json.loads(line)["body"]), lambda: True)
+    door = Connection(lambda line: runtime.replied("n0", "c2", json.loads(line)["body"]), lambda: True)
     door.open((member.machine.host.at, member.ports["client"]))
     for i in range(repeat * 50):
         body = {"type": "splitbrain_clock"}
