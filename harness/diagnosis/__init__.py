@@ -11,6 +11,7 @@ It states what the record shows. A cause comes only from experiments (harness/sh
 | `verdict_summary`, `run_summary` | a verdict in one sentence, for a report and for a table of runs |
 | `declared` | what checkers declare about their guarantees and anomalies |
 | `operations`, `faults`, `roles` | the operations, the faults, and each node's roles over time |
+| `recoveries` | dates the end of a kill or a pause by when its nodes ran again |
 | `severity` | ranks anomalies, the worst first |
 | `incidents` | locates each anomaly: witnesses, times and nodes |
 | `damage`, `outages` | dates the damage by the affected writes, or by the successes around an outage |
@@ -21,6 +22,7 @@ It states what the record shows. A cause comes only from experiments (harness/sh
 | `recorded_steps` | in simulation: unsynced writes, and state that a restart changed |
 | `message_flow` | prepares a run's messages for display |
 | `leader_changes` | adds leadership changes to anomalies about lost or stale writes |
+| `terms` | the one word that reports use for a client, and for an absent value |
 | `untimed` | detects histories that have no times |
 | `prose`, `event_descriptions` | values, times, numbers and trace events as plain text |
 """
