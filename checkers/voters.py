@@ -69,6 +69,10 @@ class Voters:
         later = (c for time, c in self._committed if first < time < last)
         return list(dict.fromkeys(c.voters for c in (*before, *later))) if before else []
 
+    def first_used(self, configuration: Configuration) -> int:
+        """Return when the first node used a configuration that was reported."""
+        return min(since for reports in self._reports.values() for since, c in reports if c == configuration)
+
     def _reconsider(self, time: int) -> None:
         """Go back to the configuration before, if a majority has lost the latest one before it was durable."""
         latest = self._agreed[-1][1]

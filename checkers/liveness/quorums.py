@@ -17,7 +17,7 @@ from checkers.liveness.timeline import MEMBERSHIP, Spans, Timeline
 from checkers.record import TraceEvent
 from checkers.runs import earlier
 from checkers.stepwise import SECOND, names, number
-from checkers.voters import Voters
+from checkers.voters import Configuration, Voters
 
 RECOVERIES = 4
 """after a fault, a system may take this many times its usual recovery time until it serves again"""
@@ -294,7 +294,8 @@ class Health:
         else:
             found = self.voters.in_force(first, last, healthy)
             electorates, members = [c.voters for c in found], members.union(*(c.learners for c in found))
-            if found and change is None and (committed := self.voters.committed(first, last)):
+            committed = self.voters.committed(first, last) if found and change is None else []
+            if committed and not any(self._was_interrupted(faults, c, committed) for c in found):
                 # A change that the system began by itself, and has not committed, does not lower its promise.
                 voters = Nodes().union(*committed, *electorates)
                 group = Group(voters, self._tolerance(committed[0]))
@@ -302,6 +303,18 @@ class Health:
         if not electorates and not active and first >= faults.calm:
             return (Group(healthy, 0),), healthy  # whoever the members are, none of them has a fault
         return tuple(Group(v, self._tolerance(v)) for v in electorates), members.union(*electorates)
+
+    def _was_interrupted(self, faults: Timeline, new: Configuration, committed: Sequence[Nodes]) -> bool:
+        """Return whether a fault hit the voters of an uncommitted change within an allowance of its beginning.
+
+        Nodes use a configuration before it commits, and cannot go back: it may have committed without their knowing.
+        The system is to blame only if it had the time to notice the fault before, or to commit the change after.
+        """
+        if new.voters in committed:
+            return False
+        began, allowance = self.voters.first_used(new), allowance_ns(self.options)
+        near = (f for f in faults.during(began, began + allowance) if f.since > began - allowance)
+        return any(_hits(fault, new.voters) for fault in near)
 
     def _leading(self, nodes: Iterable[str], first: int, last: int) -> list[tuple[str, int, int]]:
         """Return (node, since, until) for each tenure of these nodes. If the trace names no leader, any may lead."""
@@ -315,6 +328,13 @@ def _struck(faults: Iterable[Fault], first: int, since: int, until: int) -> bool
     return any(
         f.start is not None and max(first + 1, since) <= f.start.time and f.since <= until for f in faults
     )
+
+
+def _hits(fault: Fault, nodes: Nodes) -> bool:
+    """Return whether a fault affects one of these nodes, or a link between them."""
+    if fault.sides is None:
+        return not nodes.isdisjoint(fault.targets)
+    return not any(nodes.isdisjoint(side) for side in fault.sides)
 
 
 def _is_clean(partition: Fault, quorum: Nodes, involved: Nodes) -> bool:

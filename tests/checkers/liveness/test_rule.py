@@ -167,6 +167,27 @@ def test_a_removal_that_the_system_began_and_never_committed_is_no_excuse(
     assert bool(types(check(down(4000), faults, *events, may_fail=[0, 0, 0, 1]))) == found
 
 
+@pytest.mark.parametrize(
+    ("trouble", "found"),
+    [
+        (fault("disk", ["n1"], 1900, 4000), False),
+        (fault("disk", ["n1"], 2100, 4000), False),
+        (fault("partition", NODES, 2100, 4000, groups=[["n0", "n1"], ["n2"]]), False),
+        (fault("disk", ["n1"], 900, 4000), True),
+        (fault("disk", ["n1"], 3100, 4000), True),
+        (fault("disk", ["n1"], 1500, 1900), True),
+        (fault("disk", ["n0"], 2100, 4000), True),
+        (fault("partition", NODES, 2100, 4000, groups=[["n0"], ["n1", "n2"]]), True),
+    ],
+)
+def test_an_uncommitted_removal_counts_if_a_fault_hits_the_other_voters_as_it_begins(trouble, found) -> None:
+    """As above. The removal begins at 2 s, and the allowance is 1 s."""
+    events = [*uses("n0 n1 n2", 0, 0), leads("n2"), *uses("n1 n2", 5, 2000, "n1 n2")]
+    events.append(("n2", "commit", {"index": 4}, 500))
+    faults = [*fault("kill", ["n0"], 1000, 3000), *trouble, *dies("n1", 4000)]
+    assert bool(types(check(down(4000), faults, *events, may_fail=[0, 0, 0, 1]))) == found
+
+
 GROUPS = {
     "coordinator": {"nodes": ["c"], "may_fail": 0, "serves": True},
     "a": {"nodes": ["a0"], "may_fail": 0, "serves": False},
