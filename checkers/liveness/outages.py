@@ -143,8 +143,8 @@ class Rule:
     def tolerated(self) -> Tolerated:
         """Return the requests that were not held against a quorum, because a dead node may have received them."""
         what = (
-            "a request was rejected by a spare or removed node and then timed out, while another node was down or "
-            "cut off"
+            "after the grace period, a request was rejected by a spare or removed node and then timed out, "
+            "possibly at another node that was down or cut off"
         )
         example = f"the first is op {min(self._passed_on)}" if self._passed_on else ""
         return Tolerated("rejected-by-spare", len(self._passed_on), what, example=example)

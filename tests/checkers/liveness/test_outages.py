@@ -360,3 +360,11 @@ def test_a_request_that_timed_out_after_a_spare_rejected_it_is_listed_as_tolerat
     result = check(failing(["n3"], error=error), KILL, asked=["n3"], answers=False)
     assert result.verdict == "valid"
     assert [one.type for one in result.tolerated] == expected
+
+
+@pytest.mark.parametrize(("allowance_s", "count"), [(1, 40), (2, 30)])
+def test_the_count_of_requests_that_a_spare_rejected_says_what_it_leaves_out(allowance_s, count) -> None:
+    outcome = failing(["n3"], error=f"{REJECTED_FIRST} (11: not now), then {TIMEOUT}")  # 50 requests
+    (tolerated,) = check(outcome, KILL, asked=["n3"], answers=False, allowance_s=allowance_s).tolerated
+    assert tolerated.count == count
+    assert mentions(tolerated.what, "after the grace period")
