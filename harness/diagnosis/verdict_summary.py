@@ -35,7 +35,7 @@ def _strip_period(text: str) -> str:
 
 def _unknown(results: Sequence[Result]) -> str:
     reasons = [
-        f"{_strip_period(result.why)} ({result.checker})"
+        f"{_strip_period(result.why)} ({result.checker} checker)"
         for result in results
         if result.verdict == "unknown" and result.why
     ]

@@ -109,6 +109,13 @@ def test_a_fault_that_was_not_injected_has_its_own_reason(tmp_path, recorded, pl
     assert "killed" not in text
 
 
+def test_the_checker_of_an_unknown_run_cannot_be_taken_for_the_name_of_a_fault(tmp_path):
+    Run().write(tmp_path, Result("unknown", "bite", why="no call succeeded after the last injected fault"))
+    results = tmp_path / "results.json"
+    results.write_text(results.read_text().replace('"invalid"', '"unknown"'))
+    assert mentions(page_text(tmp_path), "bite checker")
+
+
 def test_the_run_of_a_gate_names_the_change_and_links_to_the_gate(tmp_path):
     gate = tmp_path / GATES / "abc" / "stamp"
     directory = gate / "raft" / "deployed" / "simulated-1"
