@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from fleet.hybrid.node import Hybrid
 from fleet.hybrid.relay import Relay, Relayed
 from harness.cli import main
 from harness.hunting.space import search_space
@@ -16,6 +17,7 @@ from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
 from nodes import systems
+from nodes.gossip.messages import Compare, Missing
 
 
 def test_the_default_run_checks_notes_tasks_and_locks_and_replaces_a_voter(tmp_path):
@@ -32,6 +34,27 @@ def test_a_node_that_never_forwards_is_caught_although_clients_fail_over(tmp_pat
     spec = RunSpec(system="hybrid", workload="tasks", time_limit=1.0, rate=50, nodes=4)
     outcome = execute(spec, tmp_path / "run", report=False)
     assert any("ContactUsed" in one.explanation for result in outcome.results for one in result.anomalies)
+
+
+@pytest.mark.xfail(strict=True, raises=AssertionError, reason="`never-ready` checks only voters and learners")
+def test_a_spare_that_never_gets_its_notes_is_caught(tmp_path, monkeypatch):
+    """`voter-replacement` does not count such a spare, so another checker has to report it."""
+    receive = Hybrid._on_receive
+
+    def receive_no_notes(node, event):
+        if node.id != "n3" or not isinstance(event.message, Compare | Missing):
+            receive(node, event)
+
+    monkeypatch.setattr(Hybrid, "_on_receive", receive_no_notes)
+    # With its quiet phase, the run outlasts the three allowances that an unready node gets.
+    options = {"config": {"probe_interval_ms": 100, "probe_timeout_ms": 50, "suspicion_mult": 2}}
+    spec = RunSpec(
+        system="hybrid", workload="tasks", time_limit=30.0, rate=2, nodes=4, seed=1, options=options
+    )
+    outcome = execute(spec, tmp_path / "run", report=False)
+    assert outcome.verdict == "invalid"
+    found = [(r.checker, one.type, one.data.get("node")) for r in outcome.results for one in r.anomalies]
+    assert found == [("catch-up", "never-ready", "n3")]
 
 
 def test_the_order_of_notes_is_checked_by_their_timestamps(tmp_path):
