@@ -16,7 +16,7 @@ from checkers.liveness.positions import NEVER, SCALES, Positions
 from checkers.liveness.timeline import MEMBERSHIP, Spans, Timeline
 from checkers.record import TraceEvent
 from checkers.runs import earlier
-from checkers.stepwise import SECOND, names, number
+from checkers.stepwise import SECOND, joined, names, number
 from checkers.voters import Configuration, Voters
 
 RECOVERIES = 4
@@ -295,7 +295,8 @@ class Health:
             found = self.voters.in_force(first, last, healthy)
             electorates, members = [c.voters for c in found], members.union(*(c.learners for c in found))
             committed = self.voters.committed(first, last) if found and change is None else []
-            if committed and not any(self._was_interrupted(faults, c, committed) for c in found):
+            uncommitted = (c for c in found if c.voters not in committed)
+            if committed and not any(self._is_held_up(faults, c, last) for c in uncommitted):
                 # A change that the system began by itself, and has not committed, does not lower its promise.
                 voters = Nodes().union(*committed, *electorates)
                 group = Group(voters, self._tolerance(committed[0]))
@@ -304,17 +305,21 @@ class Health:
             return (Group(healthy, 0),), healthy  # whoever the members are, none of them has a fault
         return tuple(Group(v, self._tolerance(v)) for v in electorates), members.union(*electorates)
 
-    def _was_interrupted(self, faults: Timeline, new: Configuration, committed: Sequence[Nodes]) -> bool:
-        """Return whether a fault hit the voters of an uncommitted change within an allowance of its beginning.
+    def _is_held_up(self, faults: Timeline, change: Configuration, time: int) -> bool:
+        """Return whether new faults have kept an uncommitted change of the voters from committing until ``time``.
 
         Nodes use a configuration before it commits, and cannot go back: it may have committed without their knowing.
-        The system is to blame only if it had the time to notice the fault before, or to commit the change after.
+        So the system is to blame only if it had an allowance to notice a fault before, or to commit the change after.
         """
-        if new.voters in committed:
-            return False
-        began, allowance = self.voters.first_used(new), allowance_ns(self.options)
-        near = (f for f in faults.during(began, began + allowance) if f.since > began - allowance)
-        return any(_hits(fault, new.voters) for fault in near)
+        began, allowance = self.voters.first_used(change), allowance_ns(self.options)
+        earliest = began - allowance
+        crashed = self.lives.throughout(earliest, earliest) - self.lives.throughout(
+            earliest, began + allowance
+        )
+        hitting = (f for f in faults.during(began, time) if _hits(f, change.voters))
+        new = (f for f in hitting if f.since > earliest or not crashed.isdisjoint(f.targets))
+        spans = joined((f.since - allowance, NEVER if f.stop is None else f.stop.time) for f in new)
+        return any(since < began and time - allowance < until for since, until in spans)
 
     def _leading(self, nodes: Iterable[str], first: int, last: int) -> list[tuple[str, int, int]]:
         """Return (node, since, until) for each tenure of these nodes. If the trace names no leader, any may lead."""
@@ -333,7 +338,7 @@ def _struck(faults: Iterable[Fault], first: int, since: int, until: int) -> bool
 def _hits(fault: Fault, nodes: Nodes) -> bool:
     """Return whether a fault affects one of these nodes, or a link between them."""
     if fault.sides is None:
-        return not nodes.isdisjoint(fault.targets)
+        return not fault.targets or not nodes.isdisjoint(fault.targets)
     return not any(nodes.isdisjoint(side) for side in fault.sides)
 
 

@@ -173,6 +173,10 @@ def test_a_removal_that_the_system_began_and_never_committed_is_no_excuse(
         (fault("disk", ["n1"], 1900, 4000), False),
         (fault("disk", ["n1"], 2100, 4000), False),
         (fault("partition", NODES, 2100, 4000, groups=[["n0", "n1"], ["n2"]]), False),
+        (fault("network", [], 2100, 4000), False),
+        ([*fault("pause", ["n1"], 2001, 2500), *fault("pause", ["n2"], 3200, 3300)], False),
+        (fault("pause", ["n1"], 2001, 2500), True),
+        ([*fault("disk", ["n1"], 900, 4000), *fault("clock", ["n2"], 2900, 2910)], True),
         (fault("disk", ["n1"], 900, 4000), True),
         (fault("disk", ["n1"], 3100, 4000), True),
         (fault("disk", ["n1"], 1500, 1900), True),
@@ -186,6 +190,13 @@ def test_an_uncommitted_removal_counts_if_a_fault_hits_the_other_voters_as_it_be
     events.append(("n2", "commit", {"index": 4}, 500))
     faults = [*fault("kill", ["n0"], 1000, 3000), *trouble, *dies("n1", 4000)]
     assert bool(types(check(down(4000), faults, *events, may_fail=[0, 0, 0, 1]))) == found
+
+
+def test_a_fault_that_crashes_a_voter_as_a_removal_begins_is_new_however_long_it_has_been_active() -> None:
+    events = [*uses("n0 n1 n2", 0, 0), leads("n2"), *uses("n1 n2", 5, 2000, "n2")]
+    events += [("n2", "commit", {"index": 4}, 500), ("n1", "panic", {}, 2003)]
+    faults = [*fault("kill", ["n0"], 1000, 3000), *fault("disk", ["n1"], 900, 8000)]
+    assert not types(check(down(2000, 8000), faults, *events, may_fail=[0, 0, 0, 1]))
 
 
 GROUPS = {
