@@ -26,7 +26,7 @@ from checkers.honest_trace import LYING
 from checkers.liveness.positions import NEVER, SCALES, Stall
 from checkers.liveness.quorums import CONTESTED, KINDS, STEPS, Health, allowance_ns
 from checkers.liveness.startup import OUTSIDE
-from checkers.liveness.timeline import Timeline
+from checkers.liveness.timeline import Spans, Timeline
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result, not_checked
 from checkers.stepwise import SECOND, FaultAware
@@ -62,6 +62,8 @@ class CatchUp(FaultAware):
         """nodes without activity since they started; these are left to the "startup" checker"""
         self._reports: dict[tuple[str, int], int] = {}
         """(node, time) -> the index of an event that may have made the node unready"""
+        self._fetching = Spans()
+        """when each node lacked its gossip replica, which it needs whether or not it has a vote"""
         self._excused: dict[tuple[str, int], int] = {}
         """(node, start of a stall) -> ns of it in which the node reported progress"""
 
@@ -70,12 +72,15 @@ class CatchUp(FaultAware):
         kind, node = event.kind, event.node
         if kind == "started":
             self._silent.add(node)
+            self._fetching.set(node, event.time, on=False)
         elif self._silent and kind not in OUTSIDE:
             self._silent.discard(node)
         if kind == LYING:
             self._liars.add(node)
         elif kind in KINDS and node not in self._liars:
             self._health.observe(event)
+            if kind == "ready" and event.data.get("part") == "replica":
+                self._fetching.set(node, event.time, on=event.data.get("ready") is False)
             if kind in ("started", "ready") and "progress" not in event.data:
                 self._reports[node, event.time] = event.index
             if kind == "started" and self._health.unready.within(node, event.time, NEVER):
@@ -130,9 +135,10 @@ class CatchUp(FaultAware):
                     yield Anomaly("never-ready", [], cited, text, data)
 
     def _is_stuck(self, node: str, faults: Timeline, first: int, last: int) -> bool:
+        is_member = self._health.voters.includes(node, node, first, last)
         return (
             any(node in group for group in self._groups(faults, first, last))
-            and self._health.voters.includes(node, node, first, last)
+            and (is_member or node in self._fetching.throughout(first, last))
             and not self._health.positions.catching_up([node], first, last)
         )
 

@@ -265,6 +265,13 @@ def test_a_group_may_tolerate_the_loss_of_all_its_nodes() -> None:
     assert check(down(1000, 6000), fault("kill", ["n0"]), groups=groups, leader="").verdict == "valid"
 
 
+@pytest.mark.parametrize(("part", "found"), [("replica", ["never-ready"]), ("state", [])])
+def test_a_node_without_a_vote_needs_its_gossip_replica_but_no_state_of_raft(part, found) -> None:
+    events = [*uses("n0 n1 n2", 0, 0), *unready("n3", 1000, part=part)]
+    ops = history(down(0, 0), (), ["n0"], keys=1)
+    assert types(run(CatchUp(), ops, *events, nodes=FIVE, settle_s=1)) == found
+
+
 def restarts_unready(node: str, ready_ms: int) -> list[Event]:
     """Return the events of a program that is killed at 1 s, and is probed before it listens on its port again."""
     return [(node, "killed", {}, 1000), *unready(node, 1400, ready_ms), (node, "started", {}, 1500)]

@@ -36,7 +36,6 @@ def test_a_node_that_never_forwards_is_caught_although_clients_fail_over(tmp_pat
     assert any("ContactUsed" in one.explanation for result in outcome.results for one in result.anomalies)
 
 
-@pytest.mark.xfail(strict=True, raises=AssertionError, reason="`never-ready` checks only voters and learners")
 def test_a_spare_that_never_gets_its_notes_is_caught(tmp_path, monkeypatch):
     """`voter-replacement` does not count such a spare, so another checker has to report it."""
     receive = Hybrid._on_receive
