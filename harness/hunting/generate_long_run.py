@@ -241,6 +241,7 @@ def _always_late(spec: RunSpec, snapshot_entries: int, stated: Container[str]) -
 
     A slower network alone seldom does that: the timeouts also allow for the disk, and a random delay is often short.
     Each request is an entry of its own, and there are enough of them for a missing snapshot to become overdue.
+    There are few clients, because all may send at once in the final phase, and their timeout allows for no queue.
     """
     assert spec.recovery_s is not None
     delay_us, pause_s = round(spec.recovery_s * 1e6 / 3), LATE_PAUSE * spec.recovery_s
@@ -251,6 +252,7 @@ def _always_late(spec: RunSpec, snapshot_entries: int, stated: Container[str]) -
         recovery_s=2 * pause_s,
         time_limit=2 * (INTERVALS * snapshot_entries + ENTRIES_SLACK) * pause_s,
         rate=1 / pause_s,
+        concurrency="1n",
         op_timeout=2 * ROUNDS * pause_s,
         options={
             **spec.options,

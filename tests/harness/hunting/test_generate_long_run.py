@@ -34,6 +34,14 @@ def test_some_tendermint_runs_miss_the_first_timeout_for_several_snapshot_interv
         )
 
 
+def test_one_block_has_room_for_all_clients_of_a_run_whose_messages_are_late() -> None:
+    space = search_space(RunSpec(system="fleet-bft"))
+    late = [run for seed in range(60) if not (run := drawn(space, seed)).nemesis]
+    assert late
+    for run in late:
+        assert run.clients() <= run.options["config"]["batch_max"], run.seed
+
+
 def test_tendermint_clients_wait_for_several_rounds() -> None:
     space = search_space(RunSpec(system="bft"))
     for run in (drawn(space, seed) for seed in range(60)):
