@@ -11,6 +11,7 @@ from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.nearby_faults import period, preceding
 from harness.storage.experiments import Experiments, Replay
+from nemeses import upgrade
 from nemeses.family import HONESTY
 from nemeses.phrases import were
 
@@ -46,6 +47,8 @@ def _replayed(experiments: Experiments) -> str:
         sentences.append(f"Replays point to the {_types(tested)}: {_absence(experiments, tested)}.")
     if dropped:
         sentences.append(f"The anomaly did recur without the {_types(dropped)}{_other_seed(experiments)}.")
+    if upgrade.NAME in dropped:
+        sentences.append("So the old version alone has it.")
     if untested:
         sentences.append(f"There was no time to replay it without the {_types(untested)}.")
     if tested:

@@ -43,6 +43,13 @@ def test_only_the_type_that_replays_point_to_is_listed_however_far_away(tmp_path
     assert not mentions(rest, "another seed")
 
 
+@pytest.mark.parametrize(("kept", "is_old"), [("kill", True), ("upgrade", False)])
+def test_a_failure_that_recurs_without_upgrades_belongs_to_the_old_version(tmp_path, kept, is_old):
+    replays = [Replay([kept], 0, "same failure"), Replay([], 0, "no failure")]
+    write_experiments(tmp_path, Experiments(sign="mine:odd", types=["kill", "upgrade"], replays=replays))
+    assert mentions(odd(two_faults(), tmp_path).cause, "old version") == is_old
+
+
 def test_no_fault_is_listed_if_the_failure_recurs_without_any(tmp_path):
     told = replayed(tmp_path, (["kill"], "same failure"), ([], "same failure"))
     assert (fault_times(told), mentions(told.cause, "No fault is needed")) == ([], True)
