@@ -33,6 +33,12 @@ MODEL = Option("model", TEXT, "what the history must satisfy")
 INITIAL = Option("initial", ANYTHING, "the value of a key before its first write; by default, null")
 LINEARIZABLE = Option("linearizable", BOOLEAN, "whether every read must be up to date", False)
 NODES = Option("nodes", TEXTS, "the cluster's initial nodes")
+FOUNDERS = Option(
+    "founders",
+    NUMBER,
+    "how many of `nodes` create the cluster; by default, all. The others join by discovery, so "
+    "their peers may never hear of them",
+)
 BYZANTINE = Option(
     "byzantine", TEXTS, "nodes whose events are ignored, besides the targets of Byzantine faults"
 )

@@ -29,7 +29,7 @@ from checkers.liveness.startup import OUTSIDE
 from checkers.liveness.timeline import Spans, Timeline
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result, not_checked
-from checkers.stepwise import SECOND, FaultAware
+from checkers.stepwise import SECOND, FaultAware, names, number
 
 SETTLE_S = 10.0
 
@@ -45,6 +45,7 @@ class CatchUp(FaultAware):
         shared.ALLOWANCE_S.using(
             "how long a stall may last if it ends before the run does, or while other nodes have faults", 0
         ),
+        shared.FOUNDERS,
         *shared.QUORUM,
     )
     anomalies = Anomalies(
@@ -64,6 +65,9 @@ class CatchUp(FaultAware):
         """(node, time) -> the index of an event that may have made the node unready"""
         self._fetching = Spans()
         """when each node lacked its gossip replica, which it needs whether or not it has a vote"""
+        self._founders = names(self.options, "nodes")[: int(number(self.options, "founders", 0)) or None]
+        self._known_to: dict[str, Spans] = {}
+        """node that has lacked its replica -> when each other node held it alive. Founders do so from the start"""
         self._excused: dict[tuple[str, int], int] = {}
         """(node, start of a stall) -> ns of it in which the node reported progress"""
 
@@ -79,12 +83,21 @@ class CatchUp(FaultAware):
             self._liars.add(node)
         elif kind in KINDS and node not in self._liars:
             self._health.observe(event)
-            if kind == "ready" and event.data.get("part") == "replica":
-                self._fetching.set(node, event.time, on=event.data.get("ready") is False)
+            self._observe_replica(event)
             if kind in ("started", "ready") and "progress" not in event.data:
                 self._reports[node, event.time] = event.index
             if kind == "started" and self._health.unready.within(node, event.time, NEVER):
                 self._silent.discard(node)  # it has said that it is not ready, which need not be repeated
+
+    def _observe_replica(self, event: TraceEvent) -> None:
+        data = event.data
+        if event.kind == "ready" and data.get("part") == "replica":
+            self._fetching.set(event.node, event.time, on=data.get("ready") is False)
+            if event.node not in self._known_to:
+                peers = self._founders if event.node in self._founders else ()
+                self._known_to[event.node] = Spans({peer: [[0, NEVER]] for peer in peers})
+        elif event.kind == "member" and (member := str(data.get("member"))) in self._known_to:
+            self._known_to[member].set(event.node, event.time, on=data.get("state") == "alive")
 
     def result(self) -> Result:
         end = self._last_op or self._last_event  # events after the last op come from shutting the run down
@@ -138,9 +151,16 @@ class CatchUp(FaultAware):
         is_member = self._health.voters.includes(node, node, first, last)
         return (
             any(node in group for group in self._groups(faults, first, last))
-            and (is_member or node in self._fetching.throughout(first, last))
+            and (is_member or self._can_fetch(node, first, last))
             and not self._health.positions.catching_up([node], first, last)
         )
+
+    def _can_fetch(self, node: str, first: int, last: int) -> bool:
+        """Return whether a node lacked its replica, although it had joined and a ready node could send it one."""
+        if node not in self._fetching.throughout(first, last):
+            return False
+        ready = self._running(first, last) - self._health.unready.sometime(first, last)
+        return not ready.isdisjoint(self._known_to[node].throughout(first, last))
 
     def _running(self, first: int, last: int) -> frozenset[str]:
         return self._health.lives.throughout(first, last) - self._liars - self._silent

@@ -145,12 +145,7 @@ class Membership(FaultAware):
             0,
             hidden=True,
         ),
-        Option(
-            "founders",
-            NUMBER,
-            "how many of `nodes` create the cluster; by default, all. The others join by discovery, so "
-            "their peers may never hear of them",
-        ),
+        shared.FOUNDERS,
         Option("relays", TEXTS, "members through which others are connected", hidden=True),
         shared.NODES,
         shared.BYZANTINE,

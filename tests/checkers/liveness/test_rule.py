@@ -265,11 +265,22 @@ def test_a_group_may_tolerate_the_loss_of_all_its_nodes() -> None:
     assert check(down(1000, 6000), fault("kill", ["n0"]), groups=groups, leader="").verdict == "valid"
 
 
-@pytest.mark.parametrize(("part", "found"), [("replica", ["never-ready"]), ("state", [])])
-def test_a_node_without_a_vote_needs_its_gossip_replica_but_no_state_of_raft(part, found) -> None:
-    events = [*uses("n0 n1 n2", 0, 0), *unready("n3", 1000, part=part)]
+KNOWS_SPARE: Event = ("n0", "member", {"member": "n3", "state": "alive"}, 1100)
+
+
+@pytest.mark.parametrize(
+    ("part", "others", "found"),
+    [
+        ("replica", [KNOWS_SPARE], ["never-ready"]),
+        ("state", [KNOWS_SPARE], []),
+        ("replica", [], []),
+        ("replica", [KNOWS_SPARE, ("n0", "member", {"member": "n0", "state": "left"}, 1200)], []),
+    ],
+)
+def test_a_spare_must_get_its_gossip_replica_from_a_member_that_knows_it(part, others, found) -> None:
+    events = [*uses("n0 n1 n2", 0, 0), *unready("n3", 1000, part=part), *others]
     ops = history(down(0, 0), (), ["n0"], keys=1)
-    assert types(run(CatchUp(), ops, *events, nodes=FIVE, settle_s=1)) == found
+    assert types(run(CatchUp(), ops, *events, nodes=FIVE, founders=3, settle_s=1)) == found
 
 
 def restarts_unready(node: str, ready_ms: int) -> list[Event]:
