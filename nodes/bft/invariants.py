@@ -574,6 +574,7 @@ class CatchUp:
                 del lag.owing[src]
         elif (
             m.kind == PRECOMMIT
+            and not m.bare  # its content is not used, even if a Byzantine peer has left it in
             and 0 <= m.height - lag.height <= member.core.config.page_heights
             and 3 * len(m.signatures) > 2 * len(member.core.members)
             and member._verified(m) is not None  # noqa: SLF001  the signatures are not what is checked here

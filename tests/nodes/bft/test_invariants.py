@@ -6,6 +6,7 @@ from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
@@ -266,6 +267,13 @@ def test_a_step_that_endangers_progress_is_reported(monkeypatch, steps, target, 
     monkeypatch.setattr(f"nodes.bft.{target}", broken)
     with pytest.raises(AssertionError, match=why):
         steps()
+
+
+def test_a_node_may_ignore_the_content_of_a_decision_that_a_liar_marked_as_bare():
+    chain = lagging(1)
+    (decided,) = chain.members["n1"].core.ledger.decisions
+    chain.give("n0", Receive("n3", replace(decided, bare=True)))
+    assert chain.heights()["n0"] == 1
 
 
 def test_honest_nodes_are_still_checked_after_another_became_byzantine(monkeypatch):
