@@ -469,8 +469,9 @@ class Tendermint(Rules):
         self._persist((Decided(replace(decided, batch=()) if kept else decided),), sync=False)
         self._trace("decide", decision(decided, self._proposer(decided.height, decided.round)))
         self.pace.decided(self._now.monotonic_ns, full=len(decided.batch) >= self.config.batch_max)
+        latest_snapshot = self.ledger.certified[-1:]
         executed = self.ledger.add(decided)
-        if self.ledger.certified and self.ledger.certified[-1].proof is decided:
+        if self.ledger.certified[-1:] != latest_snapshot:
             self._compact(self.ledger.summary())
         oldest = self.pool.oldest()
         replies = self.pool.settle(executed)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
+from copy import deepcopy
 from types import SimpleNamespace
 
 import pytest
@@ -32,7 +33,7 @@ from nodes.bft.messages import (
 from nodes.bft.rules import MS, PROPOSE, RULES, Rules
 from nodes.bft.state_sync import StateSync
 from nodes.bft.system import SYSTEM, sign
-from nodes.kernel import Receive, Send, SetTimer, Start, Timer, Trace
+from nodes.kernel import Persist, Receive, Send, SetTimer, Start, Timer, Trace
 from tests.nodes.bft.chain import NOW, Chain, nothing, write
 
 
@@ -304,3 +305,26 @@ def test_a_vote_for_a_snapshot_in_the_step_that_takes_it_is_accepted():
     for src, message in reversed(late):
         chain.give("n0", Receive(src, message))
     assert chain.members["n0"].core.ledger.height == 3
+
+
+def test_a_download_has_the_same_writes_whether_nodes_share_messages_or_get_copies():
+    """In simulation, the proof of an offer and the decision that follows it are one object."""
+
+    def writes(passed):
+        made = []
+
+        class Recorded(Member):
+            def handle(self, event, now):
+                effects = super().handle(passed(event), now)
+                made.extend(effect for effect in effects if type(effect) is Persist)
+                return effects
+
+        chain = Chain(member=Recorded, lost=lambda _src, dst, _: dst == "n0", snapshot_heights=1)
+        grow(chain, 5)
+        chain.lost = nothing
+        chain.pass_time("status", "n0")
+        assert chain.told("n0", "restored")
+        assert chain.told("n0", "decide")
+        return made
+
+    assert writes(lambda event: event) == writes(deepcopy)
