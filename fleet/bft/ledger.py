@@ -6,7 +6,8 @@ Each agent's request names the time at which it ``expires``, at most ``LIFETIME_
 forgotten after that long, although a Byzantine validator may keep its signed requests for ever.
 
 The state keeps only the latest sessions of *strangers*, whose keys are unknown or revoked. Each validator remembers
-the evicted ones by itself, and votes against a replay, which would succeed if the key has been issued since.
+the evicted ones by itself, and votes against a replay, which would succeed if the key has been issued since. It
+does not know the sessions that were evicted at heights which it skipped by downloading a snapshot.
 """
 
 from __future__ import annotations

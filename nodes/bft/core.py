@@ -400,8 +400,8 @@ class Tendermint(Rules):
         self.carried = 0
         # Write the checkpoint twice to replace the log's fallback checkpoint as well. The old fallback is useless,
         # because the decisions between it and this snapshot are missing.
-        self._compact((state,))
-        self._compact((state,))
+        self._compact(self.ledger.summary())
+        self._compact(self.ledger.summary())
         self._trace("restored", {"height": state.height, "certified": state.proof.height})
         self._go_on(self.pool.move(self.ledger.sessions))
 

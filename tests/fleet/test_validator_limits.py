@@ -10,7 +10,7 @@ from fleet.bft.clock import Clock, is_timely, stamp
 from fleet.bft.ledger import LIFETIME_MS
 from fleet.session import NO_OP
 from nodes.bft import keys
-from nodes.bft.messages import Command, Requests
+from nodes.bft.messages import Certificate, Command, Requests
 from nodes.kernel import ABORT, Receive
 from tests.fleet.test_validators import AGENT, CONFIG, LOCK, OPERATOR, OTHER, PUT, START, Validators
 
@@ -272,6 +272,25 @@ def test_a_denied_request_is_never_executed_although_its_session_is_evicted(issu
     chain.wait(0)
     assert chain.call({"type": "get", "key": "k"})["value"] is None
     assert chain.call(PUT, late)["type"] == "put_ok"
+
+
+def test_a_validator_remembers_evicted_sessions_if_it_restarts_just_after_a_download(monkeypatch):
+    monkeypatch.setattr("fleet.bft.ledger.STRANGERS_MAX", 2)
+    chain, late = Validators(snapshot_heights=2), keys.derived_key(CONFIG.chain, "late")
+    denied = chain.send(chain.signed(PUT, late))
+    for _ in range(8):
+        chain.call({"type": "locks"}, STRANGER)
+    chain.call({"type": "issue", "name": "late", "key": denied.body["by"]}, OPERATOR)
+    chain.away = {"n0"}
+    for _ in range(12):
+        chain.call(PUT, AGENT)
+        for timer in ("propose", "precommit"):
+            chain.pass_time(timer)
+    chain.away, chain.lost = set(), lambda _src, dst, m: dst == "n0" and isinstance(m, Certificate)
+    chain.pass_time("status", "n0")
+    assert chain.told("n0", "restored")
+    chain.start("n0")
+    assert not is_valid(chain, command(denied))
 
 
 def test_strangers_wait_while_too_many_of_their_sessions_are_remembered(monkeypatch):
