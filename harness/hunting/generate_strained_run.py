@@ -55,7 +55,9 @@ def heavy_run(space: SearchSpace, seed: int, stated: Container[str], draws: Stre
     bytes_s = LINK_BYTES_S.of(base) or round(draws.choice(BANDWIDTHS) / usual_s)
     options |= {"burst": 1, VALUE_BYTES.name: size, LINK_BYTES_S.name: bytes_s}
     options["workload"] = {"cas_percent": 0, "read_percent": 30, **options["workload"]}
-    recovery_ms = round(1000 * (usual_s + TRANSFERS * size / bytes_s))
+    # A node that waits for a value which never comes cannot tell that the link is faster than the slowest.
+    assumed_bytes_s = min(bytes_s, min(BANDWIDTHS) / usual_s)
+    recovery_ms = round(1000 * (usual_s + TRANSFERS * size / assumed_bytes_s))
     limit_ms = LENGTH * recovery_ms
     schedule = ShortSchedule(
         draws, space, system, options["config"], spec.member_names(), recovery_ms, limit_ms

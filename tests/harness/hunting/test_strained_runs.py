@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from checkers.liveness.quorums import allowance_s
 from harness.diagnosis.severity import signs
 from harness.hunting.generate_strained_run import strained_run
 from harness.hunting.space import never_generated, search_space, tried
@@ -11,6 +12,7 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording, execute
 from harness.shrinking.inspection import activities
+from nodes.bft.transfers import Transfers
 from tests.sample_size import sized
 
 
@@ -38,6 +40,14 @@ def recorded(spec):
 def test_a_protocol_serves_large_values_on_slow_links(system):
     for spec in strained(system, is_heavy, sized(1, 40)):
         assert not [*signs(recorded(spec).results())], spec.seed
+
+
+def test_the_allowance_outlasts_tendermints_wait_for_a_large_batch_that_never_comes():
+    for spec in strained("bft", is_heavy, 30):
+        ticks = Transfers(1, 1).ticks(5 * spec.options["value_bytes"], round_=1)
+        assert (
+            1000 * allowance_s(spec.recovery_s, simulated=True) > ticks * spec.options["config"]["status_ms"]
+        )
 
 
 def test_a_write_takes_the_transfer_of_its_value_and_the_history_has_the_small_one():
