@@ -75,6 +75,7 @@ class Node:
 
     def __init__(self, cluster: Cluster, core: Raft) -> None:
         self.cluster, self.core = cluster, core
+        cluster.founders.update(core.configurations._founders)
         self.term, self.vote, self.role = core.term, core.vote, core.role
         self.commit, self.last_index, self.members = core.commit, core.log.last_index, core.members
         self.machine = core.machine
@@ -112,6 +113,7 @@ class Cluster:
         self.matched: dict[tuple[str, int], int] = {}
         """(follower, term) -> the last index that it acknowledged"""
         self.commit = 0
+        self.founders: set[str] = set()
         self.left: set[str] = set()
         """the nodes that have seen their own removal"""
         self.summaries: dict[int, object] = {}
