@@ -146,8 +146,30 @@ class Gossip:
         elif isinstance(message, Ping | Ack | News | PushPull):
             own = [claim for claim in message.claims if claim.member == self.id]
             self.membership.hear(own, self._now.monotonic_ns)
-            if any(claim.state != "left" for claim in own):  # the sender has missed the announcement
+            # A new node must not hear this from its seed, or it would take itself for the last member and serve.
+            has_missed = self.members.is_listed(src) and any(claim.state != "left" for claim in own)
+            if has_missed:
                 self.out.send(src, News((self.members.claim(self.id),), ()))
+            if isinstance(message, PushPull) and message.answer and self.config.discover:
+                self._refer(src, message.claims)
+
+    def _refer(self, peer: str, claims: tuple[Claim, ...]) -> None:
+        """After leaving, name the members that a peer's claims do not mention.
+
+        The peer may have been joining through this node, and would otherwise form a cluster of its own. This node's
+        view is outdated, so it names them in their first incarnation, which overrides nothing that the peer knows.
+        """
+        mentioned = {peer, *(claim.member for claim in claims)}
+        others = [
+            replace(claim, incarnation=min(claim.incarnation, 1))
+            for claim in self.membership.records()
+            if claim.state == "alive" and claim.member not in mentioned
+        ]
+        for claim in claims:
+            if claim.member == peer:
+                self.membership.note_address(claim)
+        for part in parts(others, self.config.message_bytes_max):
+            self.out.send(peer, News(part, ()))
 
     # --- startup and timers -------------------------------------------------------------------------------
 
@@ -423,10 +445,11 @@ class Gossip:
             self.membership.renew(0)
 
     def _on_compare(self, src: str, message: Compare) -> None:
-        if self.membership.left:
-            self._hand_off(src, message)
-        else:
+        if not self.membership.left:
             self.replica.compared(src, message)
+        elif self.members.is_listed(src) or not message.syncing:
+            # A new node must get its data from a member. Otherwise it could serve without knowing any.
+            self._hand_off(src, message)
 
     def _hand_off(self, peer: str, message: Compare) -> None:
         """Handle a peer's version vector after this member has left.

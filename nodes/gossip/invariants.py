@@ -619,7 +619,8 @@ class _View:
                     self._accusers.setdefault(claim.member, set()).add((claim.incarnation, claim.by))
             elif core.membership.left:
                 if claim.state != "left":
-                    self._check_refuted(claim, src, {core.id}, effects)
+                    owed = {core.id} if core.members.is_listed(src) else set()
+                    self._check_refuted(claim, src, owed, effects)
             elif claim.state == "alive":
                 if claim.tags != core.members.claim(core.id).tags:
                     self._check_refuted(claim, src, set(), effects)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from fleet.hybrid.node import Hybrid
 from nodes.raft.messages import RequestPreVote
 from tests.fleet.hybrid.net import Net
 
@@ -271,12 +272,60 @@ def test_nodes_that_join_after_all_voters_have_left_gossip_are_served_and_promot
     assert net.voters("e") == list("abcde")
 
 
-def test_a_node_cannot_join_through_a_leader_that_has_left_gossip():
+def test_a_node_joins_through_a_seed_that_has_left_gossip():
     net = Net().found("a").join("b", seed="a").run(1000)
     leave(net, "a")
-    net.run(1000).join("c", seed="a").run(3000)
-    assert net.cores["c"].unavailable
-    assert net.voters("b") == ["a"]
+    net.run(1000).ask("b", type="put", key="k", value="v")
+    net.join("c", seed="a").run(3000)
+    assert net.ask("c", type="get", key="k")["value"] == "v"
+    assert net.voters("b") == ["a", "b", "c"]
+
+
+def test_nodes_whose_seed_has_left_gossip_and_knows_no_member_serve_no_notes():
+    net = Net().found("a")
+    leave(net, "a")
+    net.run(1000).join("b", "c", seed="a").run(3000)
+    assert [net.ask(node, type="put", key="k", value=node)["type"] for node in "bc"] == ["error", "error"]
+
+
+def test_two_new_nodes_that_know_each_other_find_the_members_through_a_seed_that_has_left_gossip():
+    net = Net().found("a").join("b", seed="a").run(1000)
+    leave(net, "a")
+    net.run(1000).apart = {"c", "d"}
+    net.join("c", seed="a").join("d", seed="c").run(100).apart = set()
+    net.run(3000).ask("b", type="put", key="k", value="v")
+    assert net.run(2000).ask("d", type="get", key="k")["value"] == "v"
+
+
+@pytest.mark.parametrize("message_bytes_max", [1, 1 << 14])
+def test_a_seed_that_has_left_gossip_does_not_undo_a_removal(message_bytes_max):
+    net = Net(message_bytes_max=message_bytes_max).found("a").join("b", "x", seed="a").run(2000)
+    net.apart = {"b"}
+    for _ in range(3):
+        net.cores["x"].gossip.core.membership.renew(net.cores["x"].gossip.core.membership.incarnation)
+        net.run(300)
+    net.kill("x")
+    leave(net, "a")
+    assert net.ask("b", type="force_leave", member="x")["type"] == "force_leave_ok"
+    net.run(3000).apart = set()
+    assert net.run(3000).cores["b"].gossip.core.members.has_left("x")
+
+
+def test_a_node_that_got_the_notes_but_not_the_members_before_its_seed_left_finds_the_others(monkeypatch):
+    net = Net().found("a").join("b", seed="a").run(1000)
+    receive = Hybrid._on_receive
+
+    def hear_of_no_member(node, event):
+        if not hasattr(event.message, "claims") or (node.id, event.src) == ("a", "c"):
+            receive(node, event)
+
+    with monkeypatch.context() as patched:
+        patched.setattr(Hybrid, "_on_receive", hear_of_no_member)
+        net.join("c", seed="a").run(50)
+        assert net.ask("c", type="put", key="k", value="v")["type"] == "put_ok"
+        leave(net, "a")
+        net.run(1000)
+    assert net.run(3000).ask("b", type="get", key="k")["value"] == "v"
 
 
 def test_a_leader_that_has_left_gossip_allows_for_the_rarer_polls_of_a_larger_fleet(monkeypatch):
