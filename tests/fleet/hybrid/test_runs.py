@@ -145,3 +145,21 @@ def test_a_plug_in_named_hybrid_keeps_its_name(monkeypatch, value, name):
     monkeypatch.setattr(systems, "entry_points", lambda group: [EntryPoint("hybrid", value, group)])
     assert getattr(systems._installed().get("hybrid"), "name", None) == name
     assert systems.ALIASES["fleet.hybrid"].name == "hybrid"
+
+
+def test_a_node_that_joins_after_a_founder_has_left_gossip_passes_the_checks(tmp_path):
+    faults = [
+        Fault(start_ms=500, stop_ms=2000, family="membership", shape="remove", target="leader"),
+        Fault(start_ms=2000, stop_ms=3000, family="membership", shape="add", target="all"),
+    ]
+    spec = RunSpec(
+        system="hybrid",
+        workload="lww-register",
+        faults=faults,
+        time_limit=3.0,
+        rate=50,
+        nodes=3,
+        spares=1,
+        seed=1,
+    )
+    assert execute(spec, tmp_path / "run", report=False).verdict == "valid"
