@@ -5,6 +5,7 @@
 A release keeps the defects that were fixed after it, and a hunt finds them while nodes run that release. A failure
 belongs to the old version if it recurs in a replay in which no node is upgraded. Any other makes the exit code 1.
 A hunt stores only the first few short runs with each anomaly, so only those are replayed.
+The new version may have such a failure too; the hunts without upgrades look for that.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ def main(hunt: Path) -> int:
     for run in failed:
         is_old = run["verdict"] == "invalid" and belongs_to_old_version(hunt / run["folder"])
         own += not is_old
-        origin = "the old version alone has it" if is_old else "NOT reproduced on the old version alone"
+        origin = "recurs without an upgrade" if is_old else "did NOT recur without an upgrade"
         print(f"{run['sign'] or run['verdict']}: {origin}: {hunt / run['folder']}")
     if not failed:
         print(f"{hunt} lists no failed run; expected those that made the hunt fail")

@@ -48,7 +48,7 @@ def _replayed(experiments: Experiments) -> str:
     if dropped:
         sentences.append(f"The anomaly did recur without the {_types(dropped)}{_other_seed(experiments)}.")
     if upgrade.NAME in dropped:
-        sentences.append("So the old version alone has it.")
+        sentences.append("So the old version has it even without an upgrade.")
     if untested:
         sentences.append(f"There was no time to replay it without the {_types(untested)}.")
     if tested:
