@@ -125,8 +125,10 @@ class Tendermint(Rules):
         """Dispatch one event. Return whether the consensus rules need to be re-evaluated."""
         match event:
             case kernel.Receive():
+                unsettled = RECEIVERS[type(event.message)](self, event.src, event.message)
+                # Noted last, because a late proposal is judged by the silence before it.
                 self.heard_ns[event.src] = self._now.monotonic_ns
-                return RECEIVERS[type(event.message)](self, event.src, event.message)
+                return unsettled
             case kernel.Request():
                 self._on_request(event)
             case kernel.Timer():
@@ -207,7 +209,12 @@ class Tendermint(Rules):
             return False
         if said.height != self.height or said.round > self.round:
             return self._keep_for_later(src, m)
-        return self._take_in(m)
+        is_late = said.round in self.expired and said.round not in self.proposals
+        unsettled = self._take_in(m)
+        if is_late and said.value in self.sizes and src != self.id:
+            silence_ns = self._now.monotonic_ns - self.heard_ns.get(src, self._now.monotonic_ns)
+            self.transfers.estimate(src, self.sizes[said.value], silence_ns)
+        return unsettled
 
     def _keep_for_later(self, src: str, m: Statement | Proposal) -> bool:
         """Buffer a vote or proposal for a future round or height. Return whether it is for the current height."""

@@ -140,9 +140,22 @@ class Transfers:
         """Note a peer's echo. Only that of a message's first mark shows its time: a later one follows a loss."""
         unconfirmed = self._unconfirmed.get(peer, {})
         arrived = [unconfirmed.pop(payload) for payload, sent in [*unconfirmed.items()] if sent.mark <= echo]
-        if units := sum(sent.size for sent in arrived if sent.mark == echo) // LARGE_BYTES:
-            ticks = 2 * (now_ns - arrived[-1].at_ns) // (self._tick_ns * units)
-            self._slowdowns[peer] = min(ticks, SLOWDOWN_MAX)
+        size = sum(sent.size for sent in arrived if sent.mark == echo)
+        if size >= LARGE_BYTES:
+            self._slowdowns[peer] = self._slowdown(size, now_ns - arrived[-1].at_ns)
+
+    def estimate(self, peer: str, size: int, silence_ns: int) -> None:
+        """Learn from a proposal that came too late: its transfer explains the peer's silence before it.
+
+        Otherwise a member would go on timing out until its own turn to propose. An estimate only makes a link slower,
+        and the next measurement replaces it.
+        """
+        if size >= LARGE_BYTES:
+            self._slowdowns[peer] = max(self._slowdowns.get(peer, 0), self._slowdown(size, silence_ns))
+
+    def _slowdown(self, size: int, took_ns: int) -> int:
+        ticks = 2 * took_ns // (self._tick_ns * (size // LARGE_BYTES))
+        return min(ticks, SLOWDOWN_MAX)
 
     def forget(self, peer: str) -> None:
         """Expect no echo from a peer of an earlier release."""

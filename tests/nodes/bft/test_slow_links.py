@@ -124,6 +124,44 @@ def test_large_messages_are_repeated_less_often_for_a_peer_that_confirms_none(si
     assert (sent.count(Proposal), sent.count(Requests)) == (proposals, forwards)
 
 
+def deliver_proposal_after(chain, delay_ms, *, timed_out):
+    """Let n0 get the present round's proposal after a silence. The others have got it at once."""
+    held = [(src, m) for src, dst, m in chain.said if dst == "n0" and isinstance(m, Proposal)]
+    src, proposal = held[-1]
+    if timed_out:
+        chain.pass_time("propose", "n0")
+    later = Now(chain.now("n0").monotonic_ns + delay_ms * MS, 0)
+    chain.now = lambda _: later
+    chain.give("n0", Receive(src, proposal))
+    chain.lost = nothing
+    for _ in range(3):
+        chain.pass_time("status")
+
+
+def timeout_after_slow_proposals(proposers, *, timed_out):
+    """Return how long n0 waits for a large proposal after some have taken 2 s each. It never proposes itself."""
+    chain = Chain(7)
+    for number in range(1, proposers + 1):
+        chain.lost = lambda _, dst, m: dst == "n0" and not isinstance(m, Statement)
+        chain.ask("c", number, write("v" * 70_000))
+        deliver_proposal_after(chain, 2000, timed_out=timed_out)
+        assert set(chain.heights().values()) == {number + 1}
+    chain.ask("c", proposers + 1, write("v" * 70_000), "n0")
+    return chain.timers["n0", "propose"] // MS
+
+
+def test_a_member_that_has_not_proposed_learns_from_late_proposals_that_its_links_are_slow():
+    assert timeout_after_slow_proposals(3, timed_out=True) > 2000
+
+
+@pytest.mark.parametrize(("proposers", "timed_out"), [(2, True), (3, False)])
+def test_late_proposals_of_only_f_members_and_timely_ones_after_a_rest_stretch_no_timeout(
+    proposers, timed_out
+):
+    unchanged = timeout_after_slow_proposals(0, timed_out=False)
+    assert timeout_after_slow_proposals(proposers, timed_out=timed_out) == unchanged
+
+
 def test_a_snapshot_is_offered_only_once_its_certificate_is_durable():
     chain = Chain(snapshot_heights=1)
     for number in range(1, 6):
