@@ -450,6 +450,8 @@ class Gossip:
         elif self.members.is_listed(src) or not message.syncing:
             # A new node must get its data from a member. Otherwise it could serve without knowing any.
             self._hand_off(src, message)
+            if not self.members.is_listed(src):  # it serves already, so the news cannot make it start alone
+                self.out.send(src, News((self.members.claim(self.id),), ()))
 
     def _hand_off(self, peer: str, message: Compare) -> None:
         """Handle a peer's version vector after this member has left.

@@ -297,6 +297,16 @@ def test_two_new_nodes_that_know_each_other_find_the_members_through_a_seed_that
     assert net.run(2000).ask("d", type="get", key="k")["value"] == "v"
 
 
+def test_a_node_that_has_left_gossip_tells_a_member_that_it_never_knew():
+    net = Net().found("a").join("b", seed="a").run(1000)
+    net.apart = {"a"}
+    net.join("c", seed="b").run(500)
+    leave(net, "a")
+    net.kill("b")
+    net.apart = set()
+    assert net.run(3000).ask("c", type="members")["members"]["a"]["state"] == "left"
+
+
 @pytest.mark.parametrize("message_bytes_max", [1, 1 << 14])
 def test_a_seed_that_has_left_gossip_does_not_undo_a_removal(message_bytes_max):
     net = Net(message_bytes_max=message_bytes_max).found("a").join("b", "x", seed="a").run(2000)
