@@ -50,6 +50,8 @@ class Voter(Member):
         """which voter was removed last, and why"""
         self._polls: dict[str, tuple[int, int]] = {}
         """node -> when its unbroken series of healthy polls of this leader began, and when the last one came"""
+        self._heard_ns: dict[str, int] = {}
+        """node -> when it last polled this one as the leader, healthy or not"""
         self._tried_ns: dict[str, int] = {}
         """node -> when this one last began to add it"""
         self._probe = (0, LONG_AGO)
@@ -103,7 +105,7 @@ class Voter(Member):
     def _for_the_board(self, key_id: str, body: dict[str, Any]) -> dict[str, Any]:
         """Let ``enable`` admit the present machines, so that the core is at no time without its successors."""
         body = super()._for_the_board(key_id, body)
-        return {**body, "machines": list(self.edge.members.names)} if body["type"] == "enable" else body
+        return {**body, "machines": self._known()} if body["type"] == "enable" else body
 
     def _on_timer(self, name: str) -> None:
         if name != SNAPSHOT:
@@ -128,6 +130,7 @@ class Voter(Member):
     def _on_seek(self, src: str, m: Seek) -> None:
         if self.role is not LEADER:
             return
+        self._heard_ns[src] = self.now_ns
         self._versions[src] = 3 if m.pieces else 2  # one release brought both
         if not m.healthy or self._versions[src] < self.version:  # an earlier release would get no vote
             self._polls.pop(src, None)
@@ -140,9 +143,26 @@ class Voter(Member):
 
     def _outdated(self, version: int) -> list[str]:
         """Include the live nodes without a vote: one of an earlier release would accept anybody's notes."""
-        others = (n for n in self.edge.members.names if n not in self.members and n != self.id)
-        live = (n for n in others if version > self.first_version and self.edge.members.of(n)[1] not in GONE)
-        return super()._outdated(version) + [n for n in live if self._versions.get(n, 0) < version]
+        live = self._live() if version > self.first_version else []
+        others = (n for n in live if n not in self.members and n != self.id)
+        return super()._outdated(version) + [n for n in others if self._versions.get(n, 0) < version]
+
+    def _known(self) -> list[str]:
+        """Return the nodes of the fleet, including those that joined after this one left gossip."""
+        later = (*self.peers, *self._heard_ns) if self.edge.membership.left else ()
+        return sorted({*self.edge.members.names, *later})
+
+    def _live(self) -> list[str]:
+        """Return the nodes that may be running. After leaving gossip, a new leader first waits for their polls."""
+        known = self._known()
+        if not self.edge.membership.left:
+            return [n for n in known if self.edge.members.of(n)[1] not in GONE]
+        # A node that gets no responses polls once in a probe interval.
+        gap_ms = self.settings.fresh_ms(len(known)) + self.edge.config.probe_interval_ms
+        oldest_ns = self.now_ns - gap_ms * MS
+        return [
+            n for n in known if max(self._heard_ns.get(n, LONG_AGO), self.followers.since_ns) >= oldest_ns
+        ]
 
     def _polls_on(self, name: str) -> bool:
         last_ns = self._polls.get(name, (0, LONG_AGO))[1]
