@@ -81,9 +81,10 @@ class Edge(Notes):
         return {key_id: Key(name, revoked) for key_id, name, revoked in facts}
 
     def _publish(self) -> None:
+        """Add the board's new facts, even after leaving: all voters may have left, and the handoff passes them on."""
         known = set(map(tuple, self.replica.data.read("or-set", KEYS)))
         for fact in self.board_keys:
-            if fact not in known and fact[0] not in STRANGERS and not self.membership.left:
+            if fact not in known and fact[0] not in STRANGERS:
                 self.replica.update("add", KEYS, list(fact), self._time())
 
     def lasted(self, name: str, now_ns: int) -> tuple[State, int]:

@@ -57,3 +57,16 @@ def test_a_node_that_died_after_the_voters_left_does_not_hold_up_enable():
     net.run(1000).apart = set()
     assert outdated(net.run(3000), "d") == []
     assert send(net, "d", OPERATOR, "enable")["enabled"]
+
+
+def test_keys_reach_the_other_nodes_although_all_voters_have_left():
+    net = Net().found("a").join("b", seed="a").run(1000)
+    net.ask("a", type="leave")
+    send(net.run(1000), "b", OPERATOR, "enable")
+    send(net, "b", OPERATOR, "issue", name="alice", key=ALICE)
+    assert net.run(1000).ask("b", type="put", key="k", value=1).get("denied")
+    assert send(net, "b", ALICE, "put", key="k", value=2)["type"] == "put_ok"
+    net.apart = {"b"}
+    send(net, "a", OPERATOR, "revoke", name="alice")
+    net.run(3000).apart = set()
+    assert send(net.run(2000), "b", ALICE, "put", key="k", value=3).get("denied")
