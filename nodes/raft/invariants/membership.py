@@ -57,7 +57,7 @@ def reaches(cluster: Cluster, core: Raft, peer: str) -> None:
     """Check that a response can be delivered, whatever this node's log lists (4.1). Removed nodes are exempt."""
     if not core.configurations.book or core.address(peer) or peer in cluster.left:
         return
-    if peer in cluster.founders and core.id in cluster.founders and peer not in core.members:
+    if core.id in cluster.founders and peer in core.configurations.book and peer not in core.members:
         return  # the host has had its address since the start
     if peer in cluster.nodes and peer in cluster.nodes[peer].members:
         raise ViolationError(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import pytest
 from msgspec.structs import replace
@@ -17,11 +17,11 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
 from nodes.description import builder
-from nodes.kernel import Receive, Reply, Request, Send, Trace
+from nodes.kernel import Receive, Reply, Request, Send, Start, Trace
 from nodes.raft import bugs
 from nodes.raft.core import Raft, RaftConfig
 from nodes.raft.invariants import RaftState, ViolationError
-from nodes.raft.messages import Forwarded, SnapshotArrived, Vote
+from nodes.raft.messages import Forwarded, RequestPreVote, SnapshotArrived, Vote
 from nodes.sessions import Sessions
 from nodes.systems import SYSTEMS
 from tests.nodes.raft.paper.members import Timed
@@ -347,3 +347,40 @@ def test_a_stale_message_may_be_traced_but_not_answered():
     cluster.check("n0", core, stale, [Trace("ignored", {})], cluster.now)
     with pytest.raises(ViolationError, match="StaleRejected"):
         cluster.check("n0", core, stale, [Send("n1", Forwarded("c1", 1, {}))], cluster.now)
+
+
+class Addressed(Checked):
+    """Three founders and the spare n3, whose hosts have the addresses of the nodes in ``book``."""
+
+    def __init__(self, book):
+        self.book = {name: f"{name}:1" for name in book}
+        super().__init__(3)
+        self.boot().do("spare n3")
+
+    def feed(self, member, event):
+        super().feed(member, Start(event.recovered, None, self.book) if type(event) is Start else event)
+
+
+@pytest.mark.parametrize(
+    ("book", "responder", "is_removed", "is_reachable"),
+    [
+        pytest.param(("n0", "n1", "n2"), "n0", True, True, id="a removed founder"),
+        pytest.param(("n0", "n1", "n2"), "n0", False, False, id="still a member"),
+        pytest.param(("n0", "n1"), "n0", True, False, id="unknown to the host"),
+        pytest.param(("n0", "n1", "n2"), "n3", True, False, id="responder joined later"),
+    ],
+)
+def test_only_a_founder_may_leave_the_address_of_a_removed_node_to_its_host(
+    monkeypatch, book, responder, is_removed, is_reachable
+):
+    cluster = Addressed(book)
+    cluster.do("kill n2")
+    if is_removed:
+        cluster.script("request n0 c1:1 replace_member member=n2 by=n3 address=n3:1")
+        cluster.run(500)
+        assert cluster.answers("c1") == ["replace_member_ok"]
+    monkeypatch.setattr(Raft, "address", KnowsNoAddresses.address)
+    with (
+        nullcontext() if is_reachable else pytest.raises(ViolationError, match=f"Reachable: {responder} .*n2")
+    ):
+        cluster.feed(cluster.members[responder], Receive("n2", RequestPreVote(9, 0, 0)))
