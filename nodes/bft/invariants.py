@@ -503,6 +503,8 @@ class _Lag(msgspec.Struct):
     height: int
     decided: set[int] = set()
     """the heights within a page of its own whose decisions it has received"""
+    values: tuple[str, ...] = ()
+    """the values for its height whose content it has"""
     fetching: int = 0
     """the height of the snapshot whose chunks it last requested"""
     owing: dict[str, int] = {}
@@ -564,7 +566,7 @@ class CatchUp:
         if lag.decided:
             assert core.height not in lag.decided, f"the node ignored the decision for height {core.height}"
             lag.decided = {height for height in lag.decided if height > core.height}
-        lag.height = core.height
+        lag.height, lag.values = core.height, tuple(core.values)
 
     @staticmethod
     def _receive(lag: _Lag, member: Any, src: str, m: Certificate | Chunk) -> None:
@@ -574,10 +576,12 @@ class CatchUp:
                 del lag.owing[src]
         elif (
             m.kind == PRECOMMIT
-            and not m.bare  # its content is not used, even if a Byzantine peer has left it in
+            # The content of a bare certificate is not used, even if a Byzantine peer has left it in.
+            and (not m.bare or (m.height == lag.height and m.value in lag.values))
             and 0 <= m.height - lag.height <= member.core.config.page_heights
             and 3 * len(m.signatures) > 2 * len(member.core.members)
-            and member._verified(m) is not None  # noqa: SLF001  the signatures are not what is checked here
+            # The signatures are not what is checked here.
+            and (member._verified_votes(m) if m.bare else member._verified(m)) is not None  # noqa: SLF001
         ):
             lag.decided.add(m.height)
 

@@ -22,6 +22,7 @@ from nodes.bft.messages import (
     PRECOMMIT,
     PREVOTE,
     PROPOSAL,
+    Certificate,
     Chunk,
     ChunkRequest,
     Command,
@@ -274,6 +275,43 @@ def test_a_node_may_ignore_the_content_of_a_decision_that_a_liar_marked_as_bare(
     chain = lagging(1)
     (decided,) = chain.members["n1"].core.ledger.decisions
     chain.give("n0", Receive("n3", replace(decided, bare=True)))
+    assert chain.heights()["n0"] == 1
+
+
+def missed_precommits():
+    """Return a chain whose node n0 has the proposal of the first height, but not its decision."""
+    chain = checked_chain(lost=lambda _src, dst, m: dst == "n0" and getattr(m, "kind", "") == PRECOMMIT)
+    chain.ask("c", 1, write(1))
+    return chain
+
+
+@pytest.mark.parametrize(
+    ("behind", "changes"),
+    [
+        pytest.param(lambda: lagging(1), {}, id="whole"),
+        pytest.param(missed_precommits, {"bare": True, "batch": ()}, id="bare"),
+        pytest.param(missed_precommits, {"bare": True}, id="marked as bare"),
+    ],
+)
+def test_a_node_may_not_ignore_a_decision_whose_content_it_has(monkeypatch, behind, changes):
+    def height_after_decision():
+        chain = behind()
+        (decided,) = chain.members["n1"].core.ledger.decisions
+        assert chain.heights()["n0"] == 1
+        chain.give("n0", Receive("n3", replace(decided, **changes)))
+        return chain.heights()["n0"]
+
+    assert height_after_decision() == 2
+    monkeypatch.setitem(RECEIVERS, Certificate, lambda *_: False)
+    with pytest.raises(AssertionError, match="ignored the decision"):
+        height_after_decision()
+
+
+def test_a_node_may_ignore_a_bare_decision_with_forged_votes():
+    chain = missed_precommits()
+    (decided,) = chain.members["n1"].core.ledger.decisions
+    forged = dict.fromkeys(decided.signatures, "5" * 128)
+    chain.give("n0", Receive("n3", replace(decided, bare=True, signatures=forged)))
     assert chain.heights()["n0"] == 1
 
 
