@@ -425,7 +425,7 @@ class _Node:
         """Check a step of a node that has left. It may shorten its reports only after the handoff."""
         had_handed_off, self._has_handed_off = self._has_handed_off, self._core.joined
         if type(event) is Receive and type(event.message) is Compare and is_well_formed(event.message):
-            if event.message.syncing and not self._core.members.is_listed(event.src):
+            if event.message.syncing and not self._core.members.is_listed(event.src) and not reports:
                 return  # a new node gets its data from a member
             lags = not covers(event.message.have, self._logged.have.items())
             if lags and len(reports) < WAITING_MAX and event.src in self._cluster.logs:

@@ -74,6 +74,43 @@ def test_a_handoff_that_omits_a_deletion_is_reported(monkeypatch):
         few.members["n1"].receive("n0", compare)
 
 
+def departed():
+    """Return a node that has left after it removed an element. It lists n0, but not n9."""
+    return removed_while_cut_off(core=checked(), discover=True).members["n1"]
+
+
+def test_a_node_that_has_left_owes_a_new_node_no_handoff():
+    assert not sent(departed().receive("n9", Compare({}, answer=True, syncing=True)))
+
+
+@pytest.mark.parametrize(("peer", "syncing"), [("n0", True), ("n9", False)])
+def test_a_node_that_has_left_owes_a_handoff_to_a_peer_that_is_listed_or_has_data(monkeypatch, peer, syncing):
+    one, compare = departed(), Compare({}, answer=True, syncing=syncing)
+    assert sent(one.receive(peer, compare), Missing)
+    monkeypatch.setattr(Gossip, "_hand_off", lambda *_: None)
+    with pytest.raises(AssertionError, match=r"without telling n0|wrong count"):
+        one.receive(peer, compare)
+
+
+def test_a_report_to_a_new_node_is_checked_like_any_other(monkeypatch):
+    one, report = departed(), Missing((), (("n0", 1, 1),), {})
+    monkeypatch.setattr(Gossip, "_on_compare", lambda core, src, _: core.out.send(src, report))
+    with pytest.raises(AssertionError, match="sent a version vector"):
+        one.receive("n9", Compare({}, answer=True, syncing=True))
+
+
+def test_a_node_that_has_left_need_not_tell_a_new_node_so():
+    assert not sent(departed().receive("n9", news("n1", "alive", 0, "n1")))
+
+
+def test_a_node_that_has_left_must_tell_a_listed_peer_so(monkeypatch):
+    one, outdated = departed(), news("n1", "alive", 0, "n1")
+    assert sent(one.receive("n0", outdated), News)
+    monkeypatch.setattr(Outbox, "send", lambda *_: None)
+    with pytest.raises(AssertionError, match="did not tell n0"):
+        one.receive("n0", outdated)
+
+
 def test_a_node_may_learn_that_an_element_is_gone_before_it_has_the_remove():
     core = checked()
     writer, reader = (One(name, core=core, records=[Born(name)]) for name in ("n0", "n1"))
