@@ -162,6 +162,16 @@ def test_late_proposals_of_only_f_members_and_timely_ones_after_a_rest_stretch_n
     assert timeout_after_slow_proposals(proposers, timed_out=timed_out) == unchanged
 
 
+def test_no_estimate_outlasts_the_status_of_a_peer_of_an_earlier_release():
+    chain = Chain()
+    transfers = chain.members["n0"].core.transfers
+    for peer in ("n1", "n2"):
+        transfers.estimate(peer, 70_000, 2000 * MS)
+    assert transfers.ticks(70_000, 0) > 1
+    chain.give("n0", Receive("n1", Status(1, 0, -1, version=0)))
+    assert transfers.ticks(70_000, 0) == 1
+
+
 def test_a_snapshot_is_offered_only_once_its_certificate_is_durable():
     chain = Chain(snapshot_heights=1)
     for number in range(1, 6):
