@@ -147,6 +147,13 @@ class Voter(Member):
         others = (n for n in live if n not in self.members and n != self.id)
         return super()._outdated(version) + [n for n in others if self._versions.get(n, 0) < version]
 
+    def _holding_up(self, body: dict[str, Any]) -> list[str]:
+        """After leaving gossip, a new leader cannot ``enable`` until every node has had time to poll it."""
+        needs_polls = body["type"] == "enable" and self.edge.membership.left
+        if needs_polls and self.followers.since_ns >= self._polled_since_ns():
+            return [self.id]
+        return super()._holding_up(body)
+
     def _known(self) -> list[str]:
         """Return the nodes of the fleet, including those that joined after this one left gossip."""
         later = (*self.peers, *self._heard_ns) if self.edge.membership.left else ()
@@ -157,12 +164,16 @@ class Voter(Member):
         known = self._known()
         if not self.edge.membership.left:
             return [n for n in known if self.edge.members.of(n)[1] not in GONE]
-        # A node that gets no responses polls once in a probe interval.
-        gap_ms = self.settings.fresh_ms(len(known)) + self.edge.config.probe_interval_ms
-        oldest_ns = self.now_ns - gap_ms * MS
+        oldest_ns = self._polled_since_ns()
         return [
             n for n in known if max(self._heard_ns.get(n, LONG_AGO), self.followers.since_ns) >= oldest_ns
         ]
+
+    def _polled_since_ns(self) -> int:
+        """Return the time since which every live node has sent a poll."""
+        # A node that gets no responses polls once in a probe interval.
+        gap_ms = self.settings.fresh_ms(len(self._known())) + self.edge.config.probe_interval_ms
+        return self.now_ns - gap_ms * MS
 
     def _polls_on(self, name: str) -> bool:
         last_ns = self._polls.get(name, (0, LONG_AGO))[1]

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from fleet.hybrid.messages import Seek
 from fleet.hybrid.node import Hybrid
-from tests.fleet.hybrid.net import Net
+from tests.fleet.hybrid.net import MS, Net
 
 OPERATOR, ALICE = "0" * 64, "a" * 64
 
@@ -46,6 +46,23 @@ def test_an_old_node_that_joined_after_the_leader_left_holds_up_enable_while_it_
     assert send(net, "d", OPERATOR, "enable")["type"] == "error"
     net.kill("e")
     assert send(net.run(3000), "d", OPERATOR, "enable")["enabled"]
+
+
+def test_a_new_leader_that_has_left_enables_only_after_a_later_node_has_polled_it():
+    net = Net().found(*"abc").run(1000)
+    first = net.leader("a")
+    followers = [name for name in "abc" if name != first]
+    for name in followers:
+        net.ask(name, type="leave")
+    net.run(1000).join("e", seed=first).run(2000)
+    net.apart = {first, "e"}
+    while net.leader(followers[0]) not in followers:
+        assert net.run(10).now < 20_000 * MS
+    net.apart = set()
+    leader = net.leader(followers[0])
+    while not send(net, leader, OPERATOR, "enable").get("enabled"):
+        assert net.run(10).now < 20_000 * MS
+    assert net.run(1000).status(first)["not_admitted"] == []
 
 
 def test_a_node_that_died_after_the_voters_left_does_not_hold_up_enable():
