@@ -41,7 +41,9 @@ def test_the_help_lists_all_commands_and_imports_none(flag):
     assert {line.split()[0] for line in text if line.strip()} >= COMMANDS.keys()
     commands = tuple(f"harness.cli.{module}" for module in COMMANDS.values())
     unwanted = ("checkers", "nemeses", "nodes", "workloads", "numpy", *SLOW[1:], *commands)
-    assert [name for name in modules.split() if name.startswith(unwanted)] == []
+    bare = [sys.executable, "-c", "import sys, typer; print(*sys.modules)"]  # old versions import rich
+    ours = set(modules.split()) - set(subprocess.check_output(bare, text=True).split())
+    assert [name for name in ours if name.startswith(unwanted)] == []
 
 
 def test_both_parsers_know_the_same_flags():
