@@ -329,7 +329,7 @@ class System(msgspec.Struct, frozen=True):
     """whether each node adds its own ``signature`` to its replies, which ``answers`` then does not compare"""
     large_values: bool = False
     """whether timeouts and retries allow for the size of messages. Hunts then write values of up to 260 kB, over
-    links that carry as little as 64 KiB in a recovery time
+    links that carry as little as 64 KiB in a recovery time, or in four if ``timeouts_grow``
     """
     _aliased: tuple[Any, ...] = ()
 

@@ -10,7 +10,7 @@ from collections.abc import Container
 
 from msgspec.structs import replace
 
-from harness.hunting.generate_long_run import ROUNDS
+from harness.hunting.generate_long_run import ROUNDS, SLOWER
 from harness.hunting.generate_short_run import ShortSchedule, cluster_size, short_run, short_settings
 from harness.hunting.space import SearchSpace, drifts_as_byzantine
 from harness.planning.random_streams import Stream, Streams
@@ -52,7 +52,10 @@ def heavy_run(space: SearchSpace, seed: int, stated: Container[str], draws: Stre
     spec = replace(base, seed=seed, nodes=nodes, workload=register.WORKLOAD.name)
     options, usual_s, answer_s = short_settings(draws, spec, system, retries=True, small=False)
     size = VALUE_BYTES.of(base) or draws.choice(SIZES)
-    bytes_s = LINK_BYTES_S.of(base) or round(draws.choice(BANDWIDTHS) / usual_s)
+    # A slow network stretches the recovery time. The links slow down with it only as far as `large_values` declares.
+    declared_s = system.recovery_s(options["config"]) if system.recovery_s is not None else 0.0
+    link_s = min(usual_s, min(SLOWER) * declared_s or usual_s)
+    bytes_s = LINK_BYTES_S.of(base) or round(draws.choice(BANDWIDTHS) / link_s)
     options |= {"burst": 1, VALUE_BYTES.name: size, LINK_BYTES_S.name: bytes_s}
     options["workload"] = {"cas_percent": 0, "read_percent": 30, **options["workload"]}
     # A node that waits for a value which never comes cannot tell that the link is faster than the slowest.

@@ -21,7 +21,7 @@ LARGE_BYTES = 64 << 10
 DOUBLINGS_MAX = 4
 """the assumed speed is halved in each of this many rounds after the first"""
 SLOWDOWN_MAX = 64
-"""the most ticks that measurements add for ``LARGE_BYTES`` with each round, since a pause can inflate them all"""
+"""the most ticks that are allowed for ``LARGE_BYTES`` because of measurements"""
 WINDOW_BYTES = 4 << 20
 """a peer gets no large response, except a chunk, while this many bytes are on their way to it"""
 TRACKED_MAX = 64
@@ -105,8 +105,7 @@ class Transfers:
         if size < LARGE_BYTES:
             return 0
         slowdowns = sorted(self._slowdowns.values(), reverse=True)[self._liars_max :]
-        measured = min(max(slowdowns, default=0), (round_ + 1) * SLOWDOWN_MAX)
-        return size // LARGE_BYTES * max(1 << min(round_, DOUBLINGS_MAX), measured)
+        return size // LARGE_BYTES * max([1 << min(round_, DOUBLINGS_MAX), *slowdowns])
 
     def is_large(self, message: Message) -> bool:
         return isinstance(message, BULKY) and self._size(message) >= LARGE_BYTES
@@ -155,7 +154,8 @@ class Transfers:
             self._slowdowns[peer] = max(self._slowdowns.get(peer, 0), self._slowdown(size, silence_ns))
 
     def _slowdown(self, size: int, took_ns: int) -> int:
-        return 2 * took_ns // (self._tick_ns * (size // LARGE_BYTES))
+        ticks = 2 * took_ns // (self._tick_ns * (size // LARGE_BYTES))
+        return min(ticks, SLOWDOWN_MAX)
 
     def forget(self, peer: str) -> None:
         """Expect no echo from a peer of an earlier release, and so keep no estimate that only an echo could lower."""

@@ -12,7 +12,7 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording, execute
 from harness.shrinking.inspection import activities
-from nodes.bft.transfers import Transfers
+from nodes.bft.transfers import LARGE_BYTES, SLOWDOWN_MAX, Transfers
 from tests.sample_size import sized
 
 
@@ -48,6 +48,14 @@ def test_the_allowance_outlasts_tendermints_wait_for_a_large_batch_that_never_co
         assert (
             1000 * allowance_s(spec.recovery_s, simulated=True) > ticks * spec.options["config"]["status_ms"]
         )
+
+
+def test_no_link_is_slower_than_tendermints_timeouts_allow_for():
+    slowest = strained_run(search_space(RunSpec(system="bft")), 4278905890, ())
+    for spec in (slowest, *strained("bft", is_heavy, 300)):
+        size, bytes_s = spec.options["value_bytes"], spec.options["link_bytes_s"]
+        allowed_ms = size // LARGE_BYTES * SLOWDOWN_MAX * spec.options["config"]["status_ms"]
+        assert 1000 * size / bytes_s < allowed_ms, spec.seed
 
 
 def test_a_write_takes_the_transfer_of_its_value_and_the_history_has_the_small_one():

@@ -24,7 +24,6 @@ from nodes.bft.messages import (
 )
 from nodes.bft.rules import MS
 from nodes.bft.system import sign
-from nodes.bft.transfers import LARGE_BYTES, Transfers
 from nodes.kernel import Now, Persist, Receive, Reply, Request, Send, SetTimer, Start, Stored, Timer
 from tests.nodes.bft.chain import NOW, Chain, nothing, write
 
@@ -161,13 +160,6 @@ def test_late_proposals_of_only_f_members_and_timely_ones_after_a_rest_stretch_n
 ):
     unchanged = timeout_after_slow_proposals(0, timed_out=False)
     assert timeout_after_slow_proposals(proposers, timed_out=timed_out) == unchanged
-
-
-def test_later_rounds_allow_for_any_measured_link_but_no_more_than_it_needs():
-    transfers = Transfers(1, tick_ns=MS)
-    for peer in ("n1", "n2"):
-        transfers.estimate(peer, LARGE_BYTES, 100 * MS)
-    assert [transfers.ticks(LARGE_BYTES, round_) for round_ in range(5)] == [64, 128, 192, 200, 200]
 
 
 def test_no_estimate_outlasts_the_status_of_a_peer_of_an_earlier_release():
