@@ -7,7 +7,8 @@ Differences from CometBFT's specification:
   block, which is how the accepted delay grows. Leases start at the end and expire by the beginning, so a proposer
   cannot shorten one by backdating a late round or a large block.
 - A stamp need not exceed the previous one; the board's time just does not go back. So no proposer has to wait, and
-  clocks that are set back stop neither the chain nor its leases.
+  clocks that are set back stop neither the chain nor its leases. Unix time then restarts at the beginning of a
+  stamp, so that stamp gets no time for a transfer: a proposer could use it to revive expired requests.
 - A validator compares a stamp with its clock when it prevotes, not when the proposal arrives. That is later if it
   lagged, and it may then prevote nil.
 """
@@ -49,9 +50,13 @@ class Clock(msgspec.Struct, array_like=True):
     now: int = 0
     """the board's time at the latest end of a stamp. Leases, timeouts and backoffs start here"""
 
+    def set_back_ms(self, time: tuple[int, int], config: BoardConfig) -> int:
+        """Return how far a stamp shows that the clocks were set back: the part that no proposer can cause."""
+        return max(0, self.wall - time[1] - config.slack_ms)
+
     def advance(self, time: tuple[int, int], config: BoardConfig) -> None:
         earliest, latest = time
-        if (set_back := self.wall - latest - config.slack_ms) > 0:  # the part that no proposer can cause
+        if set_back := self.set_back_ms(time, config):
             self.offset, self.wall = self.offset + set_back, earliest
         self.wall, self.now = max(self.wall, earliest), max(self.now, latest + self.offset)
 

@@ -123,7 +123,10 @@ class Validator(Tendermint):
         """
         is_overloaded = len(self.pool) > self._waiting_max()
         newest = is_overloaded and self.ledger.height % 2 == 1
-        return self.pool.next(self.config.batch_max, newest=newest, room=self._batch_bytes())
+        batch = self.pool.next(self.config.batch_max, newest=newest, room=self._batch_bytes())
+        # After the clocks were set back, an empty block must record that before a large one can be timely.
+        is_set_back = self.ledger.clock.set_back_ms(self._stamp(batch), self.config) > 0
+        return () if is_set_back and self._sending_ms(size_of(batch)) else batch
 
     # --- block time -----------------------------------------------------------------------------------------
 
@@ -136,10 +139,10 @@ class Validator(Tendermint):
 
     def _is_timely(self, time: Stamp, size: int) -> bool:
         """Allow twice this validator's own estimate of the transfer, since the proposer has measured other links."""
-        transfer_ms = 2 * self._sending_ms(size)
-        return time is not None and clock.is_timely(
-            time, self._clock_ms, self.round, self.config, transfer_ms
-        )
+        if time is None:
+            return False
+        transfer_ms = 0 if self.ledger.clock.set_back_ms(time, self.config) else 2 * self._sending_ms(size)
+        return clock.is_timely(time, self._clock_ms, self.round, self.config, transfer_ms)
 
     def _sending_ms(self, size: int) -> int:
         return self.transfers.ticks(size, self.round) * self.config.status_ms

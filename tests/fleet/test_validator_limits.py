@@ -196,6 +196,30 @@ def test_a_proposer_cannot_shorten_a_lease_by_exaggerating_how_far_the_clocks_we
     assert clock.passed(clock.wall, CONFIG) < until
 
 
+LARGE_PUT = {**PUT, "value": "v" * 2_000_000}
+
+
+@pytest.mark.parametrize(("step", "is_accepted"), [(0, True), (5000, False)])
+def test_a_proposer_cannot_use_a_large_block_to_take_the_time_further_back_than_the_clocks(step, is_accepted):
+    chain = Validators()
+    chain.skew = defaultdict(lambda: -step)
+    clock_ms, height = chain.ms - step, chain.ledger().height
+    liar = chain.members[chain.proposer()].core
+    liar._stamp = lambda _batch: (clock_ms - 4000, clock_ms)
+    liar._next_batch = lambda: liar.pool.next(1)
+    chain.send(chain.signed(LARGE_PUT, AGENT))
+    assert (chain.ledger().height > height) == is_accepted
+    assert chain.ledger().clock.wall >= clock_ms
+
+
+def test_a_large_request_is_served_just_after_the_clocks_were_set_back():
+    chain = Validators()
+    chain.skew = defaultdict(lambda: -60_000)
+    request = chain.send(chain.signed(LARGE_PUT, AGENT))
+    assert chain.reply(request)["type"] == "put_ok"
+    assert chain.ledger().clock.wall == chain.ms - 60_000
+
+
 def forward(chain, *requests):
     """Let n3 forward requests to the other validators."""
     for name in chain.names[:3]:
