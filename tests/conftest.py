@@ -8,6 +8,7 @@ import os
 import signal
 import sys
 from collections import Counter
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -54,6 +55,19 @@ SPREAD = {
 Tests that wait for real clusters then run beside tests that compute, and no worker is left alone with a long one at
 the end.
 """
+
+
+@pytest.fixture(autouse=True)
+def _forget_projects(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Forget the modules in a test's directory. A later test's project may use the same names."""
+    directory = f"{request.getfixturevalue('tmp_path')}/" if "tmp_path" in request.fixturenames else None
+    yield
+    if directory is None or not any(f"{place}/".startswith(directory) for place in sys.path):
+        return
+    sys.path[:] = [place for place in sys.path if not f"{place}/".startswith(directory)]
+    for name, module in [*sys.modules.items()]:
+        if str(getattr(module, "__dict__", {}).get("__file__")).startswith(directory):
+            del sys.modules[name]
 
 
 @pytest.hookimpl(optionalhook=True)
