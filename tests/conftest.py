@@ -42,6 +42,7 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
 
 
 SPREAD = {
+    "tests/harness/live/test_fault_table.py": 0.0,  # its nightly tests take longer than any other file's
     "tests/docs/": 0.45,
     "tests/harness/live/": 0.55,
     "tests/fleet/": 0.65,
@@ -50,7 +51,7 @@ SPREAD = {
     "tests/nodes/": 0.75,
     "": 1.0,
 }
-"""directory -> the first part of the queue, over which its files are spread evenly
+"""directory or file -> the first part of the queue, over which its files are spread evenly
 
 Tests that wait for real clusters then run beside tests that compute, and no worker is left alone with a long one at
 the end.
