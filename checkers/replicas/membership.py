@@ -170,8 +170,10 @@ class Membership(FaultAware):
         self._relays = frozenset(names(self.options, "relays"))
         founders = int(number(self.options, "founders", 0))
         self._joiners = frozenset(names(self.options, "nodes")[founders:] if founders else ())
-        self._outsiders: set[str] = set()
-        """nodes that started outside the cluster; who has heard nothing of them holds them absent"""
+        self._first_left: dict[str, int] = {}
+        """node -> when it first reported itself as left, if that was in incarnation 0 and it had never been alive"""
+        self._first_served: dict[str, int] = {}
+        """node -> when a request to it first succeeded"""
         self._removed: list[tuple[str, int]] = []
         """(member, time) whenever a node learned that another one has left or was removed"""
         self._deaths: list[_Claim] = []
@@ -194,6 +196,8 @@ class Membership(FaultAware):
     def observe(self, op: Op) -> None:
         super().observe(op)
         self._lists.observe(op)
+        if op.type == "ok" and op.node is not None:
+            self._first_served.setdefault(op.node, op.time)
 
     def observe_trace(self, event: TraceEvent) -> None:
         self._last_event = max(self._last_event, event.time)
@@ -223,7 +227,7 @@ class Membership(FaultAware):
                 self._announced[member] = incarnation, event.time
             if state == LEFT:
                 if not incarnation and member not in self._announced:
-                    self._outsiders.add(member)
+                    self._first_left.setdefault(member, event.time)
                 self._stopped(member, event, "left")
             elif lives and lives[-1].how == "left":  # the member was outside the cluster and has now joined
                 lives.append(_Process(True, event.time, event.index))
@@ -256,10 +260,17 @@ class Membership(FaultAware):
         if first is not None and (before is None or before.state not in GONE):
             self._deaths.append(_Claim(member, DEAD, first.since, event.time, event.index, event.node))
 
+    def _outsiders(self) -> set[str]:
+        """Return the nodes that started outside the cluster; who has heard nothing of them holds them absent.
+
+        A founder need not report that it is alive, so one that had served a client has left and is no spare.
+        """
+        return {node for node, time in self._first_left.items() if time <= self._first_served.get(node, time)}
+
     def _size(self, observer: str) -> int:
         """Return how many members ``observer`` knows of, including itself and the dead, but not those that left."""
         views = self._views[observer]
-        founders = {*(names(self.options, "nodes") or self._lives)} - self._joiners - self._outsiders
+        founders = {*(names(self.options, "nodes") or self._lives)} - self._joiners - self._outsiders()
         return len({observer, *founders, *views}) - sum(view.state == LEFT for view in views.values())
 
     def _remembers(self, observer: str, member: str, before: _View | None, view: _View) -> None:
@@ -502,7 +513,7 @@ class Membership(FaultAware):
             if member in self._liars:
                 continue
             views = {o: self._views.get(o, {}).get(member) for o in observers if o != member}
-            absent = member in self._outsiders or (self._joins(member) and not process.up)
+            absent = member in self._outsiders() or (self._joins(member) and not process.up)
             initial = LEFT if absent else ALIVE
             wrong = {o: v for o, v in views.items() if ((v.state if v else initial) in GONE) == process.up}
             wrong = {o: v for o, v in wrong.items() if v is None or held_from is None or v.time <= held_from}

@@ -331,6 +331,14 @@ def test_a_spare_may_stall_before_it_reports_its_first_view() -> None:
     assert found(*stalled) == ["live-seen-dead"]
 
 
+@pytest.mark.parametrize(("served_ms", "expected"), [(4000, ["dead-seen-alive"]), (6000, [])])
+def test_a_node_that_served_before_its_first_view_is_a_founder(served_ms: int, expected: list[str]) -> None:
+    h = History()
+    h.done(3, "read", None, {}, at_ms=served_ms)
+    h.invoke(1, "read", at_ms=60_000)
+    assert found(("n3", "started", {}, 700), told("n3", "n3", "left", 0, 5000), history=h.ops) == expected
+
+
 @pytest.mark.parametrize("at_ms", [701, 5000])
 def test_everybody_must_hear_that_a_founder_has_left(at_ms: int) -> None:
     views = [told("n3", "n3", "alive", 0, 700), told("n3", "n3", "left", 0, at_ms)]
