@@ -134,7 +134,7 @@ class Validator(Tendermint):
     def _clock_ms(self) -> int:
         return self._now.wall_ns // MS
 
-    def _stamp(self, batch: Batch = ()) -> Stamp:
+    def _stamp(self, batch: Batch = ()) -> tuple[int, int]:
         return clock.stamp(self._clock_ms, self.round, self.config, self._sending_ms(size_of(batch)))
 
     def _is_timely(self, time: Stamp, size: int) -> bool:
