@@ -7,8 +7,8 @@ Differences from CometBFT's specification:
   block, which is how the accepted delay grows. Leases start at the end and expire by the beginning, so a proposer
   cannot shorten one by backdating a late round or a large block.
 - A stamp need not exceed the previous one; the board's time just does not go back. So no proposer has to wait, and
-  clocks that are set back stop neither the chain nor its leases. Unix time then restarts at the beginning of a
-  stamp, so that stamp gets no time for a transfer: a proposer could use it to revive expired requests.
+  clocks that are set back stop neither the chain nor its leases. A stamp that shows such a step gets no time for
+  a transfer. The board's Unix time goes back to its beginning, so a long one could revive expired requests.
 - A validator compares a stamp with its clock when it prevotes, not when the proposal arrives. That is later if it
   lagged, and it may then prevote nil.
 """

@@ -54,7 +54,8 @@ def heavy_run(space: SearchSpace, seed: int, stated: Container[str], draws: Stre
     size = VALUE_BYTES.of(base) or draws.choice(SIZES)
     # A slow network stretches the recovery time. The links slow down with it only as far as `large_values` declares.
     declared_s = system.recovery_s(options["config"]) if system.recovery_s is not None else 0.0
-    link_s = min(usual_s, min(SLOWER) * declared_s or usual_s)
+    longest_s = min(SLOWER) * declared_s
+    link_s = min(usual_s, longest_s) if longest_s else usual_s
     bytes_s = LINK_BYTES_S.of(base) or round(draws.choice(BANDWIDTHS) / link_s)
     options |= {"burst": 1, VALUE_BYTES.name: size, LINK_BYTES_S.name: bytes_s}
     options["workload"] = {"cas_percent": 0, "read_percent": 30, **options["workload"]}
