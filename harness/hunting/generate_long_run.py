@@ -96,7 +96,7 @@ def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: i
         # With latency the harness carries every packet, which slows the copying of data when a cluster starts.
         spec.options = space.base.options | {k: v for k, v in spec.options.items() if k == "workload"}
     if is_timed and system.timeouts_grow and "op_timeout" not in stated:
-        spec.op_timeout = min(600.0, max(spec.op_timeout, ROUNDS * (spec.recovery_s or 0.0)))
+        spec.op_timeout = max(min(600.0, spec.op_timeout), client_timeout_s(spec.recovery_s or 0.0))
     # The runs below set all of these.
     any_rate = is_timed and not any(field in stated for field in ("rate", "time_limit", "concurrency"))
     if any_rate and system.serves is None and draws.chance(FLOOD_PPM):
@@ -218,11 +218,17 @@ def _flooded_with_writes(space: SearchSpace, spec: RunSpec, stated: Container[st
     )
 
 
-def _slowed(spec: RunSpec, times: int) -> RunSpec:
-    """Return the run on a network that is ``times`` slower than the nodes' timeouts assume.
+def client_timeout_s(recovery_s: float, slower: int = 1) -> float:
+    """Return how long a client must wait for a protocol whose timeouts grow, on a network that is ``slower``.
 
-    The client timeout grows with the square of ``times``: a decision takes more rounds, and each round takes longer.
+    It grows with the square of ``slower``: a decision takes more rounds, and each round takes longer. Clients that
+    give up sooner fill the queue with requests for which nobody waits.
     """
+    return min(600.0, ROUNDS * recovery_s * slower * max(1, slower / 2))
+
+
+def _slowed(spec: RunSpec, times: int) -> RunSpec:
+    """Return the run on a network that is ``times`` slower than the nodes' timeouts assume."""
     assert spec.recovery_s is not None
     latency = spec.options.get("latency", {})
     slower = {name: latency[name] * times for name in ("mean_us", "min_us") if name in latency}
@@ -231,7 +237,7 @@ def _slowed(spec: RunSpec, times: int) -> RunSpec:
         recovery_s=min(3600.0, spec.recovery_s * times),
         time_limit=spec.time_limit * times,
         rate=spec.rate / times,
-        op_timeout=min(600.0, max(spec.op_timeout, ROUNDS * spec.recovery_s * times / 2) * times),
+        op_timeout=max(min(600.0, spec.op_timeout * times), client_timeout_s(spec.recovery_s, times)),
         options={**spec.options, "latency": latency | slower},
     )
 

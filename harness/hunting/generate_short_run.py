@@ -11,7 +11,7 @@ from typing import Any, get_args
 
 from msgspec.structs import replace
 
-from harness.hunting.generate_long_run import ROUNDS, SLOWER, deaths, replaces
+from harness.hunting.generate_long_run import SLOWER, client_timeout_s, deaths, replaces
 from harness.hunting.generate_upgrades import upgrading
 from harness.hunting.space import SearchSpace
 from harness.planning.random_settings import tuned_config
@@ -228,7 +228,9 @@ def short_settings(
     # A client that retries gives each attempt a quarter of its timeout, and a request may be forwarded.
     answer_s = (14 if options["retries"] else 8) * (trip_us * slower + sync_us) / 1e6
     recovery_s = max(usual_s, spec.recovery_s or 0.0) * slower or 1.0
-    return options, recovery_s, max(answer_s, ROUNDS * recovery_s if system.timeouts_grow else 0.0)
+    if system.timeouts_grow:
+        answer_s = max(answer_s, client_timeout_s(recovery_s / slower, slower))
+    return options, recovery_s, answer_s
 
 
 def keeps_sessions(system: System, config: dict[str, Any]) -> bool:

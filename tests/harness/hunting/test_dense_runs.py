@@ -39,6 +39,20 @@ def test_rare_and_frequent_messages_are_hit_alike():
     assert max(p["nth"] for p in restarts if p["message"] == "grant") > 10
 
 
+def test_tendermint_clients_on_a_slow_network_wait_for_the_heights_before_their_own():
+    space, slow = search_space(RunSpec(system="bft")), 0
+    for run in (dense_run(space, seed, (), RATES) for seed in range(600)):
+        config, delay_ms = run.options["config"], run.options["latency"]["mean_us"] / 1000
+        rounds = (2 * delay_ms - config["propose_ms"]) / config["growth_ms"]
+        if rounds > 4:
+            slow += 1
+            height_ms = rounds * 3 * delay_ms
+            assert 1000 * run.op_timeout >= 5 * height_ms, (
+                run.seed
+            )  # four heights can pass until a queue is shed
+    assert slow >= 3
+
+
 @pytest.mark.parametrize("system", sorted(SYSTEMS))
 @pytest.mark.parametrize("nodes", [1, 4])
 def test_dense_runs_are_valid_specifications(system, nodes):
