@@ -147,12 +147,15 @@ class Voter(Member):
         others = (n for n in live if n not in self.members and n != self.id)
         return super()._outdated(version) + [n for n in others if self._versions.get(n, 0) < version]
 
-    def _holding_up(self, body: dict[str, Any]) -> list[str]:
+    def _serve(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
         """After leaving gossip, a new leader cannot ``enable`` until every node has had time to poll it."""
         needs_polls = body["type"] == "enable" and self.edge.membership.left
         if needs_polls and self.followers.since_ns >= self._polled_since_ns():
-            return [self.id]
-        return super()._holding_up(body)
+            # An earlier leader may have accepted a copy, so the outcome is open.
+            why = f"enable: {self.id} is a new leader and may not have heard from every node yet"
+            self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, why), origin)
+        else:
+            super()._serve(client, msg_id, body, origin)
 
     def _known(self) -> list[str]:
         """Return the nodes of the fleet, including those that joined after this one left gossip."""

@@ -60,6 +60,7 @@ def test_a_new_leader_that_has_left_enables_only_after_a_later_node_has_polled_i
         assert net.run(10).now < 20_000 * MS
     net.apart = set()
     leader = net.leader(followers[0])
+    assert "new leader" in send(net, leader, OPERATOR, "enable")["text"]
     while not send(net, leader, OPERATOR, "enable").get("enabled"):
         assert net.run(10).now < 20_000 * MS
     assert net.run(1000).status(first)["not_admitted"] == []
