@@ -130,7 +130,7 @@ class CoreChanges:
         elif state != "gone" or since_ns > due_ns:
             why = f"{core.id} removed {voter} before that voter had been considered dead for replace_after_ms"
             raise ViolationError("VoterLost", why)
-        if max(seen.elected_ns, seen.answered_ns.get(voter, LONG_AGO)) > due_ns:
+        if max(stored_ns, seen.answered_ns.get(voter, LONG_AGO)) > due_ns:
             why = f"{core.id} removed {voter} before that voter had been unreachable for replace_after_ms"
             raise ViolationError("VoterLost", why)
 

@@ -200,8 +200,13 @@ class Voter(Member):
         return self._healthy_ms(name) >= self.settings.healthy_after_ms
 
     def _silent_ms(self, voter: str) -> int:
-        """Return for how long this leader has tried in vain to reach a voter. A new leader counts from 0."""
-        return (self.now_ns - max(self.followers[voter].answered_ns, self.followers.since_ns)) // MS
+        """Return for how long this leader has tried in vain to reach a voter. A new leader counts from 0.
+
+        A learner can catch up and get its vote between two heartbeats, so its acknowledgements count too.
+        """
+        progress = self.followers[voter]
+        reached_ns = max(progress.answered_ns, progress.acknowledged_ns, self.followers.since_ns)
+        return (self.now_ns - reached_ns) // MS
 
     def _is_lost(self, voter: str) -> bool:
         if self.edge.membership.left:

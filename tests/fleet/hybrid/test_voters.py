@@ -6,7 +6,7 @@ import pytest
 
 from fleet.hybrid.node import Hybrid
 from nodes.raft.messages import RequestPreVote
-from tests.fleet.hybrid.net import Net
+from tests.fleet.hybrid.net import MS, Net
 
 
 def follower(net):
@@ -256,6 +256,18 @@ def test_a_leader_that_has_left_gossip_keeps_healthy_voters_however_short_the_wa
     net = Net(replace_after_ms=0).found(*"abcd")
     leave(net, net.leader("d"))
     assert not net.run(3000).traced("replacing")
+
+
+def test_a_leader_that_has_left_gossip_keeps_a_new_voter_whose_first_heartbeat_is_still_due():
+    net = Net(election_ms_min=300, election_ms_max=600, heartbeat_ms=100).found(*"abcde").run(1000)
+    dead, leader = follower(net), net.leader("d")
+    leave(net, leader)
+    net.kill(dead)
+    while not net.traced("promoting"):
+        assert net.run(1).now < 10_000 * MS
+    net.ask(leader, type="add", name="catches the learner up at once")
+    net.run(1000)
+    assert [decision["voter"] for decision in net.traced("replacing")] == [dead]
 
 
 def test_a_sole_voter_that_has_left_gossip_does_not_rest_at_two_voters():
