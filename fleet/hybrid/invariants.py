@@ -66,6 +66,8 @@ class _Seen:
         self.voters: set[str] = set()
         self.learners: set[str] = set()
         self.answered_ns: dict[str, int] = {}
+        self.answering: set[str] = set()
+        """the nodes that respond to a heartbeat in the present step, before or after the leader acts in it"""
         self.polled_ns: dict[str, int] = {}
         self.stored: dict[str, tuple[tuple[int, int], int]] = {}
         """node -> the latest term and index that it has acknowledged, and when it first did"""
@@ -87,6 +89,11 @@ class CoreChanges:
         events = given if type(given) is list else (given,)
         received = [(event.src, event.message) for event in events if type(event) is Receive]
         seen.polled_ns.update((src, now_ns) for src, m in received if type(m) is Seek and m.healthy)
+        seen.answering = {
+            src
+            for src, m in received
+            if type(m) is HeartbeatReply and m.round and m.term == core.raft.core.term
+        }
         for effect in effects:
             if type(effect) is not Trace:
                 continue
@@ -107,10 +114,9 @@ class CoreChanges:
                     for node in learners - seen.learners:
                         self._added(core, seen, node, now_ns)
                 seen.voters, seen.learners = voters, learners
+        seen.answered_ns.update(dict.fromkeys(seen.answering, now_ns))
         for src, message in received:
-            if type(message) is HeartbeatReply and message.round and message.term == core.raft.core.term:
-                seen.answered_ns[src] = now_ns
-            elif type(message) is Appended and message.ok and message.term == core.raft.core.term:
+            if type(message) is Appended and message.ok and message.term == core.raft.core.term:
                 position = message.term, message.index
                 if src not in seen.stored or position > seen.stored[src][0]:
                     seen.stored[src] = position, now_ns
@@ -121,6 +127,7 @@ class CoreChanges:
         stored_ns = max(seen.elected_ns, seen.stored[voter][1] if voter in seen.stored else LONG_AGO)
         lives = (
             state == "alive"
+            or voter in seen.answering
             or now_ns - seen.answered_ns.get(voter, LONG_AGO) <= core.config.raft.election_ms_max * MS
         )
         if lives and now_ns - stored_ns >= core.config.hung_after_ms * MS:

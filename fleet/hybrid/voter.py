@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from fleet.hybrid.config import HybridConfig
@@ -39,6 +40,32 @@ def seconds(ms: int) -> str:
     return f"{ms / 1000:.{0 if ms >= 10_000 else 1}f} s"
 
 
+class Stall(Struct):
+    """For how long a voter that lacks entries has got no further than ``position``."""
+
+    position: tuple[int, int]
+    noted_ns: int
+    responding_ns: int = 0
+    """all the time in which it responded to heartbeats. A link that drops now and then must not hide a hung disk"""
+    gossiping_ns: int = 0
+    """the unbroken time up to now in which only gossip showed that it lives"""
+    responds: bool = False
+    gossips: bool = False
+
+    def note(self, now_ns: int, *, responds: bool, gossips: bool) -> None:
+        """Count the time since the last note, if the voter showed the same sign of life at both."""
+        elapsed_ns = now_ns - self.noted_ns
+        if responds and self.responds:
+            self.responding_ns += elapsed_ns
+        only_gossips = gossips and self.gossips and not (responds or self.responds)
+        self.gossiping_ns = self.gossiping_ns + elapsed_ns if only_gossips else 0
+        self.noted_ns, self.responds, self.gossips = now_ns, responds, gossips
+
+    @property
+    def ms(self) -> int:
+        return (self.responding_ns if self.responds else self.gossiping_ns) // MS
+
+
 class Voter(Member):
     first_version = 2  # no earlier release has a hybrid
 
@@ -56,8 +83,7 @@ class Voter(Member):
         """node -> when this one last began to add it"""
         self._probe = (0, LONG_AGO)
         """the index and time of the last no-op with which this leader tested the voters' disks"""
-        self._stalls: dict[str, tuple[object, int]] = {}
-        """living voter that lacks entries -> how far it has got, and since when it has been there"""
+        self._stalls: dict[str, Stall] = {}
         self._receivers[Seek] = self._on_seek
 
     def forget_founders(self) -> None:
@@ -209,28 +235,34 @@ class Voter(Member):
         return (self.now_ns - reached_ns) // MS
 
     def _is_lost(self, voter: str) -> bool:
+        if self._is_busy(voter):
+            return False
         if self.edge.membership.left:
             return self._silent_ms(voter) >= self.settings.silent_after_ms
         state, dead_ms = self.edge.lasted(voter, self.now_ns)
         return state in GONE and min(dead_ms, self._silent_ms(voter)) >= self.settings.replace_after_ms
 
     def _note_stalls(self) -> None:
-        """Note which voters lack entries. The time restarts if one makes progress, or begins or ceases to respond."""
+        """Note which voters lack entries. The time restarts if one makes progress."""
         stalls = {}
         for voter in self.members.voters:
             if voter == self.id:
-                stored, received, responds = self.own.match, 0, True
+                stored, received, responds, gossips = self.own.match, 0, True, False
             else:
                 progress, responds = self.followers[voter], self._is_active(voter)
                 stored, received = progress.match, progress.transfer.bytes if progress.transfer else 0
-            gossips = not self.edge.membership.left and self.edge.members.of(voter)[1] == "alive"
-            if stored < self.log.last_index and (responds or gossips):
-                state, before = (stored, received, responds), self._stalls.get(voter)
-                stalls[voter] = before if before and before[0] == state else (state, self.now_ns)
+                is_alive = not self.edge.membership.left and self.edge.members.of(voter)[1] == "alive"
+                gossips = is_alive and not self._is_busy(voter)  # a large entry explains its silence
+            if stored < self.log.last_index:
+                stall = self._stalls.get(voter)
+                if stall is None or stall.position != (stored, received):
+                    stall = Stall((stored, received), self.now_ns)
+                stall.note(self.now_ns, responds=responds, gossips=gossips)
+                stalls[voter] = stall
         self._stalls = stalls
 
     def _stalled_ms(self, voter: str) -> int:
-        return (self.now_ns - self._stalls[voter][1]) // MS if voter in self._stalls else 0
+        return self._stalls[voter].ms if voter in self._stalls else 0
 
     def _hangs(self, voter: str) -> bool:
         return self._stalled_ms(voter) >= self.settings.hung_after_ms

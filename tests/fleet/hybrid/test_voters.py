@@ -400,3 +400,32 @@ def test_a_voter_with_a_slow_disk_stays():
         net.ask("d", type="add", name=f"t{n}")
         net.run(700)
     assert not net.traced("replacing")
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+def test_a_voter_whose_disk_hangs_is_replaced_although_its_link_drops_now_and_then(has_left):
+    net = Net().found(*"abcd").run(1000)
+    hung, leader = follower(net), net.leader("d")
+    leave(net, *[leader] * has_left)
+    net.hung = {hung}
+    net.ask(leader, type="add", name="early")
+    for _ in range(3):
+        net.run(1500).apart = {hung}
+        net.run(260).apart = set()
+    assert [decision["voter"] for decision in net.traced("replacing")] == [hung]
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+@pytest.mark.parametrize("dies", [False, True])
+def test_a_voter_that_receives_a_large_entry_is_replaced_only_if_it_dies(has_left, dies):
+    net = Net().found(*"abcd").run(1000)
+    slow, leader = follower(net), net.leader("d")
+    leave(net, *[leader] * has_left)
+    queued = net.queued
+    net.bytes_ms, net.queued = (
+        200,
+        lambda name, send: queued(name, send) if (name, send.to) == (leader, slow) else 0,
+    )
+    assert net.ask(leader, type="put", consistent=True, key="k", value="x" * 900_000)["type"] == "put_ok"
+    net.kill(*[slow] * dies)
+    assert [decision["voter"] for decision in net.run(9000).traced("replacing")] == [slow] * dies
