@@ -279,8 +279,10 @@ def _undecided(trials: list[_Trial]) -> str:
     if not rows:
         return ""
     row = max(rows, key=lambda row: row.badness)
-    more = f", and so are {count(len(rows) - 1, 'other metric')}" if rows[1:] else ""
     pairs = count(row.result.runs[0], "pair")
+    if row.result.runs[0] < LOOKS[0] and row.result.second <= row.result.first:
+        return f"time ran out after {pairs} of runs for {row.trial.setup}; allow more minutes"
+    more = f", along with {count(len(rows) - 1, 'other metric')}" if rows[1:] else ""
     return f"the {row}. That is undecided after {pairs} of runs{more}; allow more minutes, or change the tolerance"
 
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from harness.errors import UsageError
 from harness.gating import performance
 from harness.gating.answers import Answer, Inquiry
-from harness.gating.scenarios import measure
+from harness.gating.scenarios import Measurements, measure
 from harness.gating.setups import setups
 from harness.planning.spec import RunSpec
 from tests.text import mentions
@@ -68,6 +68,17 @@ def test_no_time_is_no_pass(ask) -> None:
     found = ask(seconds=0)
     assert found.verdict == "unknown"
     assert "time ran out" in found.undecided
+
+
+@pytest.mark.parametrize(("latency", "reason"), [(0.02, "latency"), (0.01, "time ran out")])
+def test_too_few_pairs_are_blamed_on_a_metric_only_if_it_has_grown(latency, reason) -> None:
+    old = Measurements({("latency_p50", ""): 0.01}, stall="", digest=1)
+    new = Measurements({("latency_p50", ""): latency}, stall="", digest=2)
+    trial = performance._Trial(
+        setups(RunSpec(system="raft"), str(ROOT))[0], dict.fromkeys(range(3), (old, new))
+    )
+    trial.look(performance._Rule({}, 0, 0.001), last=True)
+    assert reason in performance._undecided([trial])
 
 
 def test_tolerances_are_validated() -> None:
