@@ -10,7 +10,8 @@ Differences from the paper:
 - The propose and prevote timeouts go on growing from height to height until the member's oldest waiting request is
   decided. Otherwise, on slow links, a Byzantine proposer could win every height with an empty batch, before honest
   proposals arrive in time. The precommit timeout depends on the round alone, so that members enter rounds together.
-- The propose and prevote timeouts also allow for the transfer of a large batch (transfers.py).
+- The propose and prevote timeouts also allow for the transfer of a large batch (transfers.py). The prevote timeout
+  does so only while the missing prevotes can complete a quorum for a value.
 - A member prevotes a new value only within further limits, which a quorum's certificate overrides. Each of these only
   turns a vote into nil, as a timeout may, so safety does not depend on them.
 - A locked member prevotes a proposal only if the proposal's ``valid_round`` is at least the locked round. This
@@ -104,6 +105,8 @@ class Rules:
         """the last round in which this member passed on a quorum of prevotes unasked, and the round of that quorum"""
         self.timed: dict[str, int] = {}
         """timer -> the last round for which it was set"""
+        self.given_up = NO_ROUND
+        """the last round in which this member stopped waiting for prevotes behind a large batch"""
         self.expired: set[int] = set()
         """the rounds in which a timeout ended a step of this member while f+1 others were active"""
         self.speakers: set[str] = set()
@@ -279,6 +282,22 @@ class Rules:
             )
         return True
 
+    def _gives_up(self) -> bool:
+        """Start the prevote timeout again, without time for a transfer, if no value can reach a quorum in the tally.
+
+        If all honest members prevote the same value, this never happens (Lemma 5).
+        """
+        if self.step != PREVOTE or self.given_up == self.round:
+            return False
+        missing = len(self.members) - len(self.tally.said(self.round, PREVOTE))
+        if missing + self.tally.most_for_a_value(self.round, PREVOTE) >= self.tally.quorum:
+            return False
+        if not self._transfer_ticks():
+            return False
+        self.given_up = self.round
+        self.timed.pop(PREVOTE, None)
+        return True
+
     def _waits(self) -> bool:
         """Start the current step's timeout, at most once per round (the paper's lines 21, 34 and 47)."""
         quorum, vote_ms = self.tally.quorum, self.config.vote_ms
@@ -433,14 +452,17 @@ class Rules:
 
         There is none if the step waits only for members that seem to be down, or every round would cost that time.
         """
-        size = max([self.pool.next_bytes(self.config.batch_max, self._batch_bytes()), *self.sizes.values()])
-        if not (ticks := self.transfers.ticks(size, self.carried + self.round)):
+        if not (ticks := self._transfer_ticks()) or (step == PREVOTE and self.given_up == self.round):
             return 0
         if step == PROPOSE:
             awaited = {self._proposer(self.height, self.round)}
         else:
             awaited = set(self.members) - {said.by for said in self.tally.said(self.round, PREVOTE)}
         return 0 if all(self._is_silent(m, 2 * ticks) for m in awaited) else ticks * self.config.status_ms
+
+    def _transfer_ticks(self) -> int:
+        size = max([self.pool.next_bytes(self.config.batch_max, self._batch_bytes()), *self.sizes.values()])
+        return self.transfers.ticks(size, self.carried + self.round)
 
     def _batch_bytes(self) -> int:
         """Return the size at which a batch is full: less on slow links, where a round that fails costs much."""
@@ -471,5 +493,6 @@ RULES: tuple[Callable[[Rules], bool], ...] = (
     Rules._prevotes,  # noqa: SLF001
     Rules._precommits,  # noqa: SLF001
     Rules._shares,  # noqa: SLF001
+    Rules._gives_up,  # noqa: SLF001
     Rules._waits,  # noqa: SLF001
 )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 from nodes.bft.messages import Batch, Certificate, Kind, Stamp, Statement
 
 
@@ -20,8 +22,13 @@ class Tally:
         """Return the votes of this round and kind, in arrival order."""
         return self._said.get((round_, kind), [])
 
+    def most_for_a_value(self, round_: int, kind: Kind) -> int:
+        """Return the most votes of this round and kind that agree on a value other than nil."""
+        votes = Counter((s.value, s.valid_round) for s in self.said(round_, kind) if s.value is not None)
+        return max(votes.values(), default=0)
+
     def add(self, new: Statement) -> bool:
-        """Add a vote. Return whether it completes a quorum, even of disagreeing votes, which starts a timeout."""
+        """Add a vote. Return whether it completes a quorum, or adds to a split one, which affects a timeout."""
         place = (new.round, new.kind)
         said = self._said.setdefault(place, [])
         said.append(new)
@@ -30,7 +37,7 @@ class Tally:
         if place not in self.agreed and len(self._like(said, new)) >= self.quorum:
             self.agreed[place] = new
             return True
-        return len(said) == self.quorum
+        return place not in self.agreed
 
     def certificate(self, one: Statement, batch: Batch, state: str, time: Stamp = None) -> Certificate:
         """Build a quorum certificate from all votes that match the vote ``one``."""

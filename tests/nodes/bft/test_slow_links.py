@@ -13,6 +13,7 @@ from nodes.bft.core import Tendermint
 from nodes.bft.member import Member
 from nodes.bft.messages import (
     PRECOMMIT,
+    PREVOTE,
     PROPOSAL,
     Certificate,
     Offer,
@@ -24,6 +25,7 @@ from nodes.bft.messages import (
 )
 from nodes.bft.rules import MS
 from nodes.bft.system import sign
+from nodes.bft.tally import Tally
 from nodes.kernel import Now, Persist, Receive, Reply, Request, Send, SetTimer, Start, Stored, Timer
 from tests.nodes.bft.chain import NOW, Chain, nothing, write
 
@@ -160,6 +162,42 @@ def test_late_proposals_of_only_f_members_and_timely_ones_after_a_rest_stretch_n
 ):
     unchanged = timeout_after_slow_proposals(0, timed_out=False)
     assert timeout_after_slow_proposals(proposers, timed_out=timed_out) == unchanged
+
+
+@pytest.mark.parametrize(
+    ("members", "prevotes", "waits"),
+    [
+        (4, "vv-", True),
+        (4, "v--", False),
+        (4, "vv--", False),
+        (6, "v----", False),
+        (7, "vvv--", True),
+        (7, "vvv---", False),
+    ],
+)
+def test_a_member_waits_for_prevotes_behind_a_large_proposal_only_if_they_can_complete_a_quorum(
+    members, prevotes, waits
+):
+    """The proposer n1 gets these prevotes: v for its value, and - for nil."""
+    chain = Chain(members)
+    chain.lost = lambda src, dst, _: src != dst
+    chain.ask("c", 1, write("v" * 200_000), "n1")
+    (value,) = chain.members["n1"].core.values
+    for peer, vote in zip(chain.members["n1"].core.peers, prevotes[1:], strict=False):
+        said = chain.members[peer]._sign_statement(
+            Statement(peer, PREVOTE, 1, 0, value if vote == "v" else None)
+        )
+        chain.give("n1", Receive(peer, said))
+    assert (chain.timers["n1", PREVOTE] > chain.config.vote_ms * MS) == waits
+    chain.pass_time(PREVOTE, "n1")
+    assert chain.members["n1"].core.step == PRECOMMIT
+
+
+def test_prevotes_with_different_valid_rounds_do_not_add_up():
+    tally = Tally(3)
+    for name, valid_round in zip(NAMES, (-1, 0, 0, -1), strict=True):
+        tally.add(Statement(name, PREVOTE, 1, 1, "value", valid_round))
+    assert tally.most_for_a_value(1, PREVOTE) == 2
 
 
 def test_no_estimate_outlasts_the_status_of_a_peer_of_an_earlier_release():
