@@ -7,6 +7,7 @@ coroutine; later calls are ignored.
 
 from __future__ import annotations
 
+import sys
 import types
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator
@@ -76,7 +77,9 @@ class SimMailbox:
         self.reader: Wake | None = None
 
     def put(self, item: Any) -> None:
-        if self.reader is not None and not self.reader.used:
+        # If an abort interrupts ``Tasks.close``, the garbage collector closes the tasks. That must resume no other.
+        is_closing = isinstance(sys.exception(), GeneratorExit)
+        if self.reader is not None and not self.reader.used and not is_closing:
             reader, self.reader = self.reader, None
             reader(item)
         else:
