@@ -37,6 +37,8 @@ SHORT_FAULTS = "short-faults"
 """the ``reason`` of a valid result of ``progress`` if no fault outlasted the allowance"""
 NOT_CHECKED = "not-checked"
 """the ``reason`` of a valid result whose checker found nothing to check"""
+PARTLY_CHECKED = "partly-checked"
+"""the ``reason`` of a valid result whose checker skipped a rule, or a part of the history, at one of its limits"""
 MOSTLY_EXCUSED = "mostly-excused"
 """the ``reason`` of an unknown result whose checker excused most of the run (checkers/exemptions.py)"""
 UNREADABLE = "unreadable"
@@ -120,6 +122,21 @@ class Result(msgspec.Struct, omit_defaults=True):
 def not_checked(checker: str, why: str, coverage: dict[str, Any] | None = None) -> Result:
     """Return the valid result of a checker that found nothing to check."""
     return Result("valid", checker, why=f"not checked: {why}", coverage=coverage or {}, reason=NOT_CHECKED)
+
+
+def partly_checked(result: Result, *skipped: str, holds: str = "No violation was found.") -> Result:
+    """Return ``result`` with a guarantee that names what was ``skipped``, in place of the full one.
+
+    Each of ``skipped`` is a noun phrase, or empty. It should be the same in every run, because campaigns list each
+    distinct guarantee: name the limit, and put counts in the coverage. ``holds`` is a sentence about what was
+    established. A result that is not valid, or that skipped nothing, is returned as it is.
+    """
+    what = "; ".join(filter(None, skipped))
+    if result.verdict != "valid" or not what:
+        return result
+    why = "; ".join(filter(None, (result.why, f"not checked: {what}")))
+    guarantee = f"{holds} Not checked: {what}."
+    return msgspec.structs.replace(result, why=why, reason=PARTLY_CHECKED, guarantee=guarantee)
 
 
 def merge(results: Sequence[Result]) -> Verdict:

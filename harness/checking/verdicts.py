@@ -69,8 +69,9 @@ def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]
     """Yield what limits a valid verdict, unless it is already in the ``printed`` lines."""
     if skipped := [result.checker for result in results if result.reason == NOT_CHECKED]:
         yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
+    above = "\n".join([*printed, *scope.held(results).values()]).lower()
     for result in results:
-        is_known = result.checker in _ABOUT_FAULTS or any(result.why in line for line in printed)
+        is_known = result.checker in _ABOUT_FAULTS or result.why.lower() in above
         if result.why and result.reason not in (NOT_CHECKED, SHORT_FAULTS) and not is_known:
             yield f"note: {result.checker}: {result.why}"
 
