@@ -87,10 +87,16 @@ class AnomalyType(msgspec.Struct, frozen=True, omit_defaults=True):
     severity: Severity | None = None
     guarantee: str = ""
     kinds: dict[str, str] = {}
+    timing: bool | None = None
+    """whether a slow machine can cause it in a correct system; by default, whether its severity is ``LIVENESS``"""
 
     def __post_init__(self) -> None:
         if not (isinstance(self.meaning, str) and isinstance(self.severity, Severity | None)):
             raise TypeError(f"anomaly {self.name!r}: expected a meaning in words, and optionally a Severity")
+
+    @property
+    def is_timing(self) -> bool:
+        return self.severity is Severity.LIVENESS if self.timing is None else self.timing
 
 
 class Anomalies(tuple[str, ...]):  # noqa: SLOT001 (a tuple cannot have slots)

@@ -108,8 +108,9 @@ class Convergence(Running):
             "replicas did not agree after every fault was healed",
             Severity.MINOR,
             kinds={UNACKNOWLEDGED: "replicas did not agree on writes that were never acknowledged"},
+            timing=True,
         ),
-        AnomalyType("too-late", "the nodes took longer to converge than allowed"),
+        AnomalyType("too-late", "the nodes took longer to converge than allowed", timing=True),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

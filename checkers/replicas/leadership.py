@@ -108,11 +108,15 @@ class Leadership(Stepwise):
             guarantee=UP_TO_DATE,
         ),
         AnomalyType(
-            "isolated-candidate", "a node incremented its term although it could not have won a pre-vote"
+            "isolated-candidate",
+            "a node incremented its term although it could not have won a pre-vote",
+            timing=True,
         ),
-        AnomalyType("clinging-leader", "a leader did not step down after losing its majority"),
-        AnomalyType("disturbed-leader", "a node disrupted a healthy leader by starting an election"),
-        AnomalyType("dead-successor", "leadership was transferred to a node that was down"),
+        AnomalyType("clinging-leader", "a leader did not step down after losing its majority", timing=True),
+        AnomalyType(
+            "disturbed-leader", "a node disrupted a healthy leader by starting an election", timing=True
+        ),
+        AnomalyType("dead-successor", "leadership was transferred to a node that was down", timing=True),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

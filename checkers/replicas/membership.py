@@ -151,14 +151,20 @@ class Membership(FaultAware):
         shared.BYZANTINE,
     )
     anomalies = Anomalies(
-        AnomalyType("live-seen-dead", "a member was running, but other members considered it dead"),
-        AnomalyType("dead-seen-alive", "a member had stopped, but other members considered it alive"),
-        AnomalyType(MemberLists.ANOMALY, "a node gave a client a wrong list of the members"),
+        AnomalyType(
+            "live-seen-dead", "a member was running, but other members considered it dead", timing=True
+        ),
+        AnomalyType(
+            "dead-seen-alive", "a member had stopped, but other members considered it alive", timing=True
+        ),
+        AnomalyType(MemberLists.ANOMALY, "a node gave a client a wrong list of the members", timing=True),
         AnomalyType(
             "back-from-the-dead", "a stopped member was marked as alive again after being declared dead"
         ),
         AnomalyType("older-incarnation", "a node's view of a member went back to an older incarnation"),
-        AnomalyType("false-positive", "members were declared dead although they never stopped running"),
+        AnomalyType(
+            "false-positive", "members were declared dead although they never stopped running", timing=True
+        ),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

@@ -14,6 +14,7 @@ from statistics import fmean
 
 from checkers.runs.assertions import anomaly_type
 from harness.campaigns.journal_entry import Entry
+from harness.diagnosis import declared
 from harness.planning.functions import name_of
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -37,11 +38,6 @@ RECENT = 8
 """the number of clusters follows the use of this many recent runs"""
 GAP_S = (0.5, 5.0)
 """the bounds of the time between the starts of two clusters, unless a start is known to take longer"""
-TIMING = frozenset(
-    {"bft-progress", "catch-up", "convergence", "elections", "growth", "leadership", "membership", "progress"}
-    | {"health", "rest", "spreading", "startup", "takeover"}
-)
-"""the checkers whose anomalies a slow machine can cause"""
 
 
 def most_clusters(spec: RunSpec) -> int:
@@ -79,7 +75,7 @@ def is_overloaded(use: Use) -> bool:
 def is_timing(sign: str, eventually: Iterable[str]) -> bool:
     """Return whether a slow machine can cause this anomaly. A failure of these checks counts as one."""
     late = {f"assertions:{anomaly_type(name_of(check))}" for check in eventually}
-    return sign in late or (sign.partition(":")[0] in TIMING and sign != "startup:exception")
+    return sign in late or declared.of_signature(sign).is_timing
 
 
 class SideBySide:

@@ -10,7 +10,7 @@ from checkers.liveness.availability import MOSTLY_DOWN
 from checkers.result import Result, Verdict
 from checkers.runs.assertions import SLOW_RECOVERY
 from harness.diagnosis import declared
-from harness.diagnosis.severity import is_late, signs, worst_first
+from harness.diagnosis.severity import worst_first
 
 WHY_MAX = 2000
 MORE = " \u2026"
@@ -46,7 +46,7 @@ def warned(results: Sequence[Result]) -> list[Result]:
 
 def starvation(summary: Mapping[str, Any], results: Sequence[Result] = ()) -> str:
     """Return a warning if a run lacked CPU, unless its ``results`` show a failure that slowness cannot explain."""
-    if not all(map(is_late, signs(results))):
+    if not all(declared.anomaly_type(result, one.type).is_timing for result, one in worst_first(results)):
         return ""
     match summary.get("starved"):
         case {"seconds": int(seconds), "of": int(total)}:

@@ -119,6 +119,23 @@ def test_an_overloaded_machine_may_explain_a_late_check(kind: str, contention: f
     assert is_doubtful(failed, msgspec.convert({kind: ["checks.py:is_done"]}, RunSpec)) == doubtful
 
 
+@pytest.mark.parametrize(
+    ("late", "wrong"),
+    [
+        ("leadership:clinging-leader", "leadership:stale-leader"),
+        ("leadership:disturbed-leader", "leadership:hasty-leader"),
+        ("leadership:isolated-candidate", "leadership:isolated-leader"),
+        ("membership:false-positive", "membership:older-incarnation"),
+        ("membership:live-seen-dead", "membership:back-from-the-dead"),
+        ("startup:stuck-startup", "startup:exception"),
+    ],
+)
+def test_starvation_explains_only_what_a_delay_can_cause(late, wrong):
+    starved = Use(9, 1, 1, 0.9)
+    assert is_doubtful(entry(verdict="invalid", anomalies=[late], use=starved), RunSpec())
+    assert not is_doubtful(entry(verdict="invalid", anomalies=[late, wrong], use=starved), RunSpec())
+
+
 @pytest.mark.parametrize(("starved", "doubtful"), [(0.9, True), (0.1, False)])
 def test_starvation_may_explain_an_unhealthy_service(starved: float, doubtful: bool) -> None:
     failed = entry(verdict="invalid", anomalies=["health:unhealthy"], use=Use(9, 1, 1, starved))
