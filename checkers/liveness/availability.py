@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from itertools import pairwise
 from statistics import median_low
 from typing import Any
 
@@ -18,6 +17,7 @@ import msgspec
 from checkers.declarations import Anomalies
 from checkers.faults import FINAL, MAIN, Fault, faults, phase_position
 from checkers.history import NEMESIS, Op
+from checkers.liveness.service import Service
 from checkers.operations import Operation, operations
 from checkers.record import Record
 from checkers.result import Result
@@ -39,26 +39,18 @@ class _Run(msgspec.Struct):
     """The timeline of a run, in ns.
 
     The main phase lasts from ``begin`` to ``end``; clients then pause until the final reads start at ``final``.
-    ``done``: sorted completion times of answered operations. ``faulty``: intervals with an active fault.
+    ``service``: the answered operations. ``faulty``: intervals with an active fault.
     """
 
     begin: int
     end: int
     final: int
-    done: list[int]
+    service: Service
     faulty: list[Interval]
-
-    def between(self, begin: int, end: int) -> int:
-        """Return the number of answered operations in [begin, end)."""
-        return bisect_left(self.done, end) - bisect_left(self.done, begin)
-
-    def first_after(self, time: int) -> int | None:
-        at = bisect_right(self.done, time)
-        return self.done[at] if at < len(self.done) else None
 
     def rate(self, begin: int, end: int) -> int | None:
         """Return the throughput in [begin, end) as operations per 1000 seconds, or None if the interval is empty."""
-        return self.between(begin, end) * SECOND * 1000 // (end - begin) if end > begin else None
+        return self.service.between(begin, end) * SECOND * 1000 // (end - begin) if end > begin else None
 
 
 class Availability:
@@ -80,13 +72,13 @@ class Availability:
                 coverage={"operations": 0},
                 reason="no-operations",
             )
-        run = _run(history, sorted(o.completion.time for o in found if o.completion and answered(o)), applied)
+        run = _run(history, Service(filter(answered, found)), applied)
         calm = _calm_rate(run)
         rows = [_row(fault, run, calm) for fault in applied]
-        gap = _longest_gap(run)
+        gap = max(run.service.gaps(run.begin, run.end), key=lambda gap: gap[1] - gap[0])
         coverage: dict[str, Any] = {
             "operations": len(found),
-            "answered": len(run.done),
+            "answered": len(run.service.done),
             "faults": rows,
             "calm_rate_milli": calm,
             "longest_gap_ms": (gap[1] - gap[0]) / 1_000_000,
@@ -101,7 +93,7 @@ class Availability:
         return Result("valid", self.name, why=why, coverage=coverage)
 
 
-def _run(history: Sequence[Op], done: list[int], applied: Sequence[Fault]) -> _Run:
+def _run(history: Sequence[Op], service: Service, applied: Sequence[Fault]) -> _Run:
     main, final = phase_position(history, MAIN), phase_position(history, FINAL)
     begin = history[main].time if main is not None else history[0].time
     at = final if final is not None else len(history) - 1
@@ -109,7 +101,7 @@ def _run(history: Sequence[Op], done: list[int], applied: Sequence[Fault]) -> _R
         at -= 1
     end = history[at].time  # clients send no requests between this time and the final reads
     faulty = joined(span(fault, end) for fault in applied)
-    return _Run(begin, end, history[final].time if final is not None else end, done, faulty)
+    return _Run(begin, end, history[final].time if final is not None else end, service, faulty)
 
 
 def _calm_rate(run: _Run) -> int | None:
@@ -119,7 +111,7 @@ def _calm_rate(run: _Run) -> int | None:
     for first, last in [*run.faulty, (run.end, run.end)]:
         if first > at:
             upto = min(first, run.end)
-            count += run.between(at, upto)
+            count += run.service.between(at, upto)
             time += max(0, upto - at)
         at = max(at, last)
     return count * SECOND * 1000 // time if time > 0 else None
@@ -138,7 +130,7 @@ def _row(fault: Fault, run: _Run, calm: int | None) -> dict[str, Any]:
         "rate_after_milli": run.rate(end, min(run.end, end + length)),
     }
     if fault.stop is not None:
-        first = run.first_after(end)
+        first = run.service.first_after(end)
         quiet = 0 if first is None else max(0, min(first, run.final) - max(end, run.end))
         row["first_ok_ms"] = None if first is None else (first - end - quiet) / 1_000_000
         half = _half_rate(run, end, calm)
@@ -151,9 +143,9 @@ def _half_rate(run: _Run, heal: int, calm: int | None) -> int | None:
     if calm is None:
         return None
     needed = max(1, calm * WINDOW_NS // (2 * 1000 * SECOND))
-    for at in range(bisect_left(run.done, heal), len(run.done) - needed + 1):
-        if run.done[at + needed - 1] < run.done[at] + WINDOW_NS:
-            return run.done[at]
+    for at in range(bisect_left(run.service.done, heal), len(run.service.done) - needed + 1):
+        if run.service.done[at + needed - 1] < run.service.done[at] + WINDOW_NS:
+            return run.service.done[at]
     return None
 
 
@@ -162,9 +154,9 @@ def _outage_ns(run: _Run, found: Sequence[Operation]) -> int:
 
     Time without demand does not count: an outage begins with the first request that is pending in a gap.
     """
-    latencies = [o.completion.time - o.invoke.time for o in found if o.completion and answered(o)]
+    latencies = [end - begin for begin, end in run.service.spans]
     least = max(OUTAGE_NS, OUTAGE_LATENCIES * median_low(latencies or [0]))
-    gaps = [(begin, end) for begin, end in pairwise(_marks(run)) if end - begin >= least]
+    gaps = [(begin, end) for begin, end in run.service.gaps(run.begin, run.end) if end - begin >= least]
     if not gaps:
         return 0
     sent = sorted(o.invoke.time for o in found)
@@ -177,16 +169,3 @@ def _outage_ns(run: _Run, found: Sequence[Operation]) -> int:
         if end - first >= least:
             total += end - first
     return total
-
-
-def _marks(run: _Run) -> list[int]:
-    """Return the times of the main phase's start, its answered operations and its end."""
-    inside = run.done[bisect_left(run.done, run.begin) : bisect_right(run.done, run.end)]
-    return [run.begin, *inside, max(run.end, run.begin)]
-
-
-def _longest_gap(run: _Run) -> Interval:
-    """Return the longest interval of the main phase in which no operation was answered."""
-    marks = _marks(run)
-    at = max(range(len(marks) - 1), key=lambda i: marks[i + 1] - marks[i])
-    return marks[at], marks[at + 1]

@@ -27,7 +27,7 @@ TAKES = frozenset({"acquire", "grant"})
 RETURNS = frozenset({"release", "done", "fail", "postpone", "cancel"})
 SURELY_HELD = 0.9
 """the share of a lease's duration in which it is taken to be held, whatever the clocks' rates"""
-HELD, CONTENDED = "held", "a lock may have been taken or have expired"
+HELD, CONTENDED = "held", "contended"
 
 
 class _Hold(NamedTuple):
@@ -49,10 +49,14 @@ class _Grant(NamedTuple):
 
 
 class Contention:
-    """A tracker of who may hold each lock or lease. ``grace``: how long a lease may outlive its TTL, in ns."""
+    """A tracker of who may hold each lock or lease.
 
-    def __init__(self, grace: int) -> None:
-        self._grace = grace
+    A lease may outlive its TTL by the ``grace`` that the system declares, and then by the ``allowance``, both in ns.
+    """
+
+    def __init__(self, allowance: int, grace: int) -> None:
+        self._allowance = allowance
+        self._overrun = grace + allowance
         self._healed = 0
         self._holds: dict[Hashable, dict[int | str, _Hold]] = {}
         self._grants: dict[Hashable, _Grant] = {}
@@ -70,7 +74,7 @@ class Contention:
             if self._has_conflict_code:
                 return ""
             holds = self._holds.get(identity(invoke.key), {}).values()
-            if any(invoke.time <= max(h.since, self._healed) + h.ttl + self._grace for h in holds):
+            if any(invoke.time <= max(h.since, self._healed) + h.ttl + self._overrun for h in holds):
                 return HELD
             return CONTENDED if any(o.f in TAKES and o.key == invoke.key for o, _ in pending) else ""
         value = invoke.value
@@ -90,7 +94,7 @@ class Contention:
         """Record a successful grant, renewal or return. A lock of unknown duration must outlast a failover."""
         if invoke.f in TAKES:
             ttl = _ttl(op, invoke)
-            lasts = self._grace / 2 if ttl == math.inf else ttl * SURELY_HELD
+            lasts = self._allowance / 2 if ttl == math.inf else ttl * SURELY_HELD
             self._grants[identity(invoke.key)] = _Grant(op.process, invoke.time, lasts)
         elif invoke.f == "claim" and isinstance(op.value, dict) and isinstance(invoke.value, dict):
             if isinstance(lease_ms := invoke.value.get("lease_ms"), int | float):

@@ -14,11 +14,12 @@ from typing import Any, NamedTuple
 from checkers.exemptions import Exemption
 from checkers.formatting import listing, plural, seconds
 from checkers.liveness.contention import RETURNS, TAKES
+from checkers.liveness.excuses import Excuse
 from checkers.liveness.quorums import CONTESTED, Health, Quorum
-from checkers.liveness.streaks import SHED, UNCODED, Failure, Streak, error_text
+from checkers.liveness.service import Ending
+from checkers.liveness.streaks import Failure, Streak, error_text
 from checkers.liveness.timeline import Timeline
 from checkers.result import Tolerated
-from checkers.runs.stats import REJECTED_FIRST, refused
 from checkers.stepwise import SECOND, names
 
 OVERDUE_MIN = 3
@@ -26,7 +27,6 @@ SHOWN_MAX = 5
 """how many failed requests an anomaly lists"""
 CONTESTABLE = frozenset(f"`{f}` requests" for f in (*TAKES, *RETURNS, "renew"))
 """the kinds of streak whose requests a working lock service or job queue may reject"""
-UNREADY, ELECTING = "a node that they needed was not ready", "elections kept failing"
 
 
 class Outage(NamedTuple):
@@ -63,11 +63,6 @@ class Outage(NamedTuple):
         }
 
 
-def _was_passed_on(failure: Failure) -> bool:
-    """Return whether a request's first node rejected it, and its client then tried another in vain."""
-    return isinstance(failure.error, str) and failure.error.startswith(REJECTED_FIRST)
-
-
 class Rule:
     """The rule, applied to the streaks of one run. It remembers which overdue requests it has excused."""
 
@@ -101,7 +96,7 @@ class Rule:
         """
         failures = sorted(streak.failures, key=lambda failure: failure.op)
         if streak.is_open and not streak.is_narrow and streak.since <= self._faults.calm:  # no conflict lasts
-            failures = [f._replace(excuse="") if f.excuse == UNCODED else f for f in failures]
+            failures = [f._replace(excuse=None) if f.excuse is Excuse.UNCODED else f for f in failures]
         begin = max(begin, streak.since)
         unexcused = next((f.sent for f in failures if not f.excuse), failures[-1].ended)
         start, counted = (begin, begin) if idle else (max(begin, failures[0].sent), max(begin, unexcused))
@@ -123,9 +118,10 @@ class Rule:
                 quorum = self._flapping(streak, failure, first) if first >= counted else None
             if quorum is None:
                 if not streak.is_narrow and (failure.excuse or failure.sent - self._allowance >= counted):
-                    why = self._excused[failure.op] = failure.excuse or (UNREADY if owing else ELECTING)
+                    excuse = failure.excuse or (Excuse.UNREADY if owing else Excuse.ELECTING)
+                    self._excused[failure.op] = excuse.value
                     if streak.node is None and streak.key is None:
-                        self._gaps.append(((previous or failure).sent, failure.ended, why))
+                        self._gaps.append(((previous or failure).sent, failure.ended, excuse.value))
             else:
                 found = found or Outage(streak, quorum, first, [])
                 found.overdue.append(failure)
@@ -137,7 +133,8 @@ class Rule:
     def _note_if_passed_on(self, streak: Streak, failure: Failure) -> None:
         """Remember a request that a quorum would have owed, had a spare not rejected it before it timed out."""
         first = failure.sent - self._allowance
-        if _was_passed_on(failure) and self._owing(streak, failure._replace(error=None), first):
+        unrejected = failure._replace(ending=Ending.TIMED_OUT)
+        if failure.ending is Ending.PASSED_ON and self._owing(streak, unrejected, first):
             self._passed_on.add(failure.op)
 
     def tolerated(self) -> Tolerated:
@@ -151,7 +148,11 @@ class Rule:
 
     def is_failing(self, streak: Streak, since: int) -> bool:
         """Return whether the failures from ``since`` on would prove an outage if there were no allowance."""
-        unchecked = ("", SHED) if streak.key is not None else ("",)  # shedding may hide a dead key
+        unchecked: list[Excuse | None] = [None]
+        if streak.key is not None:
+            unchecked += [Excuse.SHED, Excuse.SPORADIC]  # they may hide a dead key
+        if not self.options.get("simulated"):
+            unchecked.append(Excuse.IMPATIENT)  # a client's short timeout may hide a stall
         late = (f for f in streak.failures if f.sent >= since and f.excuse in unchecked)
         owed = [f for f in late if self._owing(streak, f, f.sent)]
         quorums = self._owing(streak, owed[-1], owed[-1].sent) if owed else []
@@ -160,7 +161,7 @@ class Rule:
     def _owing(self, streak: Streak, failure: Failure, first: int) -> list[Quorum]:
         """Return the quorums that should have served a request, having been healthy since ``first``."""
         is_part = streak.key is not None or streak.is_narrow
-        if is_part and not 0 <= failure.others >= failure.sent - self._allowance:
+        if is_part and not failure.is_isolated(self._allowance):
             return []  # its node served no other key or operation either
         alone = streak.node is not None or is_part
         quorums = self.quorums(first, failure.ended, streak.needs)
@@ -178,9 +179,9 @@ class Rule:
 
     def _is_rejection(self, failure: Failure, quorum: Quorum) -> bool:
         """Return whether a request's node rejected it, and its client may have reached no other healthy one."""
-        if _was_passed_on(failure):
+        if failure.ending is Ending.PASSED_ON:
             return not self._health.founders.union(self._health.lives) <= quorum.nodes
-        return refused(failure.error)
+        return failure.ending is Ending.REJECTED
 
     def _ready(self, quorums: list[Quorum], failure: Failure, first: int) -> Quorum | None:
         """Return one of the quorums that could serve a request without its nodes that were not ready."""
@@ -217,7 +218,7 @@ class Rule:
     def _may_wait(self, quorum: Quorum, failure: Failure) -> bool:
         """Return whether a replica that never reports its readiness may be waiting for the initial nodes' data."""
         health = self._health
-        if not self.options.get("eventual") or health.unready or not refused(failure.error):
+        if not self.options.get("eventual") or health.unready or failure.ending is not Ending.REJECTED:
             return False
         has_data = failure.others >= 0 and failure.node in health.lives.throughout(
             failure.others, failure.sent
@@ -286,7 +287,7 @@ class Rule:
             yield f"If the system need not serve without {listing(sorted(missing))}, declare `may_fail`"
         if outage.quorum.disturbed and "half_connected" in assumed and not self._groups:
             yield "If a half-connected or degraded node may disrupt it, declare `half_connected=False`"
-        if outage.streak.kind in CONTESTABLE and refused(outage.overdue[-1].error):
+        if outage.streak.kind in CONTESTABLE and outage.overdue[-1].ending is Ending.REJECTED:
             yield "If these rejections are conflicts, report them with error 22"
         if "recovery_s" in assumed:
             yield "If it needs longer to recover, declare `recovery_s`"

@@ -25,11 +25,13 @@ from checkers.exemptions import with_exemptions
 from checkers.faults import FINAL, MAIN, PHASE, Fault
 from checkers.formatting import canonical, identity, listing, plural, seconds
 from checkers.history import Op
-from checkers.liveness.contention import CONTENDED, HELD, Contention
+from checkers.liveness.contention import HELD, Contention
+from checkers.liveness.excuses import Excuse
 from checkers.liveness.outages import OVERDUE_MIN, Outage, Rule
 from checkers.liveness.pace import Window
 from checkers.liveness.quorums import KINDS, REAL_TIME_S, STEPS, Health
-from checkers.liveness.streaks import Streak, Streaks, is_served
+from checkers.liveness.service import is_served
+from checkers.liveness.streaks import Streak, Streaks
 from checkers.liveness.timeline import Timeline
 from checkers.record import Record, TraceEvent
 from checkers.result import SHORT_FAULTS, Anomaly, Result, Tolerated
@@ -54,6 +56,7 @@ class Progress(Running):
         shared.ALLOWANCE_S.using("how long healthy nodes may take to serve; by default, at least 5 s"),
         shared.PATIENCE_S.using("a lower limit for the default of `allowance_s`", 0),
         Option("max_recovery_s", NUMBER, "the longest time from each heal to the first success, if given"),
+        Option("grace_ms", NUMBER, "how long after its end a lease may still block its key", 0),
         Option("read_operations", TEXTS, "the operations that only read", ("read",)),
         shared.LOCAL_OPERATIONS,
         Option("overload_error", TEXT, "a part of the error text with which the system sheds load"),
@@ -80,7 +83,7 @@ class Progress(Running):
             allowance_s = max(REAL_TIME_S, self.option("patience_s"), self._limit_s or 0)
         self._allowance = max(STEPS, int(allowance_s * SECOND))
         self._nemesis = Disturbances()
-        self._contention = Contention(self._allowance)
+        self._contention = Contention(self._allowance, int(self.option("grace_ms") * MS))
         self._streaks = Streaks(self.options, self._allowance)
         self._trace: Iterable[TraceEvent] = ()
         self._asked: set[str | None] = set()
@@ -108,6 +111,7 @@ class Progress(Running):
     def disturbed(self, op: Op, position: int) -> None:
         del position
         self._nemesis.observe(op)
+        self._streaks.interrupt()
         value = op.value if isinstance(op.value, dict) else {}
         if op.f == PHASE and value.get("name") == MAIN:
             self._main = op.time
@@ -144,7 +148,7 @@ class Progress(Running):
         if self._pace is not None and self._final is None and not conflict:
             self._pace.add(invoke, op, served=served)
         if not served and conflict != HELD:
-            self._streaks.failed(invoke, op, CONTENDED if conflict else "")
+            self._streaks.failed(invoke, op, Excuse.CONTENDED if conflict else None)
             return
         self._streaks.succeeded(invoke, op)
         self._served += 1
@@ -171,7 +175,8 @@ class Progress(Running):
         }
         if not self._operations:
             return Result("unknown", self.name, why="no operations were invoked", coverage=coverage)
-        streaks = [streak for streak in self._streaks.all() if self._is_suspect(streak, faults)]
+        suspects = (streak for streak in self._streaks.all() if self._is_suspect(streak, faults))
+        streaks = [self._streaks.excuse_chance(streak) for streak in suspects]
         demand = self._unmet_demand(faults)
         found = self._slow_recoveries()
         if not (found or streaks or demand) and self._last_served >= faults.calm:
@@ -322,6 +327,8 @@ class Progress(Running):
             if not streak.is_narrow and rule.is_failing(streak, max(faults.calm, self._final or 0)):
                 where = f" at {streak.node}" if streak.node else ""
                 where += "" if streak.key is None else f" on key {canonical(streak.failures[0].key).decode()}"
+                if streak.failures[-1].excuse is Excuse.IMPATIENT:
+                    advice = "their clients hardly waited. Increase `op_timeout`, or the client's own timeout"
                 return f"the last {streak.kind}{where} failed; {advice}"
         return ""
 

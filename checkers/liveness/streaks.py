@@ -2,30 +2,27 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Container, Hashable, Mapping
+from collections import defaultdict
+from collections.abc import Container, Hashable, Iterable, Mapping
 from typing import Any, NamedTuple
 
 import msgspec
 
 from checkers.formatting import identity
 from checkers.history import Op
-from checkers.lost_disks import EXCUSES
+from checkers.liveness.excuses import Excuse
+from checkers.liveness.service import RESPONSES, TIMEOUTS, Ending, ending_of, is_served
+from checkers.liveness.sporadic import SporadicErrors, Tally
 from checkers.micro_ops import KINDS, R, is_transaction
-from checkers.runs.stats import ANSWERS, error_code, shows_life
+from checkers.runs.stats import error_code
 from checkers.stepwise import names
 
-CONFLICTS = ANSWERS | {30}
-"""error codes that count as service: those of a missing key, a failed precondition or a transaction's conflict"""
 BAD_REQUESTS = frozenset({10, 12})
 """error codes of requests that a node need not serve, unless it has served that operation before"""
 SILENT_NS = 500_000_000
 """a timeout is evidence of an outage only if its client waited this long; in simulation, 1 / 8 allowance will do"""
 SHED_MAX = 100
 """load shedding that hits the same kind of request this many times in a row is not chance"""
-IMPATIENT, SHED = "their clients hardly waited", "the system was shedding load"
-UNCODED = "a definite failure without an error code may be a conflict"
-TIMEOUT = re.compile(r"timed?[ _-]?out|in time")
 
 Scope = tuple[str, tuple[str, ...], str | None, Hashable]
 """(kind of request, the groups that it needs, node or None, key or None)"""
@@ -39,9 +36,14 @@ class Failure(NamedTuple):
     node: str
     op: int
     error: Any
+    ending: Ending
     key: Any = None
     others: int = -1
-    excuse: str = ""
+    excuse: Excuse | None = None
+
+    def is_isolated(self, allowance: int) -> bool:
+        """Return whether its node had served other keys or operations within the allowance."""
+        return self.others >= max(0, self.sent - allowance)
 
 
 class Streak(msgspec.Struct):
@@ -58,6 +60,8 @@ class Streak(msgspec.Struct):
     """whether such requests were never served again"""
     is_narrow: bool = False
     """whether it follows one operation, a key within transactions, or one key at one node"""
+    tallies: list[Tally] = []
+    """for a key: the sporadic errors up to each failure"""
 
 
 class Streaks:
@@ -83,12 +87,34 @@ class Streaks:
         """node, or None for any -> when it last served a request that needs a quorum"""
         self._supported: set[tuple[str, str | None]] = set()
         """(operation, node that has served it)"""
+        self._sporadic = defaultdict[str, SporadicErrors](SporadicErrors)
+        """by the kind of request"""
         self._count = 0
         self._overloaded_until = -1
 
     def all(self) -> list[Streak]:
         """Return the streaks that are open or lasted for the allowance, in the order in which they began."""
         return sorted([*self._long, *self._open.values()], key=lambda s: (s.failures[0].sent, s.kind))
+
+    def interrupt(self) -> None:
+        """Note a change of faults or phases."""
+        for errors in self._sporadic.values():
+            errors.interrupt()
+
+    def excuse_chance(self, streak: Streak) -> Streak:
+        """Return the streak, with its failures excused if errors that hit all keys at random explain them."""
+        if streak.key is None:
+            return streak
+        count = sum(failure.is_isolated(self._allowance) for failure in streak.failures)
+        if not self._sporadic[streak.kind].explain(count, streak.tallies[0], streak.tallies[-1]):
+            return streak
+        failures = [f._replace(excuse=f.excuse or Excuse.SPORADIC) for f in streak.failures]
+        return msgspec.structs.replace(streak, failures=failures)
+
+    def _sample(self, invoke: Op, scopes: Iterable[Scope], *, failed: bool) -> None:
+        for kind, _, node, key in scopes:
+            if key is not None and node is None:
+                self._sporadic[kind].add(invoke.node, key, failed=failed)
 
     def _scopes(self, invoke: Op) -> tuple[list[Scope], dict[Scope, Any]]:
         """Return the request's scopes, widest first, and its narrow scopes, each with its key."""
@@ -116,6 +142,7 @@ class Streaks:
     def succeeded(self, invoke: Op, op: Op) -> None:
         """Add a request that was served."""
         scopes, narrow = self._scopes(invoke)
+        self._sample(invoke, (*scopes, *narrow), failed=False)
         self._supported.add((invoke.f, op.node or invoke.node))
         if op.node != invoke.node and op.node is not None:
             scopes.append((*scopes[0][:2], op.node, None))
@@ -136,30 +163,33 @@ class Streaks:
         if streak.failures[-1].ended > streak.failures[0].sent + self._allowance:
             self._long.append(streak)
 
-    def failed(self, invoke: Op, op: Op, excuse: str = "") -> None:
+    def failed(self, invoke: Op, op: Op, excuse: Excuse | None = None) -> None:
         """Add a request that was not served."""
         if error_code(op.error) in BAD_REQUESTS and (invoke.f, invoke.node) not in self._supported:
             return
-        if shed := self._overload is not None and self._overload in error_text(op.error):
+        ending = ending_of(op)
+        if is_overload := self._overload is not None and self._overload in error_text(op.error):
             self._overloaded_until = op.time + SILENT_NS
-        elif timed_out(op.error):
-            shed = invoke.time <= self._overloaded_until
-            if op.time - invoke.time < self._patience:
-                excuse = IMPATIENT
-        elif op.type == "fail" and error_code(op.error) is None:
-            excuse = UNCODED
+        else:
+            excuse = self._excuse(ending, op.time - invoke.time) or excuse
+        shed = is_overload or (ending in TIMEOUTS and invoke.time <= self._overloaded_until)
+        responded = ending in RESPONSES or (is_overload and ending not in TIMEOUTS)
         scopes, narrow = self._scopes(invoke)
+        self._sample(invoke, (*scopes, *narrow), failed=True)
         others = self._worked.get(scopes[-1] if scopes[-1][2] else scopes[0], -1)
         failure = Failure(
-            invoke.time, op.time, invoke.node or "", invoke.index, op.error, invoke.key, others, excuse
+            invoke.time,
+            op.time,
+            invoke.node or "",
+            invoke.index,
+            op.error,
+            ending,
+            invoke.key,
+            others,
+            excuse,
         )
         for scope in (*scopes, *narrow):
-            node = scope[2]
-            if (
-                node is not None
-                and self._led
-                and (shows_life(op.error) or (shed and not timed_out(op.error)))
-            ):
+            if scope[2] is not None and self._led and responded:
                 if scope in self._open:  # a backup may reject requests, and only has to respond
                     self._close(scope)
                 if scope not in narrow:
@@ -169,10 +199,22 @@ class Streaks:
                 since = max(self.served.get(scope, -1), self.served.get((*scope[:3], False), -1))
                 self._open[scope] = Streak(*scope, since, self._count, [], is_narrow=scope in narrow)
             streak = self._open[scope]
-            chance = min(len(streak.failures), self._count - streak.served_before) < SHED_MAX
-            busy = shed and chance and node in self._busy and op.time - self._busy[node] <= self._allowance
             own = failure._replace(key=narrow[scope]) if scope in narrow else failure
-            streak.failures.append(own._replace(excuse=SHED) if busy else own)
+            if shed and self._is_shedding(streak, op.time):
+                own = own._replace(excuse=Excuse.SHED)
+            streak.failures.append(own)
+            if streak.key is not None:
+                streak.tallies.append(self._sporadic[streak.kind].tally)
+
+    def _excuse(self, ending: Ending, waited: int) -> Excuse | None:
+        if ending in TIMEOUTS and waited < self._patience:
+            return Excuse.IMPATIENT
+        return Excuse.UNCODED if ending is Ending.UNCODED else None
+
+    def _is_shedding(self, streak: Streak, now: int) -> bool:
+        """Return whether the streak's node or cluster is busy, and may have shed its requests by chance."""
+        is_busy = streak.node in self._busy and now - self._busy[streak.node] <= self._allowance
+        return is_busy and min(len(streak.failures), self._count - streak.served_before) < SHED_MAX
 
 
 def _operation(invoke: Op) -> str:
@@ -188,16 +230,6 @@ def _log_keys(send: Op) -> list[Any]:
 def only_reads(op: Op, reads: Container[str]) -> bool:
     """Return whether a request is one of the operations ``reads``, or a transaction without writes."""
     return op.f in reads or (is_transaction(op.value) and all(KINDS[step[0]] == R for step in op.value))
-
-
-def is_served(op: Op) -> bool:
-    """Return whether a request succeeded or met a conflict, even if its outcome is unknown after a retry."""
-    return op.type == "ok" or error_code(op.error) in CONFLICTS or op.error in EXCUSES
-
-
-def timed_out(error: object) -> bool:
-    """Return whether an error is a client-side timeout, such as ``timeout`` or ``no response in time``."""
-    return isinstance(error, str) and TIMEOUT.search(error) is not None
 
 
 def error_text(error: Any) -> str:

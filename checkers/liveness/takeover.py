@@ -19,7 +19,8 @@ from checkers.history import Op
 from checkers.liveness.held import Held
 from checkers.liveness.outages import Rule
 from checkers.liveness.quorums import STATES, Health
-from checkers.liveness.streaks import Failure, Streak, is_served
+from checkers.liveness.service import Ending, ending_of
+from checkers.liveness.streaks import Failure, Streak
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
@@ -94,8 +95,8 @@ class Takeover(Stepwise):
         elif op.type == "fail" and refused(op.error):
             self._served.setdefault(node, None)
         streak = self._streaks[-1]
-        if not is_served(op):
-            streak.failures.append(Failure(invoke.time, op.time, node, invoke.index, op.error))
+        if (ending := ending_of(op)) is not Ending.SERVED:
+            streak.failures.append(Failure(invoke.time, op.time, node, invoke.index, op.error, ending))
         elif streak.failures and streak.failures[-1].ended > streak.since + self._patience:
             self._streaks.append(Streak("requests", since=op.time))
         else:

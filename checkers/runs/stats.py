@@ -25,8 +25,6 @@ ANSWERS = frozenset({NO_SUCH_KEY, 21, 22})
 NO_NODE = 1
 SILENCE = frozenset({None, 0, NO_NODE, 13})
 """error codes that do not come from the node: no answer, no node, or a failure on the way"""
-REJECTED_FIRST, REJECTED_LAST = "rejected at first", "no response in time, then rejected"
-"""how the error of a timeout begins if the first or the last node that was asked rejected the request"""
 
 PPM = 1_000_000
 
@@ -44,11 +42,6 @@ def answers(done: Op) -> bool:
 def refused(error: Any) -> bool:
     """Return whether the error came from a live node, like a backup's redirect, not from a timeout or crash."""
     return error_code(error) not in SILENCE
-
-
-def shows_life(error: Any) -> bool:
-    """Return whether the node that was asked first or last responded, even if the request timed out at others."""
-    return refused(error) or (isinstance(error, str) and error.startswith((REJECTED_FIRST, REJECTED_LAST)))
 
 
 def error_code(error: Any) -> int | None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from checkers.liveness.streaks import is_served, only_reads
+from checkers.liveness.service import is_served
+from checkers.liveness.streaks import only_reads
 from checkers.result import Anomaly
 from harness.diagnosis import prose
 from harness.diagnosis.damage import READS

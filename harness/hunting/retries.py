@@ -9,7 +9,8 @@ from pathlib import Path
 
 from checkers.faults import faults
 from checkers.history import read
-from checkers.operations import Operation, operations
+from checkers.liveness.service import Service
+from checkers.operations import operations
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.leads import Lead
 from harness.campaigns.side_by_side import is_timing
@@ -115,15 +116,11 @@ def _recovery_s(spec: RunSpec, folder: Path) -> float | None:
         return None
     healed = max(ends)
     reads = looked_up(spec).workload.reads
-    later = [operation for operation in operations(history) if operation.invoke.time >= healed]
-    writes = [operation for operation in later if operation.invoke.f not in reads]
-    first = _first_success(writes)
+    found = operations(history)
+    writes = [one for one in found if one.f not in reads]
+    first = Service(one for one in writes if one.type == "ok").resumed(healed)
     if first is None:
-        first = _first_success(later)
+        first = Service(one for one in found if one.type == "ok").resumed(healed)
         if first is None or any(write.invoke.time > first for write in writes):
             return None
     return round((first - healed) / SECOND, 3)
-
-
-def _first_success(found: Iterable[Operation]) -> int | None:
-    return min((o.completion.time for o in found if o.completion and o.type == "ok"), default=None)

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, Protocol
 
 from checkers.formatting import canonical
-from checkers.runs.stats import REJECTED_FIRST, REJECTED_LAST
+from checkers.liveness.service import REJECTED_FIRST, REJECTED_LAST
 from harness.runtime import Believe
 from nodes.description import Translate
 from workloads.port import CallError, CallTimeoutError

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Sequence
-from itertools import accumulate
 
 from checkers.faults import faults
 from checkers.history import Op
+from checkers.liveness.service import Service
 from checkers.operations import operations
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
@@ -22,26 +21,17 @@ def outages_s(subject: Subject, history: Sequence[Op]) -> dict[str, float]:
     A failover lasts from the start of a fault on no more nodes than may fail. A recovery lasts from the end of a
     greater fault, during which no write succeeded. Both end when a write that began later is acknowledged.
     """
-    writes = sorted(
-        (one.invoke.time, one.completion.time)
-        for one in operations(history)
-        if one.completion is not None and one.type == "ok" and one.invoke.f not in subject.workload.reads
-    )
-    first_done = list(accumulate((done for _, done in reversed(writes)), min))[::-1]
-
-    def served(since: int) -> int | None:
-        at = bisect_left(writes, (since, 0))
-        return first_done[at] if at < len(writes) else None
-
+    reads = subject.workload.reads
+    writes = Service(one for one in operations(history) if one.type == "ok" and one.f not in reads)
     found: dict[str, float] = {}
     for fault in faults(history):
         if fault.family not in REMOVING or fault.start is None:
             continue
         name, since = "failover_s", fault.start.time
         if not 0 < len(fault.targets) <= subject.may_fail(subject.spec.nodes):
-            if fault.stop is None or (served(since) or 0) < fault.stop.time:
+            if fault.stop is None or (writes.resumed(since) or 0) < fault.stop.time:
                 continue
             name, since = "quorum_recovery_s", fault.stop.time
-        if (done := served(since)) is not None:
+        if (done := writes.resumed(since)) is not None:
             found[name] = max(found.get(name, 0.0), round((done - since) / SECOND, 6))
     return found

@@ -15,7 +15,8 @@ from checkers import registry as checkers
 from checkers.history import NEMESIS, Op
 from checkers.liveness.outages import OVERDUE_MIN
 from checkers.liveness.quorums import CONTESTED, STEPS
-from checkers.liveness.streaks import Streaks, is_served, only_reads
+from checkers.liveness.service import is_served
+from checkers.liveness.streaks import Streaks, only_reads
 from checkers.record import Record
 from harness.planning.checker_options import options_of
 from harness.planning.plan import Plan

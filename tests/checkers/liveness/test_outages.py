@@ -10,8 +10,8 @@ import pytest
 from checkers.history import NEMESIS, Op
 from checkers.liveness.progress import Progress
 from checkers.liveness.quorums import allowance_s
+from checkers.liveness.service import REJECTED_FIRST
 from checkers.result import Result
-from checkers.runs.stats import REJECTED_FIRST
 from tests.checkers.histories import types
 from tests.checkers.traces import MS, Event, judge
 from tests.text import mentions

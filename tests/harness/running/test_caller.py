@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from checkers.liveness.streaks import timed_out
-from checkers.runs.stats import shows_life
+from checkers.history import Op
+from checkers.liveness.service import RESPONSES, TIMEOUTS, ending_of
 from harness.running.caller import Caller, ReplyQuorum
 from harness.runtime import Believe
 from nodes.description import Ask
@@ -160,9 +160,10 @@ def test_a_timeout_tells_whether_the_first_node_rejected_the_request(first: str,
 
     with pytest.raises(CallTimeoutError) as caught:
         run(Caller(OneBackup({}), ("n0", "n1", "n2"), 4, 10**9, sessions=True)(first, {"type": "read"}))
-    assert shows_life(str(caught.value)) == lives
+    ending = ending_of(Op(0, 0, 0, "info", "read", error=str(caught.value)))
+    assert (ending in RESPONSES) == lives
     assert ("n0 is draining" in str(caught.value)) == lives
-    assert timed_out(str(caught.value))
+    assert ending in TIMEOUTS
 
 
 @pytest.mark.parametrize(("first", "error"), [("n0", CallError), ("n1", CallTimeoutError)])
@@ -200,5 +201,5 @@ def test_a_reply_that_arrives_between_two_attempts_is_not_lost(late: dict[str, A
     else:  # a rejection of one attempt does not end the others
         with pytest.raises(CallTimeoutError) as timeout:
             run(call)
-        assert shows_life(str(timeout.value))
+        assert ending_of(Op(0, 0, 0, "info", "read", error=str(timeout.value))) in RESPONSES
     assert caller.answered_by == "n0"

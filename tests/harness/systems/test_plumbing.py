@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 import yaml
 
-from checkers.liveness.streaks import CONFLICTS
+from checkers.liveness.service import CONFLICTS
 from harness.live.third_party.conversation import reply_to
 from harness.running.caller import DEFINITE
 from harness.systems.port import FAILURES
