@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, ExitStack, suppress
 from functools import partial
 from typing import Any, Protocol
@@ -76,6 +76,14 @@ class Containers(Protocol):
     def identity(self, node: str) -> tuple[str, str]: ...
 
 
+class DependentNodes(Protocol):
+    """Restarts the nodes that depend on one that is replaced (harness/live/compose/dependents.py)."""
+
+    async def stop(self, node: str, *, but: Collection[str] = ()) -> None: ...
+    def release(self, node: str) -> None: ...
+    async def started(self, node: str) -> None: ...
+
+
 class LiveCluster(LiveRuntime):
     """The real nodes of a run, on a network that the harness controls.
 
@@ -90,7 +98,8 @@ class LiveCluster(LiveRuntime):
     cables: Cables | None = None
     containers: Containers | None = None
     services: Services | None = None
-    """all three are set by the environments that have them"""
+    dependents: DependentNodes | None = None
+    """all four are set by the environments that have them"""
 
     def __init__(
         self,
@@ -547,6 +556,8 @@ class LiveCluster(LiveRuntime):
 
     async def remove(self, node: str, *, keeps_files: bool = False) -> None:
         assert self.containers is not None  # the fault is offered only for a Compose file
+        assert self.dependents is not None
+        await self.dependents.stop(node)
         await self.stop(node)
         member = self._members[node]
         async with member.changing:
@@ -555,7 +566,9 @@ class LiveCluster(LiveRuntime):
 
     async def recreate(self, node: str) -> None:
         assert self.containers is not None
+        assert self.dependents is not None
         await self.containers.recreate(node)
+        self.dependents.release(node)
 
     def identity(self, node: str) -> tuple[str, str]:
         assert self.containers is not None
@@ -580,6 +593,9 @@ class LiveCluster(LiveRuntime):
         self._roster.kept_down.add(node)
         if self._members[node].incarnation:
             await self.kill(node)
+        if self.dependents is not None:  # they must not wait for it forever
+            self.dependents.release(node)
+            await self.dependents.started(node)
 
     async def hold_back(self, node: str) -> None:
         """Stop a node that the deployed version of the system lacks, and let no fault start it."""
@@ -618,6 +634,11 @@ class LiveCluster(LiveRuntime):
 
     async def start(self, node: str) -> None:
         """Start a dead node. If it does not come up it stays dead, and the trace records a panic of the node."""
+        await self._start_again(node)
+        if self.dependents is not None:
+            await self.dependents.started(node)
+
+    async def _start_again(self, node: str) -> None:
         member = self._members[node]
         wait_s = self.startup.rules.restart_wait_s
         async with member.changing:

@@ -13,5 +13,6 @@ addresses, names and packet filters.
 | `cleanup` | removes it, even if the harness was killed |
 | `service` | one replica of a service as a node |
 | `cluster` | assembles and operates a cluster of such nodes |
+| `dependents` | restarts services together with a dependency that is replaced |
 | `two_versions`, `deployment` | make one project of two versions, and move its services from one to the other |
 """

@@ -15,6 +15,7 @@ from typing import Any
 from harness.errors import UsageError, one_line
 from harness.live import settings
 from harness.live.cluster import Hear, LiveCluster
+from harness.live.compose.dependents import Dependents
 from harness.live.compose.deployment import Deployment
 from harness.live.compose.observations import Observations
 from harness.live.compose.replacement import Replacements
@@ -112,6 +113,7 @@ def compose_cluster(
     assert backend.firewall is not None
     assert isinstance(backend.packets, PodPackets)
     cluster.containers = Replacements(stack, backend.firewall, backend.packets)
+    cluster.dependents = Dependents(stack, cluster)
     cluster.services = Observations(stack)
     return cluster
 

@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import Any
 
 from harness.errors import one_line
+from harness.live.cluster import DependentNodes
 from harness.live.compose.service import Service
 from harness.live.compose.stack import Stack
 from harness.live.containers import engine
@@ -57,6 +58,11 @@ class Deployment(Operator):
         """the containers of removed services that it has stopped"""
         self._migrating = asyncio.Lock()
 
+    @property
+    def _dependents(self) -> DependentNodes:
+        assert self.cluster.dependents is not None
+        return self.cluster.dependents
+
     def _nodes_of(self, *services: str) -> list[str]:
         return [node for node, replica in self._stack.replicas.items() if replica.service in services]
 
@@ -90,6 +96,9 @@ class Deployment(Operator):
         self._wanted[node] = version
         if self._service_of(node) in self._upgrade.added:
             await self._admit(node, version)
+        else:
+            await self._dependents.stop(node)
+            self._dependents.release(node)
 
     async def _prepare_step(self, node: str, version: str) -> None:
         """Await the previous step, and run the jobs that this one needs. A rollback revives removed services."""
@@ -145,7 +154,18 @@ class Deployment(Operator):
             for job in jobs:
                 is_due = job in needed or waiting.isdisjoint(upgrade.needs(job))
                 if is_due and job not in self._done and not self._failure:
-                    self._failure = await self._run_job(job)
+                    self._failure = await self._replace_job(job)
+
+    async def _replace_job(self, job: str) -> str:
+        """Run a job as ``_run_job`` does, and restart its dependents, except those that have steps of their own."""
+        nodes = self._nodes_of(job)
+        for node in nodes:
+            await self._dependents.stop(node, but=self._wanted)
+        failure = await self._run_job(job)
+        for node in nodes:
+            self._dependents.release(node)
+            await self._dependents.started(node)
+        return failure
 
     async def _run_job(self, job: str) -> str:
         """Run a job on the new version, and return why it failed; "" if it succeeded.

@@ -89,6 +89,25 @@ def test_a_failed_migration_stops_the_deployment_and_fails_the_run(committed: Pa
     assert "app-2" not in starts
 
 
+def test_dependents_that_ask_for_it_restart_with_a_service_or_a_job(committed: Path) -> None:
+    check = {"test": ["CMD", "test", "-e", "/ready"], "interval": "1s", "retries": 60}
+    slowly = "sleep 5; echo ready >>/log/starts; touch /ready; exec python3 /server.py"
+    rewrite(
+        committed,
+        db=noting("db", expose=[8000], depends_on={"migrate": AWAITED["migrate"] | {"restart": True}}),
+        migrate=noting("migrate-1", "true"),
+        app=noting("app-1", slowly, expose=[8000], healthcheck=check),
+        proxy=noting(
+            "proxy", expose=[8000], depends_on={"app": {"condition": "service_healthy", "restart": True}}
+        ),
+    )
+    commit(committed.parent)
+    committed.write_text(committed.read_text().replace("-1 ", "-2 "))
+    outcome, starts = upgraded(committed)
+    outcome.assert_valid()
+    assert starts[5:] == ["migrate-2", "db", "app-2", "ready", "proxy"]
+
+
 def test_a_migration_alone_is_deployed(committed: Path) -> None:
     committed.write_text(committed.read_text().replace("migrate-1", "migrate-2"))
     outcome, starts = upgraded(committed)

@@ -32,6 +32,7 @@ def deployment(*failures: str) -> Deployment:
     stack = Mock(replicas=replicas, finished=set(), deploy=AsyncMock())
     made = Deployment(Mock(families=["upgrade", "kill"]), upgrade, stack, {"app": Mock()}, 1)
     made.cluster = Mock(nodes=["app"], spawn=lambda coroutine: coroutine.close())
+    made.cluster.dependents = AsyncMock(release=Mock())
     made.cluster.startup.rules.timeout_s = -1  # no time for another attempt
     made._attempt = AsyncMock(side_effect=failures)
     return made

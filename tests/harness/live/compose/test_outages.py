@@ -148,6 +148,13 @@ def test_a_later_restart_does_not_hide_a_stuck_service(
     assert result.verdict == expected
 
 
+def test_recreate_restarts_a_dependent_that_asks_for_it(tmp_path: Path) -> None:
+    needs = {"db": {"condition": "service_started", "restart": True}}
+    verdict, found = run(tmp_path, "recreate:db", making("resolves-once", depends_on=needs))
+    assert verdict == "valid"
+    assert any(one.took_effect for one in found)
+
+
 def test_a_pause_takes_effect_on_a_worker_that_only_polls(tmp_path: Path) -> None:
     verdict, found = run(tmp_path, "pause:worker", {}, worker=service("poll"))
     assert verdict == "valid"
