@@ -258,12 +258,18 @@ class ProcessRunner(LocalRunner):
             await self._kill_after_grace()
             await self._orphans.reap()
 
+    @property
+    def _may_have_children(self) -> bool:
+        return not self.program.is_ours or self._points is not None  # an intercepted program is a child
+
     def _find_family(self) -> None:
-        if not self.program.is_ours or self._points is not None:  # an intercepted program is a child
+        if self._may_have_children:
             self._orphans.add_family(self.pid)
 
     def _kill_all(self) -> None:
-        self._signal(signal.SIGSTOP)  # so that the node does nothing more while its processes are listed
+        # Stop a node only if necessary: strace exits with an error if SIGKILL arrives while it handles a stop.
+        if self._may_have_children:
+            self._signal(signal.SIGSTOP)  # so that the node does nothing more while its processes are listed
         self._find_family()
         self._signal(signal.SIGKILL)
         self._orphans.kill()
