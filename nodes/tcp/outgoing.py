@@ -25,7 +25,9 @@ from nodes.tcp.settings import Address
 from nodes.tcp.tls import NOTICE, Encryption, Layer
 
 QUEUE_BYTES_MAX = 8 << 20
-"""the most bytes of messages that wait for a peer in the queue; further ones are lost. A single one may be larger"""
+"""while this many bytes wait for a peer, further messages are lost. The largest message does not count, or it would
+displace those that a protocol sends along with it, at every attempt
+"""
 WRITE_HIGH = 1 << 20
 """while the transport has more unsent bytes than this, further messages wait in the queue"""
 DIAL_S = 1.0
@@ -69,7 +71,7 @@ class Outgoing:
         self._counters = counters
         self._log = log
         self._queue: list[bytes] = []
-        self._queue_bytes = 0
+        self._queue_bytes = self._largest_bytes = 0
         self._down = False
         """whether the last attempt to connect failed; until one succeeds, messages are lost"""
         self._troubles: deque[str] = deque(maxlen=TROUBLES_MAX)
@@ -88,11 +90,12 @@ class Outgoing:
             self._counters.lost_frames += 1
             self._log.error("message_too_large", peer=self.peer, bytes=len(payload))
             return
-        if self._down or (self._queue and self._queue_bytes + len(payload) > QUEUE_BYTES_MAX):
+        if self._down or self._queue_bytes - self._largest_bytes >= QUEUE_BYTES_MAX:
             self._counters.lost_frames += 1
             return
         self._queue.append(payload)
         self._queue_bytes += len(payload)
+        self._largest_bytes = max(self._largest_bytes, len(payload))
 
     def flush(self) -> None:
         wire = self._wire
@@ -101,8 +104,7 @@ class Outgoing:
             data = b"".join([seal(payload) for payload in self._queue])
             self._counters.sent_frames += len(self._queue)
             self._counters.sent_bytes += len(data)
-            self._queue = []
-            self._queue_bytes = 0
+            self._clear_queue()
             wire.transport.write(data)
         self._counters.queue_frames = len(self._queue)
         self._counters.queue_bytes = self._queue_bytes
@@ -196,8 +198,11 @@ class Outgoing:
 
     def _lose_queue(self) -> None:
         self._counters.lost_frames += len(self._queue)
+        self._clear_queue()
+
+    def _clear_queue(self) -> None:
         self._queue = []
-        self._queue_bytes = 0
+        self._queue_bytes = self._largest_bytes = 0
 
     def resumed(self) -> None:
         """Flush the queue once backpressure has ended."""

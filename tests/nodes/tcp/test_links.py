@@ -201,13 +201,27 @@ def test_a_peer_that_does_not_read_costs_messages_and_nothing_else(monkeypatch: 
             await asyncio.sleep(0)
         counters = a._counters
         assert counters.lost_frames > 100
-        assert 0 < counters.queue_bytes <= 1 << 20
+        assert 0 < counters.queue_bytes <= (1 << 20) + 2 * 100_000
         held = 401 - counters.lost_frames
         stuck._transport.resume_reading()
         await until(lambda: len(hub.heard) == held)
         await until(lambda: a.idle)
         say(a, b"last")
         await until(lambda: hub.heard[-1] == ("n0", b"last"))
+        await a.close()
+        hub.close()
+
+    run(main)
+
+
+def test_the_largest_message_is_sent_with_those_before_and_after_it() -> None:
+    async def main() -> None:
+        hub = Hub()
+        a = link(await hub.open())
+        say(a, b"before", bytes(FRAME_MAX - 24), b"after")
+        assert a._counters.lost_frames == 0
+        await until(lambda: len(hub.heard) == 3)
+        assert [len(payload) for _, payload in hub.heard] == [6, FRAME_MAX - 24, 5]
         await a.close()
         hub.close()
 
