@@ -10,10 +10,11 @@ TESTS ?=
 STEPS ?=
 BASE ?= main
 FLAGS ?=
+PACKAGE ?= harness
 BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo fleet-demo test gate nightly lint bench quick bugs wheel reference screenshot clean
+.PHONY: help setup demo fleet-demo test gate nightly lint bench quick bugs wheel modules reference screenshot clean
 
 help:
 	@echo "make demo [SEED=n]  simulate Raft, gossip and BFT under faults, and find a planted bug"
@@ -26,6 +27,7 @@ help:
 	@echo "make quick          run the quick campaign"
 	@echo "make bugs           check that each planted bug is caught"
 	@echo "make wheel          build two wheels in dist/: a compiled one for Linux and a pure-Python one"
+	@echo "make modules        say what each module of PACKAGE=harness does"
 	@echo "make reference      regenerate the reference pages of faults, checkers, workloads and System"
 	@echo "make screenshot     regenerate the pictures in the README (needs Chromium)"
 
@@ -84,6 +86,9 @@ wheel: $(STAMP)
 	rm -rf build/wheel build/lib*
 	SPLITBRAIN_PURE=1 $(BIN)/python -m pip wheel --quiet --no-deps --no-build-isolation --wheel-dir dist .
 	@ls dist
+
+modules:
+	@$(PYTHON) docs/modules.py $(PACKAGE)
 
 reference: $(STAMP)
 	$(BIN)/splitbrain list nemeses --full --into docs/fault-reference.md

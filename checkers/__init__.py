@@ -1,39 +1,8 @@
 """Checkers: a history in, a verdict out. Usable alone; nothing here imports the rest of the project.
 
-    from checkers import check
-    result = check("history.jsonl", checker="linearizability", model="cas-register")
-    result.verdict, result.anomalies, result.why
-
-| module or package | contents |
-|---|---|
-| history, columns, npz | ops; a whole history as columns; the file format of these columns |
-| formats | formats of histories: JSON, EDN, logs, columns |
-| record, result | the input of a checker; verdicts and anomalies |
-| registry | lookup of built-in and third-party checkers |
-| scope | the guarantees that a verdict covers, and what was tolerated |
-| exemptions | what a checker excused, and why |
-| user_file | loading user-defined checkers from Python files |
-| declarations, options | what a checker declares about itself; shared options, and the validation of options |
-| functions | normalizes operation names (``Op.f``) and rejects unsupported ones |
-| synonyms | the everyday names of operations |
-| unused, answers | evidence that a check did not use; the values that checkers skip |
-| attempts, rechecks | one check; further checks with the unused evidence |
-| selftest, pairs | tries every checker on pairs of histories that differ in one op |
-| online, running, stepwise, periodic | online checking (during a run): its interface and three implementations |
-| operations, micro_ops, requests | paired invocations and completions; their reads and writes; log entries |
-| formatting | formatting of names, times and lists for messages |
-| faults | faults and phases of a history |
-| memory | the memory that a process used |
-| models | sequential specifications |
-| linearizability | the linearizability checker |
-| txn | isolation anomalies in list and register transactions |
-| consistency | sessions, causality, long forks, banks, predicates |
-| collections | sets, queues, counters, logs, ids |
-| coordination | locks, leases, watches |
-| replicas | agreement, divergence, Raft's invariants, convergence, CRDTs |
-| liveness | progress, elections, start-up, availability |
-| runs | sanity checks of the run: well-formed history, effective faults, enough operations |
-| kernels | inner loops, compiled if a compiler is available |
+from checkers import check
+result = check("history.jsonl", checker="linearizability", model="cas-register")
+result.verdict, result.anomalies, result.why
 """
 
 from __future__ import annotations

@@ -14,15 +14,6 @@ A model consists of a name, an initial state and a step function. For example::
     MODEL = Model("my-set", frozenset(), step, reads=frozenset({"contains"}))
 
 To use it, run ``splitbrain check history.jsonl --model ./mymodel.py:MODEL``, or ``check(history, model=MODEL)``.
-
-| module | what |
-|---|---|
-| model | the ``Model`` class and the register models |
-| values | key-value entry, versioned register, multi-register, append-only list, counter, set |
-| containers | queues, stack, priority queue |
-| locks | mutexes: with owner, reentrant, fenced; semaphore |
-| returning | makes a model check what its updates return |
-| tabled | builds a model from one function per operation |
 """
 
 from __future__ import annotations

@@ -1,20 +1,5 @@
 """The command line: one module per command. This module maps errors to exit codes and one-line messages.
 
-| module | what |
-|---|---|
-| `test`, `run`, `gate`, `replay`, `shrink`, `report`, `bugs`, `known` | commands that execute or inspect test runs |
-| `check`, `export`, `evidence` | commands that process history files and proofs of Byzantine behaviour |
-| `serve`, `compare` | commands that browse stored results and compare campaigns |
-| `init`, `cluster` | commands that create an example project or a cluster for experiments |
-| `cluster_up`, `cluster_faults` | the subcommands of `cluster` that start it, and that send requests and faults |
-| `cluster_lookup`, `cluster_table` | finds a cluster by its name; the table of its nodes |
-| `board` | the commands `fleet` and `advise`, whose code is in the package `fleet` |
-| `catalogue`, `reference` | the command `list`, and its explanations |
-| `fault_support` | the table of faults by environment |
-| `check_options`, `check_request` | parse the options of `check`, with typer and without |
-| `init_templates` | the files that `init` writes |
-| `app`, `common` | the parser and its help; shared options |
-
 | code | means |
 |---|---|
 | 0 | all valid |

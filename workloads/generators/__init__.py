@@ -1,15 +1,5 @@
 """Generators of the clients' operations: small immutable values that compose (Jepsen's combinators).
 
-| module | what |
-|---|---|
-| ``base`` | the interface: ``Context``, ``Gen``, ``PENDING``, marks |
-| ``sources`` | ``fn``, ``count``, ``one``, ``log`` |
-| ``script`` | ``script``: operations written by hand |
-| ``combine`` | ``mix``, ``any_of``, ``concat``, ``flip_flop``, ``limit``, ``once``, ``repeat``, ``cycle`` |
-| ``timing`` | ``stagger``, ``delay``, ``sleep``, ``time_limit`` |
-| ``threads`` | ``on_threads``, ``reserve``, ``each_thread``, ``phases``, ``then``, ``synchronize``, routing |
-| ``transform`` | ``map_ops``, ``filter_ops``, ``until_ok`` |
-
 ``any_of``, ``map_ops`` and ``filter_ops`` are Jepsen's ``any``, ``map`` and ``filter``, which are built-in functions
 in Python.
 """
