@@ -19,7 +19,7 @@ class Excuse(Enum):
     """a full queue rejects some requests while it serves others (``Streaks._is_shedding``)"""
     CONTENDED = "a lock may have been taken or have expired"
     """a working lock service must reject rivals and former holders (``Contention.explain``)"""
-    SPORADIC = "requests for all keys failed at random"
+    SPORADIC = "other keys failed intermittently too"
     """frequent errors hit some key many times in a row (``Streaks.excuse_chance``)"""
     ELECTING = "elections kept failing"
     """votes can split several times (``Health.extended``)"""
