@@ -14,6 +14,7 @@ so it also runs uncompiled, with the same results, only slower.
 | micro, lists, registers | transactions: their micro-operations, and the versions that these read and wrote |
 | visibility | the writes that a transaction must have seen, and those that its reads missed |
 | graph, cycles | transactions: edges by source, components, the shortest cycles |
+| execution | replaying and rearranging an order of register transactions |
 | ordering | an incremental topological order |
 | memberships | the first and last reads that had an element |
 | paired | pairing invocations with completions while a run goes on |

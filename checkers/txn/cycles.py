@@ -23,6 +23,7 @@ from checkers.columns import Int32, Int64
 from checkers.kernels import cycles as kernel
 from checkers.kernels import view
 from checkers.txn.detours import simple_cycle
+from checkers.txn.events import in_snapshot_cycles
 from checkers.txn.graph import RWS, WR, WW, WWS, Bools, Graph, components, mask
 from checkers.txn.kinds import KINDS, LEVELS, Edge, Kind, Level, classify, first_of, rest_of, short
 from checkers.txn.micro import scratch
@@ -85,7 +86,13 @@ def search(graph: Graph, forbidden: frozenset[str]) -> Found:
 
     If the model forbids all cycles, every component with a cycle is reported.
     """
-    return _Search(graph, forbidden).run()
+    found = _Search(graph, forbidden).run()
+    levels = [level for level in LEVELS if "G-single" + level.suffix in forbidden]
+    if found.complete or found.counts or not levels or "G2-item" in forbidden:
+        return found
+    # The steps went into cycles that the model allows. Search again, without the nodes that are only in write skew.
+    suspects = in_snapshot_cycles(graph, levels[-1].all)
+    return _Search(graph, forbidden).run(suspects)._replace(cyclic=found.cyclic)
 
 
 class _Search:
@@ -109,10 +116,10 @@ class _Search:
         self.detours = DETOURS_MAX
         self._scratch: _Scratch | None = None
 
-    def run(self) -> Found:
+    def run(self, inside: Bools | None = None) -> Found:
         if not self.levels:
             return Found([], self.counts, 0, complete=True)
-        top = components(self.graph, self.levels[-1].all & self.usable)
+        top = components(self.graph, self.levels[-1].all & self.usable, inside)
         if not (top >= 0).any():
             return Found([], self.counts, 0, complete=True)
         self.graph, self.names = self.graph.inside(top)

@@ -98,7 +98,7 @@ class Graph(NamedTuple):
             np.concatenate((self.to, more[:, 1])),
             np.concatenate((self.of, more[:, 2].astype(np.int8))),
         )
-        return self._replace(**_by_source(src, dst, cls, self.nodes))
+        return self._replace(**by_source(src, dst, cls, self.nodes))
 
     def inside(self, label: Int32) -> tuple[Graph, Int64]:
         """Restrict the graph to the components given by ``label``, dropping nodes with a negative label and edges
@@ -140,7 +140,7 @@ def build(txns: Spans, src: Int32, dst: Int32, cls: Classes, nodes: int, *, proc
     return Graph(
         len(txns),
         nodes,
-        **_by_source(src, dst, cls, nodes),
+        **by_source(src, dst, cls, nodes),
         begin=txns.begin,
         end=end,
         slot=slot,
@@ -149,7 +149,7 @@ def build(txns: Spans, src: Int32, dst: Int32, cls: Classes, nodes: int, *, proc
     )
 
 
-def _by_source(src: Int32, dst: Int32, cls: Classes, nodes: int) -> dict[str, Any]:
+def by_source(src: Int32, dst: Int32, cls: Classes, nodes: int) -> dict[str, Any]:
     """Convert an edge list to compressed sparse row form: the ``Graph`` fields ``start``, ``to`` and ``of``."""
     start = np.zeros(nodes + 1, np.int64)
     to, of = np.empty(len(src), np.int32), np.empty(len(src), np.int8)

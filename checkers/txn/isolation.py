@@ -55,6 +55,9 @@ IF_WEAKER = (
 NON_REPEATABLE = "non-repeatable-read"
 NO_SKEW = "no-serial-order"
 """the kind of a G2-item whose cycle is not one of transactions that each read what the next one overwrites"""
+NO_WRITE_ORDER = "no-write-order"
+"""the kind of an anomaly whose cycle depends on the order of writes, each order having one"""
+_UNORDERED = {NO_WRITE_ORDER: "no order of the writes explains what the transactions read"}
 
 STRONGER: dict[str, tuple[str, ...]] = {
     "read-uncommitted": (),
@@ -205,14 +208,17 @@ ANOMALIES = Anomalies(
         "G-single",
         "the results imply that a transaction missed an earlier write (read skew)",
         kinds={
-            NON_REPEATABLE: "a transaction read a key twice and got different results (non-repeatable read)"
+            NON_REPEATABLE: "a transaction read a key twice and got different results (non-repeatable read)",
+            **_UNORDERED,
         },
     ),
-    AnomalyType("G-nonadjacent", "the results imply a cycle with several missed writes (long fork)"),
+    AnomalyType(
+        "G-nonadjacent", "the results imply a cycle with several missed writes (long fork)", kinds=_UNORDERED
+    ),
     AnomalyType(
         "G2-item",
         "the results imply that transactions missed each other's writes (write skew)",
-        kinds={NO_SKEW: "no serial order of the transactions fits the results"},
+        kinds={NO_SKEW: "no serial order of the transactions fits the results", **_UNORDERED},
     ),
     AnomalyType("G0-process", "no order of the writes fits both the results and process order"),
     AnomalyType("G1c-process", "the results imply dependencies that contradict process order"),

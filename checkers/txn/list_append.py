@@ -90,7 +90,7 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any]) -> Result:
         cycles = snapshots.search(graph, forbidden) or cycles
     why = unknown_lists(found) or visibility.unknown
     more = {"keys": len(np.unique(micro.key)), "reads": int(np.count_nonzero(found.base != NOTHING))}
-    return conclude(checker, model, micro, graph, collector, cycles, why, more)
+    return conclude(checker, model, micro, graph, collector, cycles, why, more, snapshots.skipped)
 
 
 def unknown_lists(found: Lists) -> str:

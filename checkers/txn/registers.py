@@ -97,7 +97,8 @@ def registers(
     of_version[:keys] = np.arange(keys)
     of_version[version[version >= 0]] = micro.key[version >= 0]
     committed = known.copy()
-    wrote = writer[version[role != NOTHING]]
+    # A read of a repeated value does not show which of its writers committed.
+    wrote = writer[version[(role != NOTHING) & (ambiguous[micro.key] < 0)]]
     wrote = micro.txn[wrote[wrote >= 0]]
     committed[wrote[micro.outcome[wrote] == INFO]] = 1
     clear = ambiguous[of_version] < 0
@@ -187,3 +188,39 @@ def reads_from(found: Registers, *, repeated: bool = False) -> ReadsFrom:
         writes=writes,
         rank=scratch(len(writes), 0),
     )
+
+
+class Accesses(NamedTuple):
+    """The final writes of committed transactions, and their reads of other transactions' writes, by transaction.
+
+    Write w is of ``key[w]``, by the transaction ``writer[w]``. Write k is the initial state of key k, by -1. In read
+    r, the transaction ``reader[r]`` saw the write ``source[r]``.
+    """
+
+    key: Int32
+    writer: Int32
+    reader: Int32
+    source: Int32
+
+    @classmethod
+    def of(cls, found: Registers) -> Accesses:
+        micro = found.micro
+        initial = np.arange(micro.keys, dtype=np.int32)
+        writes = np.sort(found.writer[micro.keys :][found.ordered[micro.keys :]])
+        writer = np.concatenate([scratch(micro.keys), micro.txn[writes]])
+        versions = np.concatenate([initial, found.version[writes]])
+        number = scratch(found.versions)
+        number[versions] = np.arange(len(versions))
+        seen = np.sort(found.readers)
+        reader, source = micro.txn[seen], number[found.version[seen]]
+        kept = (source >= 0) & (writer[source] != reader)
+        return cls(found.key[versions], writer, reader[kept], source[kept])
+
+    def among(self, txns: Int64) -> Accesses:
+        """Keep only the transactions in the sorted array ``txns``, and number them by their place in it."""
+        writes = (self.writer < 0) | np.isin(self.writer, txns)
+        seen = np.isin(self.reader, txns) & writes[self.source]
+        writer = np.searchsorted(txns, self.writer[writes], side="right") - 1
+        reader = np.searchsorted(txns, self.reader[seen])
+        source = np.cumsum(writes)[self.source[seen]] - 1
+        return Accesses(self.key[writes], *(array.astype(np.int32) for array in (writer, reader, source)))

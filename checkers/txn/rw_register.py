@@ -1,7 +1,8 @@
 """Do transactions on read-write registers satisfy an isolation level? ("rw-register")
 
 The method and the anomalies are Elle's (Kingsbury and Alvaro, VLDB 2020). The model and the options imply a part
-of the order of versions (checkers/txn/evidence.py). If that shows no violation, checkers/txn/weighing.py infers more.
+of the order of versions (checkers/txn/evidence.py). If that shows no violation, checkers/txn/executions.py searches
+for the rest of the order.
 
 Each violation is reported under one name: a lost update is not also a cycle; a read that contradicts its own
 transaction (internal) or sees another transaction's intermediate write (G1b) adds no rw edges. For cycles see
@@ -26,7 +27,8 @@ from checkers.result import Result
 from checkers.txn.cycles import Found, search
 from checkers.txn.descriptions import AnomalyBuilder, named, text
 from checkers.txn.evidence import Pairs, edges, order, sources
-from checkers.txn.graph import build
+from checkers.txn.executions import ExecutionSearch, rules_of
+from checkers.txn.graph import Graph, build
 from checkers.txn.isolation import (
     DEFAULT,
     FORBIDDEN,
@@ -38,14 +40,25 @@ from checkers.txn.isolation import (
 )
 from checkers.txn.micro import Micro, W, extract
 from checkers.txn.prefilled import PREFILLED
+from checkers.txn.refutations import forced_cycle, report_choices
 from checkers.txn.register_reasons import RegisterReasons
-from checkers.txn.registers import CONTRADICTS, EXTERNAL, Registers, creations, reads, reads_from, registers
+from checkers.txn.registers import (
+    CONTRADICTS,
+    EXTERNAL,
+    Accesses,
+    Registers,
+    creations,
+    reads,
+    reads_from,
+    registers,
+)
 from checkers.txn.snapshots import Snapshots
 from checkers.txn.verdict import AnomalyCollector, conclude
 from checkers.txn.visibility import Visibility
-from checkers.txn.weighing import TRANSACTIONS_MAX, Read, weigh
 
 _OF_LISTS = ("duplicate-elements", "incompatible-order", "dirty-update", "G-cursor")
+UNSEEN_MIN = 10
+"""if no write was ever seen, so many reads that began after a write of their key make the verdict unknown"""
 
 
 class RwRegister:
@@ -120,48 +133,83 @@ def _judge(
     src, dst, cls, nodes = edges(found, pairs)
     graph = build(micro, src, dst, cls, nodes, process="G0-process" in forbidden)
     cycles = search(graph, forbidden)
-    reasons = RegisterReasons(found, pairs, used)
-    visibility = Visibility(micro, reasons, converging=converging)
-    snapshots = Snapshots(micro, visibility)
-    collector = AnomalyCollector(AnomalyBuilder(micro, snapshots), forbidden)
+    inference = _Inference(found, graph, RegisterReasons(found, pairs, used), converging=converging)
+    collector = AnomalyCollector(AnomalyBuilder(micro, inference.snapshots), forbidden)
     others = _NonCycleAnomalies(found, pairs, collector)
     others.judge()
     if not collector.counts and not cycles.counts and "G-single" in forbidden:
         others.report_non_repeatable()
-    if not collector.counts and not cycles.counts and cycles.complete and len(micro) <= TRANSACTIONS_MAX:
-        weighed = weigh(graph, *_weighable(found), forbidden)
-        if weighed is not None:
-            reasons.steps = weighed.steps
-            cycles = Found([weighed.cycle], Counter([weighed.cycle.name]), 0, complete=True)
     if not collector.counts and not cycles.counts:
-        cycles = visibility.search(graph, forbidden, partial(reads_from, found)) or cycles
-    if not collector.counts and not cycles.counts:
-        cycles = snapshots.search(graph, forbidden) or cycles
+        cycles = inference.search(cycles, collector)
     seen = len(reads(found))
     more: dict[str, Any] = {
         "keys": len(np.unique(micro.key)),
         "reads": seen,
         "version_orders": [s.name for s in used],
     }
-    why = _unknown(micro, found, seen, pairs.complete) or visibility.unknown
-    return conclude(checker, model, micro, graph, collector, cycles, why, more), bool(
-        (found.ambiguous >= 0).any()
-    )
+    why = _unknown(micro, found, seen, pairs.complete) or inference.visibility.unknown
+    if not why and checker == RwRegister.name:
+        why = _never_seen(found)
+    result = conclude(checker, model, micro, graph, collector, cycles, why, more, inference.skipped)
+    return result, bool((found.ambiguous >= 0).any())
 
 
-def _weighable(found: Registers) -> tuple[list[Read], dict[int, list[int]]]:
-    """Return, for ``weigh``, the reads of other transactions' committed writes, and the writers of each key."""
+class _Inference:
+    """The search for violations that depend on the unknown part of the version order."""
+
+    def __init__(self, found: Registers, graph: Graph, reasons: RegisterReasons, *, converging: bool) -> None:
+        self._found = found
+        self._graph = graph
+        self._reasons = reasons
+        self.visibility = Visibility(found.micro, reasons, converging=converging)
+        self.snapshots = Snapshots(found.micro, self.visibility)
+        self.skipped = ""
+
+    def search(self, cycles: Found, out: AnomalyCollector) -> Found:
+        """Go on from ``cycles``, none of which is forbidden. A violation that is no single cycle goes to ``out``."""
+        graph, forbidden = self._graph, out.forbidden
+        rules = rules_of(forbidden)
+        if not rules:
+            return self._missed_write(forbidden) or cycles
+        accesses = Accesses.of(self._found)
+        execution = ExecutionSearch(graph, accesses, rules[-1])
+        refutation = execution.run()
+        if execution.is_found:
+            # The execution leaves out some reads that contradict their own transaction, where that is allowed.
+            vanished = None if "internal" in forbidden else self._missed_write(forbidden)
+            return vanished or cycles._replace(complete=True)
+        if cycles.complete and (forced := forced_cycle(graph, accesses, refutation, forbidden)):
+            self._reasons.steps = forced.steps
+            return Found([forced.cycle], Counter([forced.cycle.name]), 0, complete=True)
+        if missed := self._missed_write(forbidden) or self.snapshots.search(graph, forbidden):
+            return missed
+        if refutation:
+            report_choices(self._found.micro, graph, accesses, refutation, out)
+        else:
+            self.skipped = (
+                "whether some order of the writes explains all reads, as the search for one gave up"
+            )
+        return cycles
+
+    def _missed_write(self, forbidden: frozenset[str]) -> Found | None:
+        return self.visibility.search(self._graph, forbidden, partial(reads_from, self._found))
+
+
+def _never_seen(found: Registers) -> str:
+    """Return why nothing was tested if the store seems to keep no write, which weak levels allow; else ""."""
     micro = found.micro
-    final = found.ordered.copy()
-    final[: micro.keys] = False
-    versions = np.flatnonzero(final)
-    writers: dict[int, list[int]] = {}
-    for key, m in zip(found.key[versions].tolist(), found.writer[versions].tolist(), strict=True):
-        writers.setdefault(key, []).append(int(micro.txn[m]))
-    m = found.readers[final[found.version[found.readers]]]
-    wrote = micro.txn[found.writer[found.version[m]]]
-    pairs = zip(wrote.tolist(), micro.txn[m].tolist(), micro.key[m].tolist(), strict=True)
-    return [Read(*pair) for pair in pairs if pair[0] != pair[1]], writers
+    if (found.version[found.readers] >= micro.keys).any():
+        return ""
+    writes = np.flatnonzero((micro.f == W) & micro.known[micro.txn])
+    written = np.full(micro.keys, len(micro.history))
+    np.minimum.at(written, micro.key[writes], micro.end[micro.txn[writes]])
+    late = np.count_nonzero(micro.begin[micro.txn[found.readers]] > written[micro.key[found.readers]])
+    if late < UNSEEN_MIN:
+        return ""
+    return (
+        f"no transaction ever saw another's write, although {late:,} reads began after a write of their key was "
+        "acknowledged; the store may not commit anything"
+    )
 
 
 def _unknown(micro: Micro, found: Registers, seen: int, complete: bool) -> str:

@@ -24,8 +24,9 @@ from checkers.txn.isolation import VARIANTS
 from checkers.txn.kinds import LEVELS, Edge
 from checkers.txn.micro import Micro, R
 
-MEMBERS_MAX = 20_000
-"""if more transactions than this are in (allowed) cycles, this module does not search"""
+MISSED_MAX = 5_000_000
+"""how many rw edges are examined beyond those that the graph stores; its fans can stand for quadratically many"""
+SKIPPED = "the order of writes that no read shows, as too many transactions missed one another's writes"
 NAME = "G-single"
 """The name of the anomaly: in either order of the two writes, a forbidden cycle exists, usually one of this kind."""
 
@@ -42,6 +43,7 @@ class Snapshots:
         self._reasons = reasons
         self._missed: dict[Edge, tuple[Edge, int]] = {}
         """inferred edge -> the rw edge that it follows from, and the second key, which both transactions wrote"""
+        self.skipped = ""
 
     def search(self, graph: Graph, forbidden: frozenset[str]) -> Found | None:
         """Add the inferred ww edges to a graph without a forbidden cycle. Search again; None if it still has none."""
@@ -50,16 +52,22 @@ class Snapshots:
             return None
         label = components(graph, levels[-1].all)
         members = np.flatnonzero(label[: graph.txns] >= 0).tolist()
-        if len(members) > MEMBERS_MAX:
-            return None
         micro = self._micro
         wrote = {txn: {int(micro.key[m]) for m in micro.of(txn) if micro.f[m] != R} for txn in members}
+        left = MISSED_MAX + len(graph.to)
         for txn in members:
-            for edge in _missed(graph, txn) if wrote[txn] else ():
+            missed = _missed(graph, txn) if wrote[txn] else []
+            left -= len(missed)
+            if left < 0:
+                self.skipped = SKIPPED
+                break
+            for edge in missed:
                 both = wrote[txn] & wrote[edge[1]] if label[edge[1]] == label[txn] else None
                 if both:
                     self._missed[txn, edge[1], WW] = edge, min(both)
         found = search(graph.plus([*self._missed]), forbidden) if self._missed else None
+        if found is not None and not found.complete:
+            self.skipped = SKIPPED
         if found is None or not found.cycles:
             return None
         cycle = min(found.cycles, key=lambda cycle: len(cycle.edges))

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 import numpy as np
 import numpy.typing as npt
 
-from checkers.result import Anomaly, Result, Tolerated, Verdict
+from checkers.result import Anomaly, Result, Tolerated, Verdict, partly_checked
 from checkers.scope import tolerating
 from checkers.txn.cycles import KEPT_MAX, Found
 from checkers.txn.descriptions import AnomalyBuilder
@@ -78,11 +78,13 @@ def conclude(
     cycles: Found,
     unknown: str,
     more: dict[str, Any],
+    skipped: str = "",
 ) -> Result:
     """Combine the cycles and the other anomalies into the checker's result.
 
     Without anomalies, the verdict is unknown if ``unknown`` gives a reason or the cycle search was cut short, and
-    valid otherwise. ``more`` holds extra statistics for ``Result.coverage``.
+    valid otherwise. ``more`` holds extra statistics for ``Result.coverage``, and ``skipped`` names a rule that was
+    not applied in full.
     """
     counts = collector.counts + cycles.counts
     names = [name for name in ANOMALIES if counts[name]]
@@ -111,6 +113,7 @@ def conclude(
     if model in APPROXIMATED:
         coverage["model_checked"] = APPROXIMATED[model]
     result = Result(verdict, checker, why=unknown, coverage=coverage, guarantee=established(model))
+    result = partly_checked(result, skipped, holds=f"No violation of the level {model} was found.")
     # Only these checkers have the option ``model``.
     is_chosen = checker in ("list-append", "rw-register")
     return tolerating(result, *_allowed(model, collector.present, cycles)) if is_chosen else result

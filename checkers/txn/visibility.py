@@ -56,7 +56,7 @@ class Visibility:
         self._because: dict[Edge, int] = {}
         """edge of a reported cycle -> the number of the read from which the edge follows"""
         self.unknown = ""
-        """why causality was not checked, or empty"""
+        """why a check did not finish, or empty"""
 
     def search(
         self, graph: Graph, forbidden: frozenset[str], reads_from: Callable[..., ReadsFrom]
@@ -69,7 +69,7 @@ class Visibility:
             return self._judge(graph, forbidden, VANISHED, *vanished(self._micro, self._reads_from), None)
         if FRACTURED not in forbidden or "G-single-realtime" in forbidden:
             # Skip the search if fractured reads are allowed. Also skip it if real-time order is enforced, because the
-            # ordinary cycle search then finds nearly all of them.
+            # ordinary cycle search then finds nearly all of them, and checkers/txn/executions.py the rest.
             return None
         self._reads_from = reads_from()
         name = "G-single" if "G-single" in forbidden else FRACTURED
@@ -146,6 +146,8 @@ class Visibility:
             return None
         returned = reads_from.by[reads_from.high[read] - 1]
         found = search(graph.plus(np.stack((writer, returned, np.full_like(writer, WW)), axis=1)), forbidden)
+        if not found.complete and "G-single" not in forbidden:
+            self.unknown = "the search for a cycle of missed writes did not finish"
         for edge in {edge for cycle in found.cycles for edge in cycle.edges if edge[2] == WW}:
             at = np.flatnonzero((writer == edge[0]) & (returned == edge[1]))
             if len(at):

@@ -7,12 +7,13 @@ Database Updates, JACM 1979).
 - Where the known order excludes one of the two cases, the other one holds. That extends the order, and may exclude
   more.
 - If a transaction ends up preceding itself, no valid order exists.
-- If neither case is excluded, both would have to be tried, which takes exponential time; this module does not.
+- If neither case is excluded, both would have to be tried, which checkers/txn/executions.py does.
 
 If the model allows write skew, a transaction need not see everything that came before it. Then "T precedes R" means
 only that R had seen T, and just one conclusion remains: if R had seen T, T came before W.
 
-The order is stored as bit sets, which scales to a few thousand transactions.
+That search finds all that this module does, but a single cycle is the better explanation. The order is stored as bit
+sets, which scales to a few thousand transactions.
 """
 
 from __future__ import annotations
@@ -27,9 +28,10 @@ from checkers.txn.cycles import Cycle, search
 from checkers.txn.graph import FAN, RT, RW, WW, Graph, mask
 from checkers.txn.isolation import VARIANTS
 from checkers.txn.kinds import KINDS, LEVELS, Edge, Level, short
+from checkers.txn.registers import Accesses
 
 TRANSACTIONS_MAX = 2_000
-"""``weigh`` is tried only for histories of at most so many transactions"""
+"""``weigh`` is tried only on at most so many transactions"""
 WORK_MAX = 1_000_000
 """the search gives up after so many changes to its sets ``after`` and ``before``"""
 MISSED_MAX = 100_000
@@ -66,14 +68,25 @@ class InferredCycle(NamedTuple):
     cycle: Cycle
     steps: dict[Edge, Step]
 
+    def renumbered(self, txns: list[int]) -> InferredCycle:
+        """Return a copy in which each transaction t has the number ``txns[t]``."""
 
-def weigh(
-    graph: Graph, reads: list[Read], writers: dict[int, list[int]], forbidden: frozenset[str]
-) -> InferredCycle | None:
-    """Infer more dependency edges from ``reads`` until a forbidden cycle appears; return None if none is found.
+        def edge(old: Edge) -> Edge:
+            return txns[old[0]], txns[old[1]], old[2]
 
-    ``graph`` must have no forbidden cycle yet. ``writers`` maps each key to the transactions that wrote it.
+        steps = {
+            edge(old): Step(Read(txns[writer], txns[reader], key), txns[other], [*map(edge, path)])
+            for old, ((writer, reader, key), other, path) in self.steps.items()
+        }
+        return InferredCycle(self.cycle._replace(edges=[*map(edge, self.cycle.edges)]), steps)
+
+
+def weigh(graph: Graph, accesses: Accesses, forbidden: frozenset[str]) -> InferredCycle | None:
+    """Infer more dependency edges from the reads until a forbidden cycle appears; return None if none is found.
+
+    ``graph`` must have no forbidden cycle yet.
     """
+    reads, writers = _reads_and_writers(accesses)
     name = next((name for name in NAMES if any(name + level.suffix in forbidden for level in LEVELS)), "")
     levels = [level for level in LEVELS if name + level.suffix in forbidden]
     # The last level allows the most edges. If it yields no cycle, no level will, so one attempt is enough for a valid
@@ -82,6 +95,17 @@ def weigh(
         return None
     found = (_Order(graph, level, name).weigh(reads, writers, forbidden) for level in levels)
     return next(each for each in found if each is not None)
+
+
+def _reads_and_writers(accesses: Accesses) -> tuple[list[Read], dict[int, list[int]]]:
+    """Return the reads of values that transactions wrote, and the writers of each key."""
+    writers: dict[int, list[int]] = {}
+    for key, txn in zip(accesses.key.tolist(), accesses.writer.tolist(), strict=True):
+        if txn >= 0:
+            writers.setdefault(key, []).append(txn)
+    rows = np.column_stack((accesses.writer[accesses.source], accesses.reader, accesses.key[accesses.source]))
+    rows = rows[np.argsort(accesses.source, kind="stable")]
+    return [Read(*row) for row in rows.tolist() if row[0] >= 0], writers
 
 
 class _Order:

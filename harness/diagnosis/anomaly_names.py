@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from checkers.txn.isolation import NO_SKEW, NON_REPEATABLE
+from checkers.txn.isolation import NO_SKEW, NO_WRITE_ORDER, NON_REPEATABLE
 from harness.diagnosis.incidents import Incident, is_assertion
 from harness.diagnosis.outages import SILENCES
 
@@ -20,6 +20,7 @@ _TYPES = {
     "non-repeatable read (G-single)": (NON_REPEATABLE,),
     "write skew (G2-item)": ("G2-item",),
     "anti-dependency cycle (G2-item)": (NO_SKEW,),
+    "dependency cycle in every write order": (NO_WRITE_ORDER,),
     "long fork": ("G-nonadjacent", "long-fork"),
     "fractured read": ("fractured-read",),
     "duplicate write": ("duplicate-elements", "duplicated"),

@@ -248,3 +248,18 @@ def test_unknown_transactions_that_were_seen_write_all_that_they_write() -> None
     h = history("0 T wx1", "1 invoke wx2wy1", "0 T ry1rx1", "1 info wx2wy1")
     result = judge(h, "strict-serializable")
     assert types(result) == ["G-single-realtime"]
+
+
+def test_a_repeated_value_does_not_show_that_its_first_writer_committed() -> None:
+    h = history("0 invoke wx1wy1wz1", "0 info wx1wy1wz1", "1 T wx1", "1 T rx1", "1 T ry_", "0 T rz_")
+    assert judge(h, "strong-session-serializable").verdict == "unknown"
+
+
+@pytest.mark.parametrize("model", ["read-uncommitted", "read-committed", "serializable"])
+def test_a_store_that_never_shows_a_write_is_unknown(model: str) -> None:
+    writes, reads = [f"0 T wx{n} rx{n}" for n in range(1, 13)], ["1 T rx_"] * 12
+    result = judge(history(*writes, *reads), model)
+    assert result.verdict == "unknown"
+    assert "12 reads" in result.why
+    assert judge(history(*writes, *reads, "1 T rx3"), model).verdict == "valid"
+    assert judge(history(*reads, *writes), model).verdict == "valid"

@@ -92,20 +92,17 @@ def at_once(txns: list[Txn]) -> list[Op]:
     return [Op(at, at, n, kind, "txn", value=txn) for at, (kind, n, txn) in enumerate(rows)]  # type: ignore[arg-type]
 
 
-@pytest.mark.parametrize(("checker", "missed_max"), [(ListAppend, 0), (RwRegister, 11)])
-def test_snapshot_isolation_agrees_with_all_executions(checker: Any, missed_max: int) -> None:
-    """Some invalid histories of registers are called valid, as reads of registers show less (docs/differences.md)."""
+@pytest.mark.parametrize("checker", [ListAppend, RwRegister])
+def test_snapshot_isolation_agrees_with_all_executions(checker: Any) -> None:
     lists = checker is ListAppend
-    missed = rejected = shown = 0
+    rejected = shown = 0
     for seed in range(2000):
         txns = drawn(Random(seed), lists=lists)
         result = checker().check(Record(at_once(txns), options={"model": "snapshot-isolation"}))
         if result.verdict == "unknown":
             continue
         possible = has_execution(txns, lists=lists)
-        assert possible or result.verdict == "invalid" or missed < missed_max, (seed, txns)
-        assert not possible or result.verdict == "valid", (seed, txns, result)
-        missed += result.verdict == "valid" and not possible
+        assert possible == (result.verdict == "valid"), (seed, txns, result)
         rejected += result.verdict == "invalid"
         shown += any("would have seen all of T" in a.explanation for a in result.anomalies)
     assert rejected > 50

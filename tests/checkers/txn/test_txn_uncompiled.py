@@ -22,6 +22,7 @@ USERS = {
     "checkers.txn.graph": {"kernel": "graph"},
     "checkers.txn.cycles": {"kernel": "cycles"},
     "checkers.txn.list_append": {"kernel": "lists"},
+    "checkers.txn.executions": {"kernel": "execution"},
     "checkers.txn.past": {"kernel": "visibility"},
     "checkers.txn.visibility": {"kernel": "visibility"},
 }

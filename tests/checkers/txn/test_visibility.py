@@ -11,7 +11,7 @@ import pytest
 
 from checkers.history import Op
 from checkers.record import Record
-from checkers.txn import past, rw_register
+from checkers.txn import past, refutations
 from checkers.txn.list_append import ListAppend
 from checkers.txn.rw_register import RwRegister
 from tests.checkers.random_histories import Draw
@@ -171,7 +171,7 @@ def test_more_processes_than_there_is_room_for_are_unknown(monkeypatch: pytest.M
 def test_of_long_histories_it_shows_read_skew_that_no_version_order_does(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(rw_register, "TRANSACTIONS_MAX", 0)  # none is weighed
+    monkeypatch.setattr(refutations, "TRANSACTIONS_MAX", 0)  # none is weighed
     each_way = [
         [["w", "x", 1], ["w", "y", 1]],
         [["w", "x", 2], ["w", "y", 2]],
