@@ -6,6 +6,8 @@ from typing import Annotated, Any, TypeAlias
 
 import msgspec
 
+from nemeses.steps import Step
+
 Milliseconds: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=86_400_000)]
 Target: TypeAlias = str | tuple[str, ...]
 """a way to choose nodes (nemeses/targets.py), or their names"""
@@ -53,6 +55,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     trigger: Trigger | None = None
     permanent: bool = False
     when_ready: bool = False
+    steps: tuple[Step, ...] | None = None
+    """for ``step:rounds``: the steps to take; None: the seed chooses them"""
 
     @property
     def end_ms(self) -> int:

@@ -6,8 +6,8 @@ file are for the simulator, and those in nemeses/crash_points.py for real progra
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from itertools import zip_longest
 from typing import Any, Protocol
 
@@ -29,6 +29,7 @@ from nemeses.family import (
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase, listing, mapping, were
 from nemeses.port import ProcessPort
+from nemeses.steps import Step
 from nemeses.targets import resolve
 
 MS = 1_000_000
@@ -75,6 +76,10 @@ class StepPort(ProcessPort, Protocol):
 
     def disarm(self, handle: int) -> list[Strike]:
         """Remove a trap, restart a node that it crashed, and return where it struck."""
+        ...
+
+    def in_rounds(self, steps: Sequence[Step] | None) -> AbstractContextManager[list[Step]]:
+        """Run the nodes by these steps, or by random ones. The context's value lists those that were taken."""
         ...
 
 

@@ -98,7 +98,7 @@ class LiveRuntime:
     async def rest_until(self, time_ns: int) -> None:
         await self.sleep_until(time_ns)
 
-    def on_prompt(self, prompt: Callable[[str, bool], bool]) -> None:
+    def on_prompt(self, prompt: Callable[..., bool]) -> None:
         """Do nothing: in real time, no request can be timed to a node's step."""
 
     def wrote(self, node: str) -> None:

@@ -55,7 +55,7 @@ class Cluster(FaultPort, Runtime, Protocol):
         """Sleep while no client is active. A cluster may measure its idle traffic meanwhile."""
         ...
 
-    def on_prompt(self, prompt: Callable[[str, bool], bool]) -> None:
+    def on_prompt(self, prompt: Callable[..., bool]) -> None:
         """Take ``prompt(node, read)``, with which a fault can have a client send a request at a chosen moment."""
         ...
 

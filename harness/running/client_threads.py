@@ -98,12 +98,13 @@ class Interpreter:
                     self._processes[thread] = completion.process + len(self._threads)
                 generator = generator.update(self._context(runtime.now(), busy), completion)
 
-    def prompt(self, node: str, read: bool) -> bool:
+    def prompt(self, node: str, read: bool, stream: Stream | None = None) -> bool:
         """Make a free client of ``node`` begin the generator's next read, or its next other operation, ahead of its
-        time. Return whether it did.
+        time. Return whether it did. With ``stream``, the operation is drawn from that.
         """
         generator, now = self._generator, self._runtime.now()
         context = self._context(now, self._busy)
+        context.stream = stream or self._stream
         own = self.threads_of((node,))
         context.free = tuple(thread for thread in context.free if thread in own)
         for _ in range(PROMPT_DRAWS if generator is not None and context.free else 0):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import partial
 from typing import Any, BinaryIO
 
@@ -12,7 +13,7 @@ from checkers.liveness.positions import SCALES, position
 from harness.errors import HarnessError, UsageError, as_usage_error
 from harness.planning.random_streams import Streams
 from harness.planning.run_options import BATCH_US, LINK_BYTES_S, WAKE
-from harness.planning.spec import SECOND, RunSpec
+from harness.planning.spec import INTERVAL_S, SECOND, RunSpec
 from harness.planning.subject import fair_damage
 from harness.running.caller import expel, farewell
 from harness.running.membership_changes import Roster
@@ -27,6 +28,9 @@ from harness.sim.narrow_link import NarrowLink
 from harness.sim.network import ActiveFaults, Latency, SimLink
 from harness.sim.node import PANIC, Program, SimNode
 from harness.sim.node_log import DiskLatency
+from harness.sim.rounds.manual_cluster import ManualCluster, Parts
+from harness.sim.rounds.player import CLIENT_DELAY_NS, Player, Script
+from harness.sim.rounds.search import Search, Setting
 from harness.sim.step_faults import Armed, Traps
 from harness.sim.storm_limit import Pace, limit
 from harness.sim.tasks import EXPIRED, SimMailbox, Task, Tasks, Wake, wait
@@ -48,6 +52,7 @@ from nemeses.port import (
 )
 from nemeses.registry import usable
 from nemeses.step import Strike, Trap
+from nemeses.steps import Step
 from nemeses.upgrade import UpgradePort
 from nodes import kernel
 from nodes.kernel import Core
@@ -161,6 +166,10 @@ class SimCluster:
         self._traps = Traps(self.world, self)
         served = tuple(node for group in system.groups if group.serves for node in group.nodes)
         self._prompts = Prompts(self.world, system, served or self.nodes, self._request)
+        recovery_us = max(1_000, round((spec.recovery_s or INTERVAL_S) * 1e6))
+        self._setting = Setting(served or self.nodes, system.roles.leader, recovery_us)
+        self._manual: ManualCluster | None = None
+        """the nodes while they run in rounds"""
         self.examples: dict[str, dict[str, Any]] = {}
         """type of request -> the first one that a client sent"""
         self._armed: list[Armed] = []
@@ -331,6 +340,8 @@ class SimCluster:
         return reply  # type: ignore[no-any-return]
 
     def _client_delay(self) -> int:
+        if self._manual is not None:
+            return CLIENT_DELAY_NS
         return 100_000 + (self._client_stream.bits() * 400_000 >> 64)
 
     def _request(self, node: str, request: Asked) -> None:
@@ -343,6 +354,8 @@ class SimCluster:
     def _reply(self, node: str, client: str, msg_id: int, body: dict[str, Any]) -> None:
         world = self.world
         world.at(world.time + self._client_delay(), self._arrive, (client, msg_id, node), body)
+        if self._manual is not None:
+            self._manual.replied(node, body)
 
     def _arrive(self, request: tuple[str, int, str], body: dict[str, Any]) -> None:
         self.world.delivered += 1
@@ -369,6 +382,8 @@ class SimCluster:
 
     def _observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         del index
+        if self._manual is not None:
+            self._manual.traced(node, kind, data)
         if kind in SCALES:
             reached = position(kind, data) or 0
             if kind == "status" and reached > self.positions.get((kind, node), reached):
@@ -530,7 +545,7 @@ class SimCluster:
     def lost(self, node: str) -> None:
         self._prompts.cut_off(node)
 
-    def on_prompt(self, prompt: Callable[[str, bool], bool]) -> None:
+    def on_prompt(self, prompt: Callable[..., bool]) -> None:
         self._prompts.prompt = prompt
 
     def arm(self, trap: Trap) -> int:
@@ -542,6 +557,19 @@ class SimCluster:
         armed = self._armed[handle]
         self._keeper(armed.trap).disarm(armed)
         return armed.strikes
+
+    @contextmanager
+    def in_rounds(self, steps: Sequence[Step] | None) -> Iterator[list[Step]]:
+        parts = Parts(self.world, self._nodes, self._in_force, self._prompts.prompt, self.restart)
+        draws = self.world.streams.stream("rounds")
+        search = partial(Search, self._setting, draws)
+        player = Player(parts, search if steps is None else lambda _: Script(steps))
+        self._manual = player.cluster
+        try:
+            yield player.taken
+        finally:
+            self._manual = None
+            player.close()
 
     def _keeper(self, trap: Trap) -> Traps | Prompts:
         return self._traps if trap.shape in self._traps.lists else self._prompts

@@ -4,6 +4,7 @@ from harness.sim.event_loop cimport World
 cdef class ActiveFaults:
     cdef public long long version, _last_handle
     cdef public dict cuts, rules, leaks, busy_until, _severed
+    cdef public object detain
 
     cpdef passed(self, link)
 

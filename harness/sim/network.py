@@ -69,6 +69,8 @@ class ActiveFaults:
         """frames that reached a node over a link that was cut: there should be none"""
         self.busy_until: dict[Link, int] = {}
         """throttled link -> when the last frame that was sent so far will have passed it"""
+        self.detain: Callable[[SimLink, Any], None] | None = None
+        """if set, it takes each frame that is sent, and decides when it arrives (``SimLink.hand_over``)"""
         self._last_handle = 0
         self._severed: dict[Link, bool] = {}
         """link -> whether it is cut, as ``is_cut`` has computed since the cuts last changed"""
@@ -202,6 +204,9 @@ class SimLink:
         self.rules = self._in_force.rules_of(link)
 
     def send(self, message: Any) -> None:
+        if self._in_force.detain is not None:
+            self._in_force.detain(self, message)
+            return
         if self._version != self._in_force.version:
             self._refresh()
         world, bits = self._world, self._stream.bits()
@@ -215,6 +220,14 @@ class SimLink:
             if time > self._last:  # noqa: PLR1730  ``max`` takes several times as long
                 self._last = time
             world.at(self._last, self._arrive, message)
+
+    def hand_over(self, message: Any) -> None:
+        """Let a detained frame arrive now."""
+        self._arrive(message, None)
+
+    def discard(self, message: Any) -> None:  # noqa: ARG002  a recording link needs it
+        """Lose a detained frame."""
+        self.lost += 1
 
     def misdeliver(self, message: Any, time: int | None, *, copy: bool) -> None:
         """Deliver a frame, or a ``copy`` of it, at ``time`` instead of in its turn. With None the frame is lost."""

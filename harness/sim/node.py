@@ -157,6 +157,14 @@ class SimNode:
         return self._storage.has_unsynced
 
     @property
+    def timers(self) -> Timers:
+        return self._timers
+
+    @property
+    def storage(self) -> Storage:
+        return self._storage
+
+    @property
     def honest_core(self) -> Core | None:
         """The node's core; None if the node is down or has been made Byzantine."""
         return self._core if self._liar is None and not self._lies else None

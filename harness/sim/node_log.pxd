@@ -6,7 +6,7 @@ cdef class Storage:
     cdef public SimFiles files
     cdef public World _world
     cdef public Stream _sync_stream, _loss_stream
-    cdef public object trouble, _name, _traps, _during, _latency, _stored, _failed, _wal, _audit
+    cdef public object trouble, detain, _name, _traps, _during, _latency, _stored, _failed, _wal, _audit
     cdef public object _openings, _token, _syncs, _sync_ns, _sync_begun
     cdef public bint _snapshot_written, _syncing
 

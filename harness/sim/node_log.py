@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -56,6 +57,8 @@ class Storage:
         """what the log is busy with: recovery, a snapshot (until the sync after its last write), or neither"""
         self._snapshot_written = False
         self.trouble = DiskTrouble()
+        self.detain: Callable[[str, Callable[[], None]], None] | None = None
+        """if set, it gets the node's name and a function that completes each sync, and decides when to call that"""
         self._world = world
         self._sync_stream = world.streams.stream("disk", name)
         self._loss_stream = world.streams.stream("power", name)
@@ -151,6 +154,9 @@ class Storage:
         self._audit.begin_sync()
         self._syncing = True
         self._sync_begun = self._world.time
+        if self.detain is not None:
+            self.detain(self._name, partial(self._synced, self._openings, self._token))
+            return
         draw, latency = self._sync_stream, self._latency
         delay = draw.between(latency.min_us, latency.max_us)
         if draw.chance(latency.slow_ppm):

@@ -228,8 +228,15 @@ class TappedLink(SimLink):
         if not copies:
             self._tap.add(sent, kinds.DROPPED)
 
+    def _landed(self, message: Any) -> Activity:
+        return self.flying.pop(next(n for n, (one, _) in enumerate(self.flying) if one is message))[1]
+
+    def discard(self, message: Any) -> None:
+        super().discard(message)
+        self._tap.add(self._landed(message), kinds.DROPPED)
+
     def _arrive(self, message: Any, _: Any) -> None:
-        _, sent = self.flying.pop(next(n for n, (one, _) in enumerate(self.flying) if one is message))
+        sent = self._landed(message)
         if self._in_force.is_cut((self.src, self.dst)):
             self._tap.add(sent, kinds.PARTITIONED)
         else:

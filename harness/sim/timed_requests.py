@@ -30,7 +30,7 @@ class Prompts:
     def __init__(
         self, world: World, system: System, nodes: tuple[str, ...], deliver: Callable[[str, Asked], None]
     ) -> None:
-        self.prompt: Callable[[str, bool], bool] = lambda *_: False
+        self.prompt: Callable[..., bool] = lambda *_: False
         self.armed: list[Armed] = []
         self._world = world
         self._system = system

@@ -14,9 +14,13 @@ cdef class Timers:
     cdef Stream _stream
     cdef object _fire
     cdef dict _timers
+    cdef bint _is_manual
 
     @cython.locals(timer=SimTimer)
     cpdef set(self, effect)
+
+    @cython.locals(timer=SimTimer)
+    cpdef fire(self, name)
 
     cpdef _plan(self, SimTimer timer, time)
     cpdef _due(self, SimTimer timer, long long generation)

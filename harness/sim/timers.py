@@ -41,6 +41,7 @@ class Timers:
         self._stream = stream
         self._fire = fire
         self._timers: dict[str, SimTimer] = {}
+        self._is_manual = False
 
     def set(self, effect: SetTimer) -> None:
         timer = self._timers.get(effect.name)
@@ -81,7 +82,35 @@ class Timers:
             timer.generation = -1
         self._timers = {}
 
+    def set_manual(self, is_manual: bool) -> None:
+        """Let timers fire only through ``fire``, or by themselves again. The overdue ones then fire at once."""
+        self._is_manual = is_manual
+        for timer in self._timers.values():
+            timer.generation += 1
+            timer.planned = 0
+            if timer.armed:
+                if timer.earliest < self._world.time:
+                    timer.spread = max(0, timer.earliest + timer.spread - self._world.time)
+                    timer.earliest = self._world.time
+                self._plan(timer, timer.earliest)
+
+    def pending(self) -> list[tuple[int, int, str]]:
+        """Return each armed timer's earliest time, the spread of its random delay beyond that, and its name."""
+        return [(timer.earliest, timer.spread, timer.name) for timer in self._timers.values() if timer.armed]
+
+    def fire(self, name: str) -> bool:
+        """Fire a timer if it is armed and its shortest delay has passed. Return whether it fired."""
+        timer = self._timers.get(name)
+        if timer is None or not timer.armed or timer.earliest > self._world.time:
+            return False
+        timer.armed = False
+        timer.expired = True
+        self._fire(name)
+        return True
+
     def _plan(self, timer: SimTimer, time: int) -> None:
+        if self._is_manual:
+            return
         timer.planned = time
         timer.generation += 1
         self._world.at(time, self._due, timer, timer.generation)
@@ -102,5 +131,4 @@ class Timers:
                 timer.earliest += extra
                 self._plan(timer, timer.earliest)
                 return
-        timer.armed, timer.expired = False, True
-        self._fire(timer.name)
+        self.fire(timer.name)

@@ -1,0 +1,174 @@
+"""Plays rounds: takes steps from a list or from the search, and makes the deliveries between them."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import Protocol
+
+from msgspec.structs import replace
+
+from harness.planning.random_streams import mix
+from harness.sim.rounds.manual_cluster import US, Kind, ManualCluster, Parts, in_words
+from nemeses.steps import AT_ONCE, Step
+
+TICK_NS = 20 * US
+"""the time that a step or a delivery takes"""
+CLIENT_DELAY_NS = 300
+"""the time between a client and a node. A request arrives before the next tick"""
+ROUND_MAX = 400
+"""After this many deliveries the next step is due, because some protocols never fall silent."""
+
+
+class Source(Protocol):
+    """Where steps come from."""
+
+    planned: deque[Step]
+
+    def plan(self, now_us: int) -> None:
+        """Add to ``planned``, which is empty, unless there are no more steps."""
+        ...
+
+    def interrupts(self, kind: Kind, node: str, sender: str) -> bool:
+        """Return whether the first of ``planned`` is to be taken at this moment."""
+        ...
+
+
+class Script:
+    """Steps that were written down."""
+
+    def __init__(self, steps: Iterable[Step]) -> None:
+        self.planned = deque(steps)
+
+    def plan(self, now_us: int) -> None:
+        """Add nothing."""
+
+    def interrupts(self, kind: Kind, node: str, sender: str) -> bool:
+        awaited = self.planned[0].when if self.planned else ""
+        return awaited.startswith(node) and awaited == in_words((kind, node, sender))
+
+
+class Player:
+    """Takes one step or makes one delivery at each tick, until ``close``. ``taken`` repeats that as a ``Script``."""
+
+    def __init__(self, parts: Parts, source: Callable[[ManualCluster], Source]) -> None:
+        self.cluster = ManualCluster(parts, self._wake)
+        self.taken: list[Step] = []
+        self._source = source(self.cluster)
+        self._world = parts.world
+        self._origin_ns = parts.world.time
+        self._deliveries = 0
+        """since the last step or timer"""
+        self._is_in_round = True
+        """False from the end of a round to the next step. No step interrupts what clients cause in that time"""
+        self._is_waiting = True
+        self._tick_number = 0
+        """the number of the one planned tick that still counts"""
+        self._wake()
+
+    def close(self) -> None:
+        self._tick_number += 1
+        self.cluster.close()
+
+    def _wake(self) -> None:
+        """Plan a tick, as a client or another fault has made a node act between two steps."""
+        if self._is_waiting:
+            self._is_waiting = False
+            self._tick_number += 1
+            self._world.at(self._on_grid(self._world.time + TICK_NS), self._tick, self._tick_number)
+
+    def _on_grid(self, time_ns: int) -> int:
+        """Round up to a time that a step can state."""
+        return time_ns + (self._origin_ns - time_ns) % US
+
+    def _tick(self, number: int, _: None) -> None:
+        if number != self._tick_number:
+            return
+        self._is_waiting = False
+        world = self._world
+        next_ns = world.time if self._continue_round() else self._begin_round()
+        if next_ns == world.time:
+            next_ns = world.time + TICK_NS
+        else:
+            self._is_waiting = True
+        if next_ns is not None:
+            world.at(next_ns, self._tick, number)
+
+    def _continue_round(self) -> bool:
+        """Make the next delivery, or take a step that interrupts the round. Return False if the round is over."""
+        cluster = self.cluster
+        source = self._source
+        while source.planned and source.planned[0].when == AT_ONCE:
+            if self._take():
+                return True
+        while cluster.passed:
+            moment = cluster.passed.popleft()
+            if self._is_in_round and source.interrupts(*moment) and self._take():
+                return True
+        delivery = cluster.next_delivery()
+        if delivery is None or self._deliveries >= ROUND_MAX:
+            return False
+        kind, node, sender, _ = delivery
+        if not (self._is_in_round and source.interrupts(kind, node, sender) and self._take()):
+            self._deliveries += 1
+            cluster.deliver(cluster.queue.popleft())
+        return True
+
+    def _begin_round(self) -> int | None:
+        """Return the time of the next timer or step, if there is one. If it is due, fire or take it."""
+        now = self._world.time
+        if now <= self.cluster.run_until_ns and (due := self._fire_on_time()) is not None:
+            return due
+        self._is_in_round = False
+        planned = self._source.planned
+        while True:
+            if not planned:
+                self._source.plan((now - self._origin_ns) // US)
+            if not planned:
+                return None
+            due = self._origin_ns + planned[0].at_us * US
+            if due > now:
+                return due
+            if planned[0].when:  # its moment has not come
+                planned[0] = replace(planned[0], when="")
+            if self._take():
+                return now
+
+    def _fire_on_time(self) -> int | None:
+        """Return the time of the next timer of a step ``run``, if there is one. If it is due, fire it."""
+        cluster = self.cluster
+        first = None
+        due = cluster.run_until_ns
+        for number, node in enumerate(cluster.nodes.values()):
+            for earliest, spread, name in node.timers.pending():
+                if spread and earliest < due:
+                    earliest += _random_delay(number, earliest, spread)  # noqa: PLW2901
+                if earliest < due:
+                    due = earliest
+                    first = node, name
+        if first is None:
+            return None
+        if due > self._world.time:
+            return self._on_grid(due)
+        self._deliveries = 0
+        first[0].timers.fire(first[1])
+        return self._world.time
+
+    def _take(self) -> bool:
+        """Take the first planned step. If it is impossible, leave no trace of it, and return False."""
+        planned = self._source.planned
+        step = planned.popleft()
+        if not self.cluster.perform(step):
+            if planned and planned[0].when == AT_ONCE:
+                planned[0] = replace(planned[0], when=step.when)
+                return self._take()
+            return False
+        self._deliveries = 0
+        self._is_in_round = True
+        self.taken.append(replace(step, at_us=(self._world.time - self._origin_ns) // US))
+        return True
+
+
+def _random_delay(node_number: int, earliest: int, spread: int) -> int:
+    """Return the random part of a timer's delay. It depends on no stream, so it seldom changes during shrinking."""
+    return mix((earliest // spread << 16) + node_number) * spread >> 64

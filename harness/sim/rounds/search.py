@@ -1,0 +1,311 @@
+"""Chooses steps at random, in view of the cluster's timers, roles and messages.
+
+- Time jumps, so that an election takes a few steps instead of dozens of heartbeats.
+- Late and repeated messages are chosen by their type, so that a rare one is as likely as a heartbeat.
+- A *trap* waits for a kind of moment, such as a type of message, and injects a fault in the middle of that round.
+- Each run has a mixture of its own, and changes it now and then (swarm testing: Groce et al., ISSTA 2012).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from harness.planning.random_streams import Stream
+from harness.sim.rounds.manual_cluster import (
+    BECAME,
+    GETS,
+    REPLIED,
+    SENT_UNSYNCED,
+    TRACED,
+    US,
+    Delivery,
+    Kind,
+    ManualCluster,
+    in_words,
+)
+from nemeses.steps import AT_ONCE, Action, Step
+
+PAUSE_US = 100
+"""the time between two rounds, in which a node's batch can end"""
+MIXTURE_ROUNDS = 50
+"""for how many rounds a mixture lasts"""
+ROUNDS_PER_RECOVERY = 12
+"""Time jumps at the latest when a run has had this many rounds for each recovery time, which bounds its cost."""
+TRAP_WEIGHTS = {GETS: 3, BECAME: 3, REPLIED: 3, SENT_UNSYNCED: 3, TRACED: 1}
+
+
+class Setting(NamedTuple):
+    """What the search knows of the system."""
+
+    served: Sequence[str]
+    """the nodes that take requests"""
+    leader: str | None
+    """the role of a leader"""
+    recovery_us: int
+
+
+class _Trap(NamedTuple):
+    reaction: Callable[[], None]
+    at_sender: bool
+
+
+class _Mixture(NamedTuple):
+    """How a stretch of rounds is chosen. The numbers are each round's chances, in percent."""
+
+    stimuli: list[Callable[[], None]]
+    favourites: dict[Kind, _Trap]
+    """the traps that are set again and again"""
+    partition: int
+    stall: int
+    new_trap: int
+    favourite_traps: int
+    overlap: int
+    """the chance that a second stimulus follows at once"""
+
+
+class Search:
+    """A source of random steps."""
+
+    def __init__(self, setting: Setting, draws: Stream, cluster: ManualCluster) -> None:
+        self.planned: deque[Step] = deque()
+        self._setting = setting
+        self._draws = draws
+        self._cluster = cluster
+        self._names = tuple(cluster.nodes)
+        self._origin_ns = cluster.world.time
+        self._seen: set[Kind] = set()
+        self._kinds: list[Kind] = []
+        """the kinds of moments so far, each as often as its weight"""
+        self._traps: dict[Kind, _Trap] = {}
+        self._rounds = 0
+        self._mixture: _Mixture | None = None
+        self._now_us = 0
+        """the time of the steps that are being planned"""
+        self._focus = self._names[0]
+        """the node that the last fault hit"""
+        self._exposed: set[str] = set()
+        """the nodes that have sent something while their disks stalled"""
+
+    def plan(self, now_us: int) -> None:
+        self._now_us = now_us + PAUSE_US
+        self._rounds += 1
+        if self._rounds == 1:
+            self._warm_up()
+            return
+        if self._mixture is None or not self._rounds % MIXTURE_ROUNDS:
+            self._mixture = self._new_mixture()
+        mixture = self._mixture
+        least_us = (self._rounds - ROUNDS_PER_RECOVERY) * self._setting.recovery_us // ROUNDS_PER_RECOVERY
+        self._now_us = max(self._now_us, least_us)
+        if self._percent(mixture.partition):
+            self._partition()
+        self._change_disks(mixture)
+        if self._percent(mixture.new_trap):
+            self._traps |= self._new_traps(1)
+        if self._percent(mixture.favourite_traps):
+            self._traps |= mixture.favourites
+        self._draws.choice(mixture.stimuli)()
+        while not self.planned or self._percent(mixture.overlap):
+            self._request(when=AT_ONCE if self.planned else "")
+
+    def interrupts(self, kind: Kind, node: str, sender: str) -> bool:
+        if kind not in self._seen:
+            self._discovered(kind)
+        if kind[0] is SENT_UNSYNCED and node in self._cluster.stalled:
+            self._exposed.add(node)
+        if kind not in self._traps:
+            return False
+        trap = self._traps.pop(kind)
+        self._focus = sender if sender and trap.at_sender else node
+        self._now_us = (self._cluster.world.time - self._origin_ns) // US
+        later = list(self.planned)
+        self.planned.clear()
+        trap.reaction()
+        has_reacted = bool(self.planned)
+        if has_reacted:
+            self.planned[0] = replace(self.planned[0], when=in_words((kind, node, sender)))
+        self.planned += later
+        return has_reacted
+
+    # --- mixtures and traps -------------------------------------------------------------------------------
+
+    def _new_mixture(self) -> _Mixture:
+        choice = self._draws.choice
+        weights: dict[Callable[[], None], tuple[int, ...]] = {
+            self._write: (4, 8),
+            self._read: (2, 5),
+            self._timers: (2, 6),
+            self._jump: (2, 6, 12),
+            self._run: (1, 1, 3),
+            self._restart: (0, 2, 4),
+            self._release: (0, 2, 6),
+            self._repeat: (0, 0, 2, 4),
+        }
+        return _Mixture(
+            stimuli=[stimulus for stimulus, usual in weights.items() for _ in range(choice(usual))],
+            favourites=self._new_traps(choice((1, 1, 2))),
+            partition=choice((10, 30, 60)),
+            stall=choice((0, 0, 15)),
+            new_trap=choice((0, 30, 30)),
+            favourite_traps=choice((0, 30, 70, 70)),
+            overlap=choice((0, 0, 20)),
+        )
+
+    def _discovered(self, kind: Kind) -> None:
+        """Note a new kind of moment. One that comes late in a run is rare, so it may get a trap right away."""
+        self._seen.add(kind)
+        self._kinds += [kind] * TRAP_WEIGHTS.get(kind[0], 1)
+        if self._mixture is not None and self._percent(self._mixture.new_trap):
+            self._traps[kind] = self._new_trap(kind)
+
+    def _new_traps(self, count: int) -> dict[Kind, _Trap]:
+        kinds = [self._draws.choice(self._kinds) for _ in range(count) if self._kinds]
+        return {kind: self._new_trap(kind) for kind in kinds}
+
+    def _new_trap(self, kind: Kind) -> _Trap:
+        reactions: list[Callable[[], None]]
+        if kind[0] is SENT_UNSYNCED:
+            reactions = [self._stall, self._lose_write]
+        else:
+            reactions = [self._isolate, self._isolate, self._crash, self._stall, self._request]
+        if kind[0] is GETS:
+            reactions += [self._isolate_and_hold, self._hold, self._hold, self._hold]
+        return _Trap(self._draws.choice(reactions), at_sender=self._percent(50))
+
+    # --- stimuli, with which a round begins ---------------------------------------------------------------
+
+    def _warm_up(self) -> None:
+        """Let the cluster form and serve, which shows the usual kinds of moments."""
+        self._add("run", number=self._setting.recovery_us * self._draws.between(2, 4) // 4)
+        self._write()
+
+    def _request(self, when: str = "") -> None:
+        self._send(self._draws.choice(("write", "read")), when)
+
+    def _write(self) -> None:
+        self._send("write")
+
+    def _read(self) -> None:
+        self._send("read")
+
+    def _send(self, action: Action, when: str = "") -> None:
+        self._add(action, self._some_node(self._setting.served), number=self._draws.below(1000), when=when)
+
+    def _timers(self) -> None:
+        """Fire the overdue timers of some nodes, or else their next ones."""
+        count = self._draws.choice((1, 1, 2, len(self._names)))
+        for node in self._draws.shuffle(self._names)[:count]:
+            pending = sorted(self._cluster.nodes[node].timers.pending())
+            for position, (earliest, _, name) in enumerate(pending):
+                due_us = -((self._origin_ns - earliest) // US)
+                if due_us <= self._now_us + (0 if position else 2 * self._setting.recovery_us):
+                    self._now_us = max(self._now_us, due_us)
+                    self._add("fire", node, name=name)
+
+    def _jump(self) -> None:
+        mean_us = self._setting.recovery_us // self._draws.choice((1, 1, 2, 4))
+        self._now_us += self._draws.between(mean_us // 2, 3 * mean_us // 2)
+        self._timers()
+
+    def _run(self) -> None:
+        self._add("run", number=self._draws.below(self._setting.recovery_us))
+
+    def _restart(self) -> None:
+        self._focus = self._some_node(tuple(self._cluster.stalled) or self._names)
+        self._crash()
+
+    def _release(self) -> None:
+        self._old_messages("release", self._cluster.held)
+
+    def _repeat(self) -> None:
+        self._old_messages("repeat", self._cluster.delivered)
+
+    def _old_messages(self, action: Action, by_type: dict[str, list[Delivery]]) -> None:
+        """Deliver a few messages of one type, mostly recent ones."""
+        draws = self._draws
+        types = [name for name, messages in by_type.items() if messages]
+        if not types:
+            return
+        name = draws.choice(types)
+        for _ in range(draws.choice((1, 1, 2, 3))):
+            recent = by_type[name][-draws.choice((1, 3, 6, 24)) :]
+            position = draws.below(len(recent))
+            _, receiver, sender, _ = recent[position]
+            newer = sum(other[1:3] == (receiver, sender) for other in recent[position + 1 :])
+            self._add(action, sender, receiver, name, newer)
+
+    # --- faults -------------------------------------------------------------------------------------------
+
+    def _partition(self) -> None:
+        """Heal the network, or cut off a node, two nodes or one link."""
+        if self._percent(25) or len(self._names) == 1:
+            self._add("heal")
+            return
+        side = [self._some_node(self._names)]
+        others = self._draws.shuffle([name for name in self._names if name not in side])
+        if len(others) > 2 and self._percent(30):
+            side.append(others.pop())
+        elif self._percent(20):
+            del others[1:]
+        sides = [" ".join(sorted(side)), " ".join(sorted(others))]
+        if self._percent(20):
+            senders, receivers = self._draws.shuffle(sides)
+            self._add("cut-one-way", senders, receivers)
+        else:
+            self._add("cut", sides[0], sides[1])
+
+    def _change_disks(self, mixture: _Mixture) -> None:
+        for node in self._cluster.stalled:
+            if node in self._exposed and self._percent(70):
+                self._exposed.remove(node)
+                self._focus = node
+                self._add("power-loss", node)
+            elif self._percent(30):
+                self._exposed.discard(node)
+                self._add("sync", node)
+        if not self._cluster.stalled and self._percent(mixture.stall):
+            self._add("stall", self._draws.choice(self._names))
+
+    def _isolate(self, when: str = "") -> None:
+        if others := " ".join(name for name in self._names if name != self._focus):
+            self._add("cut", self._focus, others, when=when)
+
+    def _isolate_and_hold(self) -> None:
+        self._hold()
+        self._isolate()
+
+    def _hold(self) -> None:
+        self._add("hold")
+
+    def _stall(self) -> None:
+        self._add("stall", self._focus)
+
+    def _lose_write(self) -> None:
+        """Let the others act on what a node has sent, and then take from it what it has not synced."""
+        self._stall()
+        self._exposed.add(self._focus)
+
+    def _crash(self) -> None:
+        self._add(self._draws.choice(("kill", "power-loss", "power-loss")), self._focus)
+
+    # --- helpers ------------------------------------------------------------------------------------------
+
+    def _add(
+        self, action: Action, node: str = "", peer: str = "", name: str = "", number: int = 0, when: str = ""
+    ) -> None:
+        self.planned.append(Step(self._now_us, action, node, peer, name, number, when))
+
+    def _percent(self, chance: int) -> bool:
+        return self._draws.below(100) < chance
+
+    def _some_node(self, among: Sequence[str]) -> str:
+        """Choose a node. Prefer the one that the last fault hit, and those that take themselves for the leader."""
+        if self._focus in among and self._percent(30):
+            return self._focus
+        roles = self._cluster.roles
+        leaders = [node for node in among if roles.get(node, "") == self._setting.leader]
+        return self._draws.choice(leaders if leaders and self._percent(60) else among)
