@@ -1,4 +1,7 @@
-"""The import paths that the harness had in earlier releases. splitbrain_loader/old_imports.py redirects them."""
+"""The import paths that the harness had in earlier releases. splitbrain_loader/old_imports.py redirects them.
+
+Add only names that a release exported or documented. Other modules may move freely (docs/stability.md).
+"""
 
 from __future__ import annotations
 
@@ -78,6 +81,12 @@ MOVED = {
     "harness.live.members.services": "harness.live.members.maelstrom_services",
     "harness.live.third_party.supervised": "harness.live.playground.supervised",
     "harness.live.third_party.supervisor": "harness.live.playground.supervisor",
+    "harness.live:capabilities": "harness.live.released",
+    "harness.live:check": "harness.live.released",
+    "harness.live:drive": "harness.live.released",
+    "harness.live:lacking": "harness.live.released",
+    "harness.live:open_cluster": "harness.live.released",
+    "harness.live:run": "harness.live.released",
     "harness.nemesis": "harness.running.nemesis_driver",
     "harness.options": "harness.planning.options",
     "harness.overload": "harness.running.storm_results",
