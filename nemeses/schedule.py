@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple, TypeAlias
 
 import msgspec
 import yaml
@@ -26,6 +26,7 @@ from nemeses.draws import Draws, weighted
 from nemeses.family import EXECUTION, LENGTH_MS_MIN, LIFE, MESSAGES, Family, Shape, Slot, single
 from nemeses.fault import Fault
 from nemeses.kill import NEVER_STARTS
+from nemeses.links import OTHERS
 from nemeses.registry import parse
 from nemeses.targets import check
 from nemeses.together import Together, aimed, with_early_restart
@@ -384,12 +385,41 @@ def parse_yaml(text: str | bytes, source: str = "schedule") -> Schedule:
         raise MalformedScheduleError(f"{source}{line}: invalid YAML: {why}") from e
     except (yaml.YAMLError, UnicodeDecodeError) as e:
         raise MalformedScheduleError(f"{source}: invalid YAML: {_one_line(e)}") from e
+    if isinstance(data, dict) and "faults" in data:
+        data["faults"] = with_plain_parameters(data["faults"], f"{source}: faults")
     try:
         schedule = strict_yaml.convert(data, Schedule)
     except msgspec.ValidationError as e:
         raise MalformedScheduleError(f"{source}: {_one_line(e)}") from e
     check_faults(schedule.faults, f"{source}: faults")
     return schedule
+
+
+def with_plain_parameters(faults: Any, source: str = "faults") -> Any:
+    """Return faults as a user wrote them, but with the nodes of ``others`` as names between spaces.
+
+    They may also be a list, or have commas. Raises MalformedScheduleError for a parameter of an impossible type.
+    """
+    if not isinstance(faults, list | tuple):
+        return faults
+    plain = list(faults)
+    for number, fault in enumerate(faults):
+        if isinstance(fault, dict) and isinstance(fault.get("parameters"), dict):
+            where = f"{source}[{number}].parameters"
+            values = {name: _plain(name, value, where) for name, value in fault["parameters"].items()}
+            plain[number] = {**fault, "parameters": values}
+    return plain
+
+
+def _plain(name: str, value: Any, where: str) -> Any:
+    if name == OTHERS:
+        nodes = value if isinstance(value, list | tuple) else [value]
+        if all(isinstance(node, str) for node in nodes):
+            return " ".join(word for node in nodes for word in node.replace(",", " ").split())
+    elif isinstance(value, int | str) and not isinstance(value, bool):
+        return value
+    expected = "node names, such as [n1, n2]" if name == OTHERS else "an integer or a string"
+    raise MalformedScheduleError(f"{where}.{name}: {value!r:.60}, expected {expected}")
 
 
 def check_faults(faults: Sequence[Fault], source: str = "faults") -> None:

@@ -158,4 +158,11 @@ def _mapping(loader: Any, node: yaml.MappingNode) -> dict[Any, Any]:
     }
 
 
+def _integer(loader: Any, node: yaml.ScalarNode) -> int:
+    """Build an integer. Leading zeros are padding, as in YAML 1.2; YAML 1.1 takes them for octal."""
+    digits = loader.construct_scalar(node).replace("_", "")
+    return int(digits if digits.lstrip("+-").isdecimal() else loader.construct_yaml_int(node))
+
+
+StrictLoader.add_constructor("tag:yaml.org,2002:int", _integer)
 StrictLoader.add_constructor("tag:yaml.org,2002:map", _mapping)

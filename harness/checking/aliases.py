@@ -67,6 +67,11 @@ def checker_of_model(name: str, write: str) -> str:
 
     if user_file.is_in_file(name):
         return "linearizability"
+    if name.lower().startswith("lineari"):
+        raise UsageError(
+            f"check: --model: {name!r} needs a data type: pass one of {', '.join(MODELS)}; for transactions, pass "
+            "strict-serializable"
+        )
     if name not in MODELS and name not in FORBIDDEN and name not in ALIASES:
         known = (*MODELS, *FORBIDDEN, *ALIASES)
         raise UsageError(f"check: --model: unknown model {name!r}{nearest(name, known)}")

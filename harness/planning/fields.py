@@ -23,6 +23,7 @@ from harness.planning.upgrades import lacks_upgrade, with_upgrade
 from harness.planning.versions import pinned
 from harness.systems.compose.project import is_compose
 from harness.user_input import decode
+from nemeses.schedule import MalformedScheduleError, with_plain_parameters
 from nodes.systems import SYSTEMS
 from workloads import drivers
 
@@ -159,7 +160,12 @@ def split_names(text: str) -> list[str]:
 
 
 def with_lists(fields: Fields) -> dict[str, object]:
-    """Return ``fields`` with a list for each text that stands in place of one."""
+    """Return ``fields`` with a list for each text that stands in place of one, and ``faults`` in plain form."""
+    if "faults" in fields:
+        try:
+            fields = {**fields, "faults": with_plain_parameters(fields["faults"])}
+        except MalformedScheduleError as e:
+            raise UsageError(str(e)) from e
     return {
         name: split_names(value) if name in NAME_LISTS and isinstance(value, str) else value
         for name, value in fields.items()
