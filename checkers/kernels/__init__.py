@@ -8,28 +8,6 @@ so it also runs uncompiled, with the same results, only slower.
 - Hashes and masks of 64 bits are reduced by ``& MASK``: C does so by itself, Python does not.
 - No operand of ``//`` and ``%`` is negative, and no index is below 0, because C and Python differ there.
 
-| module | what |
-|---|---|
-| dense | assigning integer ids to distinct values |
-| micro, lists, registers | transactions: their micro-operations, and the versions that these read and wrote |
-| visibility | the writes that a transaction must have seen, and those that its reads missed |
-| graph, cycles | transactions: edges by source, components, the shortest cycles |
-| execution | replaying and rearranging an order of register transactions |
-| ordering | an incremental topological order |
-| memberships | the first and last reads that had an element |
-| paired | pairing invocations with completions while a run goes on |
-| pairing, grouping | building operations from a complete history, and grouping them by key |
-| effects | the values that a register's operations expect, and those that they write |
-| packing | Python objects to columns |
-| text, json_ops, edn_ops | JSON and EDN to columns |
-| slots, configurations, memo | shared parts of the searches |
-| pending, steps, moves, register_search_loop | the linearizability search for registers; each builds on the last |
-| parts | parts of a register's history that can be checked alone |
-| zones | a linear-time check for registers with unique writes |
-| pieces, growth, witness | linearizability of string puts, appends and reads, with minimal counterexamples |
-| deadlines, lifo, smallest | locks and counters, stacks, and priority queues, without a search |
-| general_search_loop | the linearizability search for arbitrary models |
-
 Terms used throughout:
 
 - *Position*: an index into the history, used as a timestamp. ``begin`` and ``end`` hold the positions of invocations
