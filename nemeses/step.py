@@ -6,7 +6,7 @@ file are for the simulator, and those in nemeses/crash_points.py for real progra
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from itertools import zip_longest
 from typing import Any, Protocol
@@ -78,8 +78,8 @@ class StepPort(ProcessPort, Protocol):
         """Remove a trap, restart a node that it crashed, and return where it struck."""
         ...
 
-    def in_rounds(self, steps: Sequence[Step] | None) -> AbstractContextManager[list[Step]]:
-        """Run the nodes by these steps, or by random ones. The context's value lists those that were taken."""
+    def in_rounds(self, fault: Fault) -> AbstractContextManager[list[Step]]:
+        """Run the nodes by the fault's steps, or by random ones. The context's value lists those that were taken."""
         ...
 
 

@@ -6,7 +6,8 @@ left. That is one *round*. A step with ``when`` interrupts the round before it.
 
 from __future__ import annotations
 
-from typing import Annotated, Literal, TypeAlias
+from collections.abc import Mapping
+from typing import Annotated, Any, Literal, TypeAlias
 
 import msgspec
 
@@ -39,10 +40,10 @@ SENTENCES: dict[Action, str] = {
     "read": "a client sends a read to {node}",
     "fire": "the timer {name} of {node} fires",
     "run": "all timers fire on time for {length}",
-    "cut": "the only partition is now between {node} and {peer}",
-    "cut-one-way": "the only partition is now from {node} to {peer}",
+    "cut": "the partition now separates {node} from {peer}",
+    "cut-one-way": "the partition now blocks messages from {node} to {peer}",
     "heal": "the partition heals",
-    "hold": "that message is held back",
+    "hold": "{name} from {node} to {peer} is held back",
     "release": "{name} from {node} reaches {peer} late",
     "repeat": "{name} from {node} reaches {peer} again",
     "stall": "the disk of {node} stalls",
@@ -81,4 +82,9 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
         )
         if self.when == AT_ONCE:
             return f"{AT_ONCE}, {sentence}"
-        return f"when {self.when}, {sentence}" if self.when else sentence
+        return f"when {self.when}, {sentence}" if self.when and self.do != "hold" else sentence
+
+
+def recorded_steps(evidence: Mapping[str, Any]) -> list[Step]:
+    """Return the steps in the evidence of a fault. Raises ValueError if they are malformed."""
+    return msgspec.convert(evidence.get("steps", []), list[Step])

@@ -21,6 +21,7 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say, stat
 from harness.cli.replay import run_folder
 from harness.diagnosis.console import run_headline
 from harness.errors import VERDICT_CODES, UsageError
+from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import in_original_directory, load_spec
@@ -162,6 +163,8 @@ def _say_reruns(outcome: Shrunk) -> None:
 def size(spec: RunSpec) -> str:
     """Describe the size of a run: ``2 faults, 3 operations, 5 nodes``. A real one also has its length."""
     operations = f"{count(len(spec.operations), 'operation')}, " if spec.operations else ""
+    if (rounds := rounds_of(spec)) is not None and rounds.steps is not None:
+        operations += f"{count(len(rounds.steps), 'step')}, "
     length = "" if spec.simulated else f", {spec.time_limit:.1f} s"
     return f"{count(len(spec.faults), 'fault')}, {operations}{count(spec.nodes, 'node')}{length}"
 

@@ -22,11 +22,13 @@ from checkers.result import Result
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.operations import of_nemesis
+from harness.diagnosis.step_list import CRASHES, PARTITIONS, fault_steps
 from nemeses import registry, upgrade
 from nemeses.crash import died
 from nemeses.family import Words
 from nemeses.phrases import Phrase, mapping
 from nemeses.request import FOLLOW_UPS, RETRY
+from nemeses.steps import Step, recorded_steps
 from nodes.wal_files import marker
 
 _OUTCOMES = {
@@ -72,6 +74,8 @@ class Fault(msgspec.Struct):
     """The receiver and the type of the message that a step fault hit; empty strings if it hit something else."""
     strikes: list[Fault] = []
     """A step or request fault that fired several times, narrowed to each of them."""
+    steps: list[Step] = []
+    """The steps of ``step:rounds``."""
     is_idle: bool = False
     """True if the fault's evidence says that it had no effect."""
 
@@ -220,9 +224,11 @@ def _fault(
             found.phrase = Phrase("no effect", "was", f'observed from the fault "{found.what}"')
     elif not evidence and found.phrase.subject.startswith(("messages ", "some replies")):
         found.phrase = msgspec.structs.replace(found.phrase, verb="were to be")  # nothing counted them
-    if fault.family in ("step", "request") and isinstance(strikes, list):
+    if fault.family in ("step", "request") and (isinstance(strikes, list) or "steps" in evidence):
         losses = {(e.node, e.time): n for e in crashes if (n := e.data.get("lost_bytes", 0)) not in harmless}
         with suppress(*_FORMAT_ERRORS):
+            if strikes is None:
+                return _with_steps(found, recorded_steps(evidence), losses)
             pairs = zip_longest(strikes, strikes[1:])
             found.strikes = [_at_strike(found, *two, wording, losses) for two in pairs]
     return found.strikes[0] if len(found.strikes) == 1 else found
@@ -238,6 +244,29 @@ def _why_not_injected(fault: checkers.faults.Fault, case: Case) -> str:
     if _planned(fault, case).get("trigger") or fault.family == "step":
         return "its trigger never fired"
     return "skipped; the record does not say why"
+
+
+def _with_steps(fault: Fault, steps: list[Step], losses: dict[tuple[str, int], int]) -> Fault:
+    """Return ``step:rounds`` with its steps, and with a strike for each step that injected a fault."""
+    origin = fault.start or 0
+    strikes = []
+    for one in fault_steps(steps):
+        start = origin + one.step.at_us * 1_000
+        crashed = one.nodes if one.step.do in CRASHES else []
+        strike = msgspec.structs.replace(
+            fault,
+            targets=one.nodes,
+            start=start,
+            stop=fault.stop if one.stop_us is None else origin + one.stop_us * 1_000,
+            phrase=one.phrase,
+            takes=(LIFE,) if crashed else (MESSAGES,) if one.step.do in PARTITIONS else (),
+            lost_writes={node: losses[node, start] for node in crashed if (node, start) in losses},
+            crashed=crashed,
+            struck=(one.step.peer, one.step.name) if one.step.name else None,
+        )
+        strikes.append(strike)
+    seen = f"{prose.count(len(steps), 'step')}, of which {len(strikes):,} injected a fault"
+    return msgspec.structs.replace(fault, steps=steps, strikes=strikes, seen=seen)
 
 
 def _at_strike(

@@ -24,6 +24,7 @@ from harness.planning.maintenance import is_maintenance, maintenance_faults, wit
 from harness.planning.options import check_options
 from harness.planning.promises import check_workload
 from harness.planning.random_streams import Streams
+from harness.planning.rounds import check_rounds
 from harness.planning.spec import INTERVAL_S, VERSION_FIELDS, VERSIONED_ENVIRONMENTS, RunSpec
 from harness.planning.stated_durations import FAULTY_PERCENT, with_room
 from harness.planning.subject import MEMBERSHIP, Subject
@@ -489,6 +490,7 @@ def check_schedule(planned: Plan, schedule: Schedule) -> None:
     """Raise UsageError if a scheduled fault has an invalid target or is unsupported in this environment."""
     spec = planned.spec
     places = planned.places
+    check_rounds(schedule.faults, spec.node_names())
     for number, written in enumerate(schedule.faults):
         fault = with_nodes(written, places) if spec.groups else written
         with as_usage_error(ValueError, f"faults[{number}]: "):

@@ -6,7 +6,11 @@ from pathlib import Path
 from textwrap import indent
 from typing import Any
 
+import msgspec
+
+from harness.errors import one_line
 from harness.planning.fields import fields_of
+from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from workloads import registry as workloads
 
@@ -16,7 +20,7 @@ _TEMPLATE = '''"""Regression test for {sign} in {what}. It fails until the bug i
 
 import splitbrain
 
-RUN = {run}
+{steps}RUN = {run}
 WITHOUT_FAULTS = {control}
 
 
@@ -32,6 +36,7 @@ _BODY = """\
     outcome.assert_valid(allow_unknown=True)  # a minimized run may give some checkers too little to check"""
 CONTROL_S, DAY_S = 5.0, 86_400.0
 """the shortest and the longest run without faults"""
+CONTROL_RECOVERIES = 20
 CONTROL_OPERATIONS = 100
 """It has at least this many operations, so that each kind succeeds. Drivers keep their pace."""
 _DISTURBING = ("nemesis", "faults", "heal", "swarm", "liars", "operations", "overrides", "upgrade_from")
@@ -54,6 +59,7 @@ def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
     return _TEMPLATE.format(
         what=what.replace("\\", "/").replace('"', "'"),
         sign=sign,
+        steps=_story(spec),
         run=_format_dict(given),
         name=name.lower(),
         control=_format_dict(_control(spec, given)),
@@ -69,6 +75,9 @@ def _control(spec: RunSpec, given: dict[str, Any]) -> dict[str, Any]:
     usual = RunSpec()
     changed = {name: getattr(usual, name) for name in _DISTURBING if name in given}
     changed["time_limit"] = time_limit
+    if rounds_of(spec) is not None:  # its steps send the requests, so its own rate is next to none
+        changed["time_limit"] = max(CONTROL_S, CONTROL_RECOVERIES * (spec.recovery_s or 0.0))
+        changed["rate"] = round(CONTROL_OPERATIONS / changed["time_limit"], 3)
     if spec.rate * time_limit < CONTROL_OPERATIONS and not spec.simulated and not spec.functions:
         changed["rate"] = CONTROL_OPERATIONS / time_limit
     is_compared = (
@@ -83,12 +92,39 @@ def _control(spec: RunSpec, given: dict[str, Any]) -> dict[str, Any]:
     return changed
 
 
+def _story(spec: RunSpec) -> str:
+    """Return the definition of ``STEPS``, with a sentence above each step, if the run has written steps."""
+    rounds = rounds_of(spec)
+    if rounds is None or not rounds.steps:
+        return ""
+    lines = [
+        "# After each step, messages arrive and syncs complete in order. No timer fires by itself.",
+        "STEPS = [",
+    ]
+    for step in rounds.steps:
+        lines.append(f"    # {step.at_us / 1e6:.3f} s: {one_line(str(step))}")
+        lines.append(f"    {msgspec.to_builtins(step)!r},")
+    return "\n".join([*lines, "]", ""])
+
+
+def _format_element(element: dict[str, Any]) -> str:
+    fields = (
+        f"{name!r}: {'STEPS' if name == 'steps' and value else repr(value)}"
+        for name, value in element.items()
+    )
+    return f"{{{', '.join(fields)}}}"
+
+
 def _format_dict(given: dict[str, Any]) -> str:
     """Write a dict as source text, with one line for each field and for each element of a list."""
     lines = ["{"]
     for name, value in given.items():
         if isinstance(value, list) and value and isinstance(value[0], dict):
-            lines += [f"    {name!r}: [", *(f"        {element!r}," for element in value), "    ],"]
+            lines += [
+                f"    {name!r}: [",
+                *(f"        {_format_element(element)}," for element in value),
+                "    ],",
+            ]
         else:
             lines.append(f"    {name!r}: {value!r},")
     return "\n".join([*lines, "}"])

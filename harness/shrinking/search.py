@@ -27,6 +27,8 @@ from checkers.result import Anomaly
 from harness.diagnosis.severity import signs, worst_first
 from harness.errors import HarnessError, UsageError
 from harness.live.leftovers import run_scratch
+from harness.planning.plan import make_plan
+from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.report import run_report
@@ -44,6 +46,7 @@ from harness.shrinking.delta_debugging import (
 from harness.shrinking.experiments import experiment
 from harness.shrinking.real_search import Clusters, RealSearch, Shown
 from harness.shrinking.regression import FILE, regression
+from harness.shrinking.steps import fewest_steps, written_down
 from harness.storage import node_data
 from harness.storage.experiments import EXPERIMENTS_FILE
 from harness.storage.messages_file import MESSAGES_FILE
@@ -70,9 +73,21 @@ def shown(run: RunSpec | Mapping[str, Any], repeats: int = 1) -> list[str]:
     spec = run if isinstance(run, RunSpec) else msgspec.convert(run, RunSpec)
     found: list[str] = []
     for _ in range(repeats):
-        with _executed(spec) as (outcome, _):
-            found += signs(outcome.results)
+        with _anomalies(spec, needs_files=False) as (anomalies, _):
+            found += anomalies
     return found
+
+
+@contextmanager
+def _anomalies(spec: RunSpec, *, needs_files: bool) -> Iterator[tuple[Sequence[str], Path | None]]:
+    """Execute a run, and yield its anomalies and its temporary directory. A short run can do without one."""
+    if needs_files or not spec.short_ns:
+        with _executed(spec) as (outcome, scratch):
+            yield signs(outcome.results), scratch
+        return
+    recording = running.Recording(make_plan(spec), None)
+    recording.make(None)
+    yield signs(recording.results()), None
 
 
 def fails(sign: str, kept: Path | None, spec: RunSpec) -> Shown:
@@ -82,12 +97,12 @@ def fails(sign: str, kept: Path | None, spec: RunSpec) -> Shown:
     counts only if it does not occur without that bug. If one counts, the run's files replace the folder ``kept``.
     """
     try:
-        with _executed(spec) as (outcome, scratch):
-            found = [one for one in signs(outcome.results) if sign in (one, one.partition(":")[0] + ":")]
+        with _anomalies(spec, needs_files=kept is not None) as (anomalies, scratch):
+            found = [one for one in anomalies if sign in (one, one.partition(":")[0] + ":")]
             if found and spec.bug:
                 without = shown(replace(spec, bug=None))
                 found = [one for one in found if one not in without]
-            if found and kept is not None:
+            if found and kept is not None and scratch is not None:
                 shutil.rmtree(kept, ignore_errors=True)
                 node_data.delete(scratch)  # the original run has its own
                 shutil.copytree(scratch, kept)
@@ -272,6 +287,10 @@ def _smallest(spec: RunSpec, sign: str, search: Search) -> RunSpec:
     Some faults are triggered by an event that may not occur in a shorter run. Each round therefore replaces triggers
     with the times at which they fired in the previous round.
     """
+    if rounds_of(spec) is not None:
+        record = _record(spec, sign)
+        written = search([written_down(spec, record.history)])
+        return spec if written is None else fewest_steps(written, record.until_ms, search)
     original = True
     while not search.over:
         record = _record(spec, sign)

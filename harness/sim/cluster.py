@@ -30,13 +30,14 @@ from harness.sim.node import PANIC, Program, SimNode
 from harness.sim.node_log import DiskLatency
 from harness.sim.rounds.manual_cluster import ManualCluster, Parts
 from harness.sim.rounds.player import CLIENT_DELAY_NS, Player, Script
-from harness.sim.rounds.search import Search, Setting
+from harness.sim.rounds.search import Branch, Search, Setting
 from harness.sim.step_faults import Armed, Traps
 from harness.sim.storm_limit import Pace, limit
 from harness.sim.tasks import EXPIRED, SimMailbox, Task, Tasks, Wake, wait
 from harness.sim.timed_requests import OPERATOR, Asked, Prompts
 from harness.user_input import decode
 from nemeses.family import one_by_one
+from nemeses.fault import Fault
 from nemeses.links import Links
 from nemeses.port import (
     ANY,
@@ -559,10 +560,15 @@ class SimCluster:
         return armed.strikes
 
     @contextmanager
-    def in_rounds(self, steps: Sequence[Step] | None) -> Iterator[list[Step]]:
+    def in_rounds(self, fault: Fault) -> Iterator[list[Step]]:
         parts = Parts(self.world, self._nodes, self._in_force, self._prompts.prompt, self.restart)
-        draws = self.world.streams.stream("rounds")
-        search = partial(Search, self._setting, draws)
+        streams = self.world.streams
+        branch = None
+        if "branch_us" in fault.parameters:
+            draws = streams.stream("branch", str(fault.parameters.get("branch", 0)))
+            branch = Branch(int(fault.parameters["branch_us"]), draws)
+        search = partial(Search, self._setting, streams.stream("rounds"), branch)
+        steps = fault.steps
         player = Player(parts, search if steps is None else lambda _: Script(steps))
         self._manual = player.cluster
         try:

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 import msgspec
 
 from nemeses.draws import Draws
-from nemeses.family import EXECUTION, MESSAGES, STABILITY, TIMELY_MESSAGES, Effect, Shape, Variant
+from nemeses.family import EXECUTION, MESSAGES, STABILITY, TIMELY_MESSAGES, Effect, Parameter, Shape, Variant
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase
 from nemeses.step import StepPort
@@ -16,7 +16,7 @@ from nemeses.steps import ROUNDS
 @asynccontextmanager
 async def _applied(fault: Fault, port: StepPort, _stream: Draws) -> AsyncIterator[Effect]:
     effect = Effect(list(port.nodes), {"shape": fault.shape})
-    with port.in_rounds(fault.steps) as taken:
+    with port.in_rounds(fault) as taken:
         yield effect
     effect.evidence = {"steps": msgspec.to_builtins(taken), "bit": True}
 
@@ -27,6 +27,17 @@ VARIANT = Variant(
         "timers, messages, syncs and restarts of all nodes follow the fault's `steps`, or else a random search",
         0,
         (("all", 1),),
+        (
+            Parameter(
+                "branch_us",
+                0,
+                86_400_000_000,
+                lambda _: 0,
+                doc="when the search leaves the path of its seed",
+                optional=True,
+            ),
+            Parameter("branch", 0, 1 << 32, lambda _: 0, doc="which other path it takes", optional=True),
+        ),
         takes=(STABILITY, EXECUTION, MESSAGES, TIMELY_MESSAGES),
     ),
     _applied,

@@ -70,6 +70,7 @@ class ManualCluster:
         self.stalled: dict[str, list[Delivery]] = {}
         """the nodes whose disks stall, with their waiting syncs"""
         self.roles: dict[str, str] = {}
+        self.steps = 0
         self.run_until_ns = 0
         """up to this time, timers fire when they are due"""
         self._parts = parts
@@ -166,7 +167,9 @@ class ManualCluster:
 
     def perform(self, step: Step) -> bool:
         """Perform a step. Return False if that is impossible, or would change nothing."""
-        return self._actions[step.do](step)
+        is_done = self._actions[step.do](step)
+        self.steps += is_done
+        return is_done
 
     def _request(self, step: Step) -> bool:
         return self._parts.prompt(step.node, step.do == "read", Stream(mix(step.number)))
@@ -186,8 +189,8 @@ class ManualCluster:
         self.cut = frozenset(links)
         return has_changed
 
-    def _hold(self, _step: Step) -> bool:
-        if not self.queue or self.queue[0][0] is SYNC:
+    def _hold(self, step: Step) -> bool:
+        if not self.queue or self.queue[0][:3] != ((GETS, step.name), step.peer, step.node):
             return False
         delivery = self.queue.popleft()
         self.held.setdefault(delivery[0][1], []).append(delivery)

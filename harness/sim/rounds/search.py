@@ -25,6 +25,7 @@ from harness.sim.rounds.manual_cluster import (
     Delivery,
     Kind,
     ManualCluster,
+    Moment,
     in_words,
 )
 from nemeses.steps import AT_ONCE, Action, Step
@@ -46,6 +47,13 @@ class Setting(NamedTuple):
     leader: str | None
     """the role of a leader"""
     recovery_us: int
+
+
+class Branch(NamedTuple):
+    """Makes a search leave the path of its seed: from ``at_us`` on it uses ``draws``, and injects a fault at once."""
+
+    at_us: int
+    draws: Stream
 
 
 class _Trap(NamedTuple):
@@ -70,10 +78,15 @@ class _Mixture(NamedTuple):
 class Search:
     """A source of random steps."""
 
-    def __init__(self, setting: Setting, draws: Stream, cluster: ManualCluster) -> None:
+    def __init__(
+        self, setting: Setting, draws: Stream, branch: Branch | None, cluster: ManualCluster
+    ) -> None:
         self.planned: deque[Step] = deque()
         self._setting = setting
         self._draws = draws
+        self._branch = branch
+        self._moments: dict[Moment, int] = {}
+        """until the branch: after how many steps each moment last occurred"""
         self._cluster = cluster
         self._names = tuple(cluster.nodes)
         self._origin_ns = cluster.world.time
@@ -117,6 +130,8 @@ class Search:
             self._discovered(kind)
         if kind[0] is SENT_UNSYNCED and node in self._cluster.stalled:
             self._exposed.add(node)
+        if self._branch is not None:
+            self._approach(self._branch, (kind, node, sender))
         if kind not in self._traps:
             return False
         trap = self._traps.pop(kind)
@@ -155,6 +170,18 @@ class Search:
             overlap=choice((0, 0, 20)),
         )
 
+    def _approach(self, branch: Branch, moment: Moment) -> None:
+        """Set a trap at one of the first moments of a branch. A step can only name a moment's first occurrence."""
+        is_first = self._moments.get(moment) != self._cluster.steps
+        self._moments[moment] = self._cluster.steps
+        if self._cluster.world.time < self._origin_ns + branch.at_us * US:
+            return
+        self._draws = branch.draws
+        if is_first and self._percent(40):
+            self._branch = None
+            self._mixture = self._new_mixture()
+            self._traps[moment[0]] = self._new_trap(moment[0])
+
     def _discovered(self, kind: Kind) -> None:
         """Note a new kind of moment. One that comes late in a run is rare, so it may get a trap right away."""
         self._seen.add(kind)
@@ -174,6 +201,8 @@ class Search:
             reactions = [self._isolate, self._isolate, self._crash, self._stall, self._request]
         if kind[0] is GETS:
             reactions += [self._isolate_and_hold, self._hold, self._hold, self._hold]
+        if kind[0] is REPLIED:
+            reactions += [self._read_elsewhere] * 4
         return _Trap(self._draws.choice(reactions), at_sender=self._percent(50))
 
     # --- stimuli, with which a round begins ---------------------------------------------------------------
@@ -191,6 +220,11 @@ class Search:
 
     def _read(self) -> None:
         self._send("read")
+
+    def _read_elsewhere(self) -> None:
+        """Read at a node that may be out of date: one that has not just replied, and best another leader."""
+        others = [node for node in self._setting.served if node != self._focus]
+        self._add("read", self._some_node(others or self._setting.served), number=self._draws.below(1000))
 
     def _send(self, action: Action, when: str = "") -> None:
         self._add(action, self._some_node(self._setting.served), number=self._draws.below(1000), when=when)
@@ -270,16 +304,17 @@ class Search:
         if not self._cluster.stalled and self._percent(mixture.stall):
             self._add("stall", self._draws.choice(self._names))
 
-    def _isolate(self, when: str = "") -> None:
+    def _isolate(self) -> None:
         if others := " ".join(name for name in self._names if name != self._focus):
-            self._add("cut", self._focus, others, when=when)
+            self._add("cut", self._focus, others)
 
     def _isolate_and_hold(self) -> None:
         self._hold()
         self._isolate()
 
     def _hold(self) -> None:
-        self._add("hold")
+        (_, name), receiver, sender, _ = self._cluster.queue[0]
+        self._add("hold", sender, receiver, name)
 
     def _stall(self) -> None:
         self._add("stall", self._focus)
