@@ -126,10 +126,13 @@ class CatchUp:
         self._had = (0, 0)
         self._rounds = 1
 
-    def judge(self, has: tuple[int, int], last_index: int, now_ns: int, election_ns: int) -> bool | None:
+    def judge(
+        self, has: tuple[int, int], last_index: int, now_ns: int, election_ns: int, transfer_ns: int = 0
+    ) -> bool | None:
         """Return True if the member has caught up, False if it is too slow, and None if it needs more time.
 
         ``has``: (index of the last entry that the member has, how many bytes of a snapshot it has received).
+        ``transfer_ns``: the extra time that the next message may take because of its size.
         """
         if has != self._had:
             self._had, self._moved_ns = has, now_ns
@@ -138,6 +141,6 @@ class CatchUp:
                 return True
             self._target, self._began_ns = last_index, now_ns
             self._rounds += 1
-        if self._rounds > ROUNDS_MAX or now_ns - self._moved_ns > PATIENCE * election_ns:
+        if self._rounds > ROUNDS_MAX or now_ns - self._moved_ns > PATIENCE * election_ns + transfer_ns:
             return False
         return None

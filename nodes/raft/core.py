@@ -263,6 +263,7 @@ class Raft:
             self._reset_election_timer()
         self.heard_ns = self.now_ns
         self.removed = False
+        self.forwarded.resume(self.now_ns)
 
     def _forget_leader(self) -> None:
         self._fail_clients()
@@ -472,6 +473,7 @@ class Raft:
         self._accept_leader(src, m.term)
         self.leader_ms = m.time
         if m.pause_ms:
+            self.forwarded.pause(self.now_ns)
             pause_ns = m.pause_ms * MS
             self.busy_ns = max(self.busy_ns, self.now_ns + pause_ns)
             least_ns = self.config.election_ms_min * MS + pause_ns
@@ -963,12 +965,24 @@ class Raft:
         """Return whether the learner that was added at index ``at`` can be promoted; None if undecided (4.2.1)."""
         if self.catch_up is None or self.catch_up.at != at:
             self.catch_up = CatchUp(at, self.log.last_index, self.now_ns)
+        transfer_ns = 0
         if name == self.id:
             has = self.own.match, 0
         else:
             progress = self.followers[name]
             has = progress.match, 0 if progress.transfer is None else progress.transfer.bytes
-        return self.catch_up.judge(has, self.log.last_index, self.now_ns, self._timeout_ns)
+            if self._answers(name):
+                transfer_ns = self.config.transfer_ms(self._awaited_bytes(name)) * MS
+        return self.catch_up.judge(has, self.log.last_index, self.now_ns, self._timeout_ns, transfer_ns)
+
+    def _awaited_bytes(self, peer: str) -> int:
+        """Return the size of the chunk or the batch of entries that a follower must receive to make progress."""
+        log, progress = self.log, self.followers[peer]
+        if progress.transfer is not None:
+            return progress.transfer.chunk_bytes
+        prev = max(progress.match or progress.repair_prev, log.start)
+        entries = log.slice(prev + 1, self.config.append_entries_max, self.config.append_bytes_max)
+        return log.bytes_between(prev, prev + len(entries))
 
     def _endangers_quorum(self, members: Configuration, change: Change) -> str:
         """Return why a removal would stop the cluster, or "" (etcd's strict reconfiguration check)."""
@@ -1145,17 +1159,18 @@ class Raft:
             progress.stop_transfer()
             progress.transfer = Transfer(self._outgoing(), self.config.snapshot_piece_bytes)
             self._send_piece(peer, progress.transfer.advance(self.term, self.now_ns))
-        elif progress.answered_ns - progress.transfer.sent_ns >= self._timeout_ns and not self._is_busy(peer):
-            # Heartbeats queue behind the chunk, so a follower that responds to none may still be receiving it.
+        elif progress.is_chunk_overdue(self.now_ns, self._timeout_ns):
             self._send_piece(peer, progress.transfer.repeat(self.term, self.now_ns))
 
     def _send_piece(self, peer: str, m: InstallSnapshot) -> None:
         self._announce(peer, len(m.piece.state))
+        self.followers[peer].sent_chunk(self.rounds.number)
         self._out.append(Send(peer, m))
 
     def _pins_log(self, transfer: Transfer) -> bool:
         """Return whether a transfer has stalled, as on a hung disk, and holds back more log than it is worth."""
-        stalled = self.now_ns - transfer.advanced_ns >= PATIENCE * self._timeout_ns
+        patience_ns = PATIENCE * self._timeout_ns + self.config.transfer_ms(transfer.chunk_bytes) * MS
+        stalled = self.now_ns - transfer.advanced_ns >= patience_ns
         return stalled and transfer.index < self._worth_keeping()
 
     def _on_snapshot_arrived(self, src: str, m: SnapshotArrived) -> None:
@@ -1348,7 +1363,10 @@ class Raft:
 
     def _send_forward(self, leader: str, m: Forward) -> None:
         """Send a request to the leader. Announce a large one, which holds up the responses to heartbeats."""
+        request = self.forwarded[m.client, m.client_msg_id]
+        request.due_ns = self.now_ns + self._timeout_ns
         if pause_ms := self.config.transfer_ms(service.size_of(m.body)):
+            request.is_large = True
             self.busy_ns = max(self.busy_ns, self.now_ns + pause_ms * MS)
             self._out.append(Send(leader, HeartbeatReply(self.term, 0, pause_ms=pause_ms)))
         self._out.append(Send(leader, m))
@@ -1373,7 +1391,11 @@ class Raft:
         return (client, msg_id) in self.pending or self._is_duplicate(client, msg_id)
 
     def _on_forwarded(self, src: str, m: Forwarded) -> None:
+        if src == self.leader:
+            self.forwarded.resume(self.now_ns)
         if request := self.forwarded.pop((m.client, m.client_msg_id), None):
+            if request.is_large:  # the others may have queued behind it
+                self.forwarded.postpone(self.now_ns + self._timeout_ns)
             reply = m.reply
             # A leader of an earlier release may reject a copy of a write while the first one can still commit.
             rejected = reply.get("code") == kernel.TEMPORARILY_UNAVAILABLE
@@ -1389,6 +1411,7 @@ class Raft:
         Nor is it sent while a large message may be in the way.
         """
         assert self.leader is not None
+        is_blocked = self.forwarded.is_blocked()
         while overdue := self.forwarded.pop_older(self.now_ns - self._timeout_ns):
             client, msg_id, request = overdue
             late_ms = (self.now_ns - request.first_ns) // MS - self.config.forward_ms
@@ -1398,7 +1421,8 @@ class Raft:
                 continue
             request.sent_ns, request.since = self.now_ns, request.since or self.leader_ms or 0
             self.forwarded[client, msg_id] = request
-            if late_ms <= 0 and self.now_ns >= self.busy_ns:
+            may_be_queued = self.now_ns < self.busy_ns and (is_blocked or self.now_ns < request.due_ns)
+            if late_ms <= 0 and not may_be_queued:
                 self._send_forward(
                     self.leader, Forward(client, msg_id, request.body, request.since, self.term)
                 )

@@ -15,6 +15,8 @@ class Progress:
 
     __slots__ = (
         "_busy_round",
+        "_chunk_passed_ns",
+        "_chunk_round",
         "_longest_pause_ns",
         "_match_at_tick",
         "acknowledged_ns",
@@ -42,6 +44,9 @@ class Progress:
         """whether the follower was asked what it lacks, and has rejected nothing since"""
         self.transfer: Transfer | None = None
         """the snapshot that is being sent to the follower"""
+        self._chunk_round = 0
+        self._chunk_passed_ns: int | None = None
+        """the round in which its last chunk left, and when the follower first responded to a later one"""
         self.answered_ns = LONG_AGO
         """when the follower last responded to a heartbeat"""
         self.acknowledged_ns = LONG_AGO
@@ -87,6 +92,21 @@ class Progress:
             self.repair_round = None
         if round_ > self._busy_round:
             self.busy_ns = min(self.busy_ns, now_ns + timeout_ns)
+        if self._chunk_passed_ns is None and round_ > self._chunk_round:
+            self._chunk_passed_ns = now_ns
+
+    def sent_chunk(self, round_: int) -> None:
+        self._chunk_round, self._chunk_passed_ns = round_, None
+
+    def is_chunk_overdue(self, now_ns: int, timeout_ns: int) -> bool:
+        """Return whether the follower has had a timeout to acknowledge the chunk in flight, and still responds.
+
+        On a busy link, that time begins with its response to a heartbeat that followed the chunk. The chunk has then
+        arrived or is lost, whatever other large messages are on their way.
+        """
+        assert self.transfer is not None
+        since_ns = self._chunk_passed_ns if self.is_busy(now_ns, timeout_ns) else self.transfer.sent_ns
+        return since_ns is not None and self.answered_ns - since_ns >= timeout_ns
 
     def acknowledge(self, index: int) -> bool:
         """Note that the follower has the log up to ``index``. Return whether that is news."""

@@ -56,12 +56,43 @@ class Forwarding(msgspec.Struct, gc=False):
     sent_ns: int
     since: int
     """as in ``Forward``"""
+    is_large: bool = False
+    due_ns: int = 0
+    """when the response to its last copy is overdue, given the time that large messages have really taken"""
 
 
 class Forwards(dict[tuple[str, int], Forwarding]):
     """Requests that wait for the leader's response, by (client, msg_id), the least recently sent first."""
 
-    __slots__ = ()
+    __slots__ = ("_paused_ns",)
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._paused_ns: int | None = None
+
+    def pause(self, now_ns: int) -> None:
+        """Note that the leader has announced a large message. Responses queue behind it."""
+        self._paused_ns = now_ns
+
+    def resume(self, now_ns: int) -> None:
+        """Note a message from the leader. A large one that was announced before it has arrived, or is lost.
+
+        The pause counts twice, because the small messages that have queued up meanwhile need time too.
+        """
+        if self._paused_ns is None:
+            return
+        for request in self.values():
+            request.due_ns += 2 * (now_ns - self._paused_ns)
+        self._paused_ns = None
+
+    def postpone(self, due_ns: int) -> None:
+        """Expect no response before ``due_ns``."""
+        for request in self.values():
+            request.due_ns = max(request.due_ns, due_ns)
+
+    def is_blocked(self) -> bool:
+        """Return whether a large message may be crossing the link right now, in either direction."""
+        return self._paused_ns is not None or any(request.is_large for request in self.values())
 
     def pop_older(self, sent_ns: int) -> tuple[str, int, Forwarding] | None:
         """Remove and return the first request, with its client and msg_id, if it was sent before ``sent_ns``."""

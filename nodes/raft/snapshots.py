@@ -143,6 +143,12 @@ class Transfer:
     def bytes(self) -> int:
         return self._outgoing.bytes
 
+    @property
+    def chunk_bytes(self) -> int:
+        """The size of the chunk in flight."""
+        piece = self._outgoing.piece
+        return 0 if piece is None else len(piece.state)
+
     def advance(self, term: int, now_ns: int, *, may_cut: bool = False) -> InstallSnapshot:
         """Return the message with the next chunk."""
         piece = self._outgoing.take(self._size, may_cut=may_cut)

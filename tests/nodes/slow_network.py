@@ -35,6 +35,7 @@ class SlowNetwork:
     def __init__(self, cores):
         self.cores, self.ms = cores, 0.0
         self.speeds, self.away = {}, set()
+        self.loses = lambda _message: False
         self.bytes, self.traces = Counter(), Counter()
         """(type of message, receiver) -> the bytes sent; (node, kind of trace event) -> how often"""
         self.replies = defaultdict(dict)
@@ -49,7 +50,7 @@ class SlowNetwork:
             match effect:
                 case Persist(token):
                     self._plan(self.ms, name, Stored(token))
-                case Send(to, message) if self.away.isdisjoint((name, to)):
+                case Send(to, message) if self.away.isdisjoint((name, to)) and not self.loses(message):
                     self._send(name, to, message)
                 case SetTimer(timer, least_ns, most_ns):
                     at = self.ms + self._draws.between(least_ns, most_ns) / MS

@@ -13,11 +13,14 @@ from tests.nodes.slow_network import MBIT, SlowNetwork
 NAMES = ("n0", "n1", "n2")
 SIZE = 500_000
 TRANSFER_MS = SIZE / MBIT
+READ = {"type": "read", "key": "k"}
+WRITE = {"type": "write", "key": "k", "value": "v" * SIZE}
+ADD = {"type": "add_member", "member": "n3"}
 
 
 class Cluster(SlowNetwork):
-    def __init__(self, **config):
-        super().__init__({name: build_raft(name, NAMES, None, config) for name in NAMES})
+    def __init__(self, *spares, **config):
+        super().__init__({name: build_raft(name, NAMES, None, config) for name in (*NAMES, *spares)})
         self.run(1000)
         (self.leader,) = self.leaders()
         self.followers = [name for name in NAMES if name != self.leader]
@@ -33,6 +36,27 @@ class Cluster(SlowNetwork):
 
     def write(self, name, key="k"):
         return self.call(name, f"writer of {key}", {"type": "write", "key": key, "value": "v" * SIZE})
+
+    def lose_next(self, kind):
+        """Lose one message of this type. Return the list that will hold it."""
+        lost = []
+
+        def loses(message):
+            if lost or type(message) is not kind:
+                return False
+            lost.append(message)
+            return True
+
+        self.loses = loses
+        return lost
+
+    def repeat(self, name, body, every_ms, most_ms, until):
+        """Send a request of a new client at each interval. Return whether the condition came to hold."""
+        for _ in range(most_ms // every_ms):
+            self.give(name, Request(f"client at {self.ms}", 1, body))
+            if self.run(every_ms, until) < every_ms:
+                return True
+        return False
 
 
 @pytest.mark.parametrize("down", [0, 1])
@@ -206,3 +230,80 @@ def test_a_leader_that_is_cut_off_steps_down_although_its_large_entry_is_far_bel
     cluster.give(old, Request("c", 1, {"type": "write", "key": "k", "value": "v" * SIZE}))
     pause_ms = cluster.cores[old].config.transfer_ms(SIZE)
     assert cluster.run(2 * pause_ms, lambda: old not in cluster.leaders()) < pause_ms + 1000
+
+
+def with_absent_follower(**config):
+    """Return a cluster, and a follower that is about to return and needs a snapshot."""
+    cluster = Cluster(log_entries_max=2, **config)
+    late = cluster.followers[0]
+    cluster.away = {late}
+    cluster.run(5000)
+    for key in "abck":
+        cluster.write(cluster.leader, key)
+    cluster.away = set()
+    return cluster, cluster.cores[late]
+
+
+@pytest.mark.parametrize("arrived", [0, 1], ids=["small", "large"])
+def test_a_lost_chunk_is_repeated_while_large_responses_go_to_the_follower(arrived):
+    cluster, late = with_absent_follower()
+    cluster.run(1000, lambda: cluster.bytes[InstallSnapshot, late.id] >= arrived)
+    lost = cluster.lose_next(InstallSnapshot)
+    commit = cluster.cores[cluster.leader].commit
+    assert cluster.repeat(late.id, READ, 100, 1500, lambda: late.commit >= commit)
+    assert lost
+
+
+@pytest.mark.parametrize("kind", [Forward, Forwarded])
+@pytest.mark.parametrize("load", [READ, WRITE], ids=["responses", "entries"])
+def test_a_forwarded_request_is_repeated_after_a_loss_while_large_messages_reach_the_follower(kind, load):
+    cluster = Cluster()
+    cluster.write(cluster.leader)
+    follower, lost = cluster.followers[0], cluster.lose_next(kind)
+    cluster.give(follower, Request("c", 1, READ))
+    node = follower if load is READ else cluster.leader
+    assert cluster.repeat(node, load, 20, 1000, lambda: cluster.replies["c", 1])
+    assert cluster.replies["c", 1][follower]["type"] == "read_ok"
+    assert lost
+
+
+@pytest.mark.parametrize("writes", [0, 2])
+def test_reads_are_not_repeated_while_they_queue_behind_large_messages(writes):
+    cluster = Cluster()
+    cluster.write(cluster.leader)
+    follower, down = cluster.followers
+    cluster.away, cluster.speeds = {down}, dict.fromkeys(NAMES, MBIT)
+    bodies = [READ, *[WRITE] * writes, *[READ] * 9]
+    for number, body in enumerate(bodies):
+        cluster.give(follower, Request(f"c{number}", 1, body))
+        cluster.run(20 * number)
+    cluster.run(20 * TRANSFER_MS)
+    assert 10 * SIZE < cluster.bytes[Forwarded, follower] < 11 * SIZE
+
+
+@pytest.mark.parametrize("log_entries_max", [2, 1000], ids=["snapshot", "entries"])
+def test_a_member_is_added_over_a_slow_link(log_entries_max):
+    cluster = Cluster("n3", log_entries_max=log_entries_max)
+    for key in "abcde":
+        cluster.write(cluster.leader, key)
+    cluster.speeds = {"n3": MBIT}
+    assert cluster.call(cluster.leader, "operator", ADD)["type"] == "add_member_ok"
+
+
+@pytest.mark.parametrize(("is_down", "most_ms"), [(True, 3500), (False, 15_000)])
+def test_a_new_member_that_stores_nothing_is_dropped_although_large_messages_keep_coming(is_down, most_ms):
+    cluster = Cluster("n3", log_entries_max=1000 if is_down else 2)
+    for key in "abck":
+        cluster.write(cluster.leader, key)
+    cluster.away = {"n3"} if is_down else set()
+    cluster.loses = lambda message: type(message) is InstallSnapshot and message.piece.number > 1
+    cluster.give(cluster.leader, Request("operator", 1, ADD))
+    assert cluster.repeat("n3", READ, 250, most_ms, lambda: cluster.replies["operator", 1])
+    assert cluster.replies["operator", 1][cluster.leader]["code"] == 11
+
+
+def test_a_slow_snapshot_is_not_restarted_because_the_log_grows():
+    cluster, late = with_absent_follower(log_bytes_max=1000)
+    cluster.speeds = {late.id: MBIT}
+    commit = cluster.cores[cluster.leader].commit
+    assert cluster.repeat(cluster.leader, WRITE, 500, 30_000, lambda: late.commit >= commit)
