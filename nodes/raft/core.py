@@ -1434,9 +1434,9 @@ class Raft:
     def _lost_majority(self) -> bool:
         """Return whether to step down, so that clients try elsewhere: no majority has responded for a time-out.
 
-        A follower is excused while a large message may be holding up its responses.
+        A follower is excused while a large message may be holding up its responses. The only voter needs none.
         """
-        if self.now_ns - self.rounds.contact_ns <= self._timeout_ns:
+        if self.now_ns - self.rounds.contact_ns <= self._timeout_ns or self._is_majority((self.id,)):
             return False
         busy = set(filter(self._is_busy, self.peers))
         return not (busy and self._is_majority({self.id, *busy, *filter(self._is_active, self.peers)}))

@@ -307,3 +307,11 @@ def test_a_slow_snapshot_is_not_restarted_because_the_log_grows():
     cluster.speeds = {late.id: MBIT}
     commit = cluster.cores[cluster.leader].commit
     assert cluster.repeat(cluster.leader, WRITE, 500, 30_000, lambda: late.commit >= commit)
+
+
+def test_the_only_voter_stays_leader_although_a_request_takes_it_longer_than_an_election_timeout():
+    network = SlowNetwork({"n0": build_raft("n0", ("n0",), None, {})})
+    network.run(1000)
+    network.ms += 1000
+    network.give("n0", Timer("heartbeat"))
+    assert network.cores["n0"].role == "leader"
