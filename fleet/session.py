@@ -149,7 +149,7 @@ class Session:
             data = json.dumps(request, separators=(",", ":"), allow_nan=False).encode()
         except (TypeError, ValueError, RecursionError) as e:
             raise Refused(MALFORMED, f"not JSON: {e}") from e
-        if len(data) >= REQUEST_MAX:
+        if len(data) > REQUEST_MAX:
             raise Refused(MALFORMED, f"the request has {len(data):,} bytes; the limit is {REQUEST_MAX:,}")
         return data + b"\n"
 

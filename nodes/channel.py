@@ -8,8 +8,10 @@ from collections.abc import Callable
 
 from nodes.lines import LineParser
 
-OUTPUT_MAX = 8 << 20
-"""while this many bytes of output wait until the other end reads them, further lines are lost, as on a network"""
+OUTPUT_MAX = 64 << 20
+"""while this many bytes of output wait until the other end reads them, further lines are lost, as on a network.
+All peers and clients of a node share them, so several copies of the largest request must fit
+"""
 LINE_MAX = 32 << 20
 """longer lines of input are ignored"""
 CHUNK = 1 << 18
@@ -39,8 +41,7 @@ class Channel:
         self._on_end = on_end
         self._before_flush = before_flush
         self._lines = LineParser(LINE_MAX)
-        self._out: list[bytes] = []
-        self._out_size = 0
+        self._out = bytearray()
         self._scheduled = False
         self._closed = False
         self._blocking = [(fd, os.get_blocking(fd)) for fd in dict.fromkeys((read_fd, write_fd))]
@@ -53,11 +54,10 @@ class Channel:
 
     def write(self, line: bytes) -> None:
         """Queue a newline-terminated line, to be written on the next event-loop iteration."""
-        if self._closed or self._out_size >= OUTPUT_MAX:
+        if self._closed or len(self._out) >= OUTPUT_MAX:
             self.dropped += 1
             return
-        self._out.append(line)
-        self._out_size += len(line)
+        self._out += line
         if not self._scheduled:
             self._scheduled = True
             self._loop.call_soon(self.flush)
@@ -89,16 +89,13 @@ class Channel:
         if not self._out:
             return True
         self._before_flush()
-        data = b"".join(self._out)
         try:
-            written = os.write(self._write_fd, data)
+            written = os.write(self._write_fd, self._out)
         except BlockingIOError:
             written = 0
         except OSError:
             return False
-        rest = data[written:]
-        self._out = [rest] if rest else []
-        self._out_size = len(rest)
+        del self._out[:written]
         return True
 
     def drain(self) -> None:

@@ -118,7 +118,7 @@ class MaelstromNode:
         message = self._message.decode(raw)
         self._pack(message)
         text = bytes(raw)
-        may_be_deep = text.count(b"[") + text.count(b"{") > MESSAGE_NESTED_MAX
+        may_be_deep = text.count(b"[") + text.count(b"{") >= MESSAGE_NESTED_MAX
         if may_be_deep and is_deeper(msgspec.json.decode(text), MESSAGE_NESTED_MAX):
             raise ValueError(f"nested more than {MESSAGE_NESTED_MAX} deep")
         return message

@@ -20,7 +20,7 @@ import msgspec
 from nodes.systems import SYSTEMS
 from nodes.tcp.settings import Address, address
 
-ANSWER_MAX = 64 << 20
+ANSWER_MAX = 128 << 20
 
 _encode = msgspec.json.Encoder(order="deterministic").encode
 

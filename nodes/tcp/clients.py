@@ -22,7 +22,7 @@ from nodes.tcp.reading import ReadingProtocol
 LINE_MAX = BYTES_MAX + (1 << 20)
 """a longer line gets an error, and its connection is closed"""
 OUTPUT_MAX = 64 << 20
-"""if more bytes than this wait until a client reads them, its connection is closed"""
+"""if more bytes than this wait until a client reads them, the next response closes its connection instead"""
 
 _decode = msgspec.json.Decoder(dict[str, Any]).decode
 _encode = msgspec.json.Encoder().encode
@@ -65,6 +65,7 @@ class Connection(ReadingProtocol):
         self._lines = LineParser(LINE_MAX)
         self._out: list[bytes] = []
         self._out_size = 0
+        """the bytes in ``_out``, and those that the transport still held before them"""
         self.name = ""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -95,6 +96,8 @@ class Connection(ReadingProtocol):
 
     def answer(self, client: str, msg_id: int | None, body: dict[str, Any]) -> None:
         """Queue a reply; ``flush`` sends it. The body is neither kept nor changed."""
+        if not self._out and not self._transport.is_closing():
+            self._out_size = self._transport.get_write_buffer_size()
         if self._out_size > OUTPUT_MAX:  # small requests can ask for large responses
             self._transport.abort()
             return
@@ -113,8 +116,6 @@ class Connection(ReadingProtocol):
                 return
             self._handler.metrics.client_bytes_out += len(data)
             self._write(data)
-            if self._transport.get_write_buffer_size() > OUTPUT_MAX:
-                self._transport.abort()
 
     @property
     def idle(self) -> bool:

@@ -56,6 +56,8 @@ class Status(ReadingProtocol):
             self._transport.close()
 
     def _answer(self) -> Page:
+        if len(self._data) > REQUEST_MAX:
+            return plain(400, f"the request is longer than {REQUEST_MAX} bytes")
         words = self._data.partition(b"\n")[0].decode("latin-1").split()
         if len(words) != 3:
             return plain(400, "not an HTTP request")

@@ -7,6 +7,7 @@ import socket
 
 from nodes import channel
 from nodes.channel import Channel
+from nodes.request_limits import BYTES_MAX
 
 
 def nothing():
@@ -42,3 +43,16 @@ def test_the_end_of_a_line_that_is_too_long_is_not_taken_for_a_line(monkeypatch)
 def test_a_line_larger_than_the_output_buffer_is_sent(monkeypatch):
     monkeypatch.setattr(channel, "OUTPUT_MAX", 100)
     assert carried(b"x" * 500, b"next") == [b"x" * 500, b"next"]
+
+
+def test_copies_of_the_largest_request_do_not_displace_each_other():
+    async def main():
+        near, far = socket.socketpair()
+        with near, far:
+            sender = Channel(near.fileno(), near.fileno(), print, nothing, nothing)
+            for _ in range(4):
+                sender.write(bytes(BYTES_MAX) + b"\n")
+            sender.close()
+        return sender.dropped
+
+    assert asyncio.run(main()) == 0

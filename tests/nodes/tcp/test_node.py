@@ -49,13 +49,17 @@ class Node:
         self.folder = folder / name
         self.folder.mkdir(exist_ok=True)
         self.ports_file = self.folder / "ports.json"
-        self.ports_file.unlink(missing_ok=True)
         command = [sys.executable, "-m", "nodes", system, "--tcp", "--node", name, "--peers", book]
         command += ["--data", str(self.folder / "data"), "--ports-file", str(self.ports_file)]
         command += ["--metrics-port", "0", *extra]
+        self._command = command
+        self._environment = {**ENVIRONMENT, "SPLITBRAIN_KEY": "secret", **variables}
+        self.start()
+
+    def start(self) -> None:
+        self.ports_file.unlink(missing_ok=True)
         with (self.folder / "log").open("ab") as log:
-            environment = {**ENVIRONMENT, "SPLITBRAIN_KEY": "secret", **variables}
-            self.process = subprocess.Popen(command, stderr=log, env=environment)
+            self.process = subprocess.Popen(self._command, stderr=log, env=self._environment)
 
     @property
     def ports(self) -> dict[str, int]:
