@@ -1,10 +1,12 @@
-"""A small library that is preloaded ahead of libfaketime, to avoid two of its defects.
+"""A small library that is preloaded ahead of libfaketime, to avoid three of its defects.
 
 - Version 0.9.10 misinterprets monotonic deadlines as wall-clock times. As a result ``clock_nanosleep`` fails with
   EINVAL, and ``time.sleep`` raises OSError on Python 3.11 and later. This library converts them to durations.
 - It reads the offset file into a buffer that all threads share, so a thread sometimes sees the real time. Its variant
   libfaketimeMT has a lock, on which a child that is forked meanwhile hangs. This library answers readings of the wall
   clock itself, without shared state.
+- The first process creates a semaphore that only its user may open, and a later program exits if it cannot. So no
+  server could give up root. An offset needs no semaphore, and libfaketime does without if this library denies it one.
 """
 
 from __future__ import annotations
@@ -19,6 +21,8 @@ SOURCE = b"""
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <semaphore.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -32,6 +36,21 @@ static char path[4096];
 __attribute__((constructor)) static void keep_path(void) {
     const char *named = getenv("FAKETIME_TIMESTAMP_FILE");
     if (named) strncpy(path, named, sizeof path - 1);
+}
+
+sem_t *sem_open(const char *name, int flags, ...) {
+    __typeof__(sem_open) *next;
+    unsigned mode = 0, value = 0;
+    va_list rest;
+    if (flags & O_CREAT) {
+        if (strstr(name, "/faketime_sem_") == name) return SEM_FAILED;
+        va_start(rest, flags);
+        mode = va_arg(rest, unsigned);
+        value = va_arg(rest, unsigned);
+        va_end(rest);
+    }
+    next = dlsym(RTLD_NEXT, "sem_open");
+    return next(name, flags, mode, value);
 }
 
 int clock_gettime(clockid_t id, struct timespec *now) {

@@ -153,9 +153,19 @@ class FakeClock:
             ),
             "FAKETIME_TIMESTAMP_FILE": str(self._path.absolute()),
             "FAKETIME_NO_CACHE": "1",
+            "FAKETIME_DISABLE_SHM": "1",  # newer versions then create no semaphore (see clock_shim.py)
             "DONT_FAKE_MONOTONIC": "1",
             "FAKETIME_FORCE_MONOTONIC_FIX": "0",  # else waiting for a lock may last longer than its time-out
         }
+
+    @property
+    def prefix(self) -> list[str]:
+        """The words before a command that let it give up root even without clock_shim.py.
+
+        libfaketime names its semaphore after the process. ``env`` takes that name and hides it, so the programs that
+        replace ``env`` can create none, and do without.
+        """
+        return [] if self._fix or os.geteuid() != 0 else ["env", "-u", "FAKETIME_SHARED"]
 
     async def set(self, offset_ns: int, rate_ppm: int) -> None:
         """Set the fake clock ``offset_ns`` ahead of real time, and make it drift by ``rate_ppm`` from now on."""

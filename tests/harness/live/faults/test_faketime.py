@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import subprocess
+import sys
+import tempfile
 import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from harness.live.faults import clock_shim
 from harness.live.faults.faketime import FakeClock
 
 PROGRAM = b"""
@@ -54,3 +58,29 @@ def test_all_threads_and_their_children_see_the_offset(tmp_path: Path, offset_s:
         clock.close()
     ran = subprocess.run([program, str(int(time.time() + offset_s))], env=clock.environment(), check=False)
     assert ran.returncode == 0
+
+
+@pytest.mark.needs("faketime", "namespaces")
+@pytest.mark.parametrize(
+    ("has_compiler", "script"), [(True, 'exec "$@"'), (True, '"$@"; :'), (False, 'exec "$@"')]
+)
+def test_a_program_that_gives_up_root_sees_the_offset(monkeypatch, has_compiler: bool, script: str) -> None:
+    if not has_compiler:
+        monkeypatch.setattr(clock_shim, "compiled", bytes)
+    with tempfile.TemporaryDirectory(dir="/tmp") as directory, closing(FakeClock(Path(directory))) as clock:
+        clock.folder.chmod(0o755)
+        asyncio.run(clock.set(3600 * 10**9, 0))
+        command = [*clock.prefix, "sh", "-c", script, "sh", "setpriv", "--reuid=65534", "date", "+%s"]
+        private = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /dev/shm && exec env "$@"', "sh"]
+        variables = map("=".join, clock.environment().items())
+        seen = int(subprocess.check_output([*private, *variables, *command]))
+    assert seen == pytest.approx(time.time() + 3600, abs=600)
+
+
+@pytest.mark.needs("faketime")
+def test_a_program_keeps_its_own_semaphores(tmp_path: Path) -> None:
+    code = "import os, _multiprocessing as m; print(m.SemLock(1, 3, 3, f'/s{os.getpid()}', 1)._get_value())"
+    assert (
+        int(subprocess.check_output([sys.executable, "-Sc", code], env=FakeClock(tmp_path).environment()))
+        == 3
+    )
