@@ -235,7 +235,10 @@ FAMILY = Family(
     words=Words(_phrase, _observed, rank=30),
     details="A node that exits on an I/O error is restarted when the fault ends. So is every third-party node "
     "that had an error, as it may reject requests until then. Its failed syncs work as in Linux: the pages count as "
-    "clean, a second sync succeeds, and the data is gone at the node's next start. At most one sync a second fails. "
+    "clean, each open descriptor gets the error once, and the data stays in the cache until a reboot. A node that "
+    "goes on is rebooted when the fault ends. One that exits restarts with its cache, and is rebooted before the "
+    "final reads at the latest. Further faults on a node alternate between the two. At most one write-back a second "
+    "fails, and none in `syncfs`. A full disk accepts writes only into space that `fallocate` has reserved. "
     "A corruption fault kills the node, modifies its largest file and restarts the node. If the node refuses to "
     "start, the file is restored when the fault ends. Generated schedules corrupt at most a minority of the "
     "nodes. A hybrid's voters are spared while there are fewer than three.",

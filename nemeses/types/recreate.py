@@ -105,5 +105,6 @@ FAMILY = Family(
     details="The service is stopped gracefully, and its container is removed. Its names do not resolve until the "
     "fault ends. The new container has the same volumes, including anonymous ones, but none of the old one's other "
     "files. Nothing answers at the old address again. A service keeps an `ipv4_address`, and an address that it "
-    "shares through `network_mode`.",
+    "shares through `network_mode`. A service whose `depends_on` names it with `restart: true` is stopped first, and "
+    "started after it. So it is in an `upgrade`.",
 )

@@ -140,6 +140,12 @@ NEEDS = {
         packages=("faketime",), includes=("cc",), hidden={"SPLITBRAIN_LIBFAKETIME": "{}"}, missing=_faketime
     ),
     "fuse": Need(("fusermount3",), ("fuse3",), privileged=True, missing=_fuse),
+    "loop": Need(
+        ("mkfs.ext4", "mkfs.xfs", "mount", "umount"),
+        ("e2fsprogs", "xfsprogs"),
+        includes=("root", "fuse"),
+        missing=_file("/dev/loop-control"),
+    ),
     "seccomp": Need(missing=_seccomp),
     # third-party systems
     "claude-flow": Need(("claude-flow",), own_path=True),

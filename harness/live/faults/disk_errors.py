@@ -29,9 +29,10 @@ class DiskCounts(msgspec.Struct):
 class FaultyDisk:
     """Writes to a ``Disk`` and syncs it, unless the present trouble prevents that.
 
-    A full disk also rejects overwrites, as a copy-on-write file system does. Failed syncs are ``SYNC_GAP_S``
-    apart, so that a node may go on as if nothing had happened, and may also recover. If the syncs of its recovery
-    failed too, it could only serve what it found in the cache, and no system could be correct.
+    A full disk accepts writes only into space that fallocate has reserved. So it rejects other overwrites, as a
+    copy-on-write file system does. Failed syncs are ``SYNC_GAP_S`` apart, so that a node may go on as if nothing had
+    happened, and may also recover. If the syncs of its recovery failed too, it could only serve what it found in the
+    cache, and no system could be correct.
     """
 
     def __init__(self, disk: Disk) -> None:
@@ -61,14 +62,19 @@ class FaultyDisk:
 
     def write(self, fd: int, data: bytes, offset: int) -> int:
         """Write the data. The write that fills the disk is a short one, if it can be."""
-        if self.trouble.refuses == "full" and not self._has_refused:
+        is_full = self.trouble.refuses == "full"
+        reserved = self._disk.reserved(fd, offset) if is_full else 0
+        if 0 < reserved < len(data):
+            self._count_refusal()
+            return self._disk.write(fd, data[:reserved], offset)
+        if is_full and not reserved and not self._has_refused:
             end = offset + len(data) // 2
             if end <= os.fstat(fd).st_size:
                 end -= end % PAGE  # existing pages are replaced whole
             if end > offset:
                 self._count_refusal()
                 return self._disk.write(fd, data[: end - offset], offset)
-        self.check_writable(needs_space=True)
+        self.check_writable(needs_space=not reserved)
         written = self._disk.write(fd, data, offset, may_sync=False)
         if self._disk.is_synchronous(fd):
             self.sync(fd, data_only=True)

@@ -4,7 +4,7 @@
 
 A seccomp filter passes those system calls to this standalone script, which names each one: a *crash point*. It
 reports the point on the socket ``CONTROL_FD``. The thread waits for the answer, while the other threads run on.
-With ``locks``, the calls that lock and map files are points too.
+With ``locks``, the calls that lock and map files are points too. ``CACHE_CALLS`` are never points.
 
 | line | from | meaning |
 |---|---|---|
@@ -78,6 +78,10 @@ LOCKING_CALLS = (
     ("mmap", 9, 222, "map", 4, None),
     ("munmap", 11, 215, "unmap", None, None),
 )
+CACHE_CALLS = (("sync", 162, 81), ("syncfs", 306, 267), ("fadvise64", 221, 223))
+"""the calls that write or drop cached pages, and that the kernel does not pass on to a FUSE server"""
+REQUEST = "user.splitbrain."
+"""mount.py takes the removal of an extended attribute with this prefix as a request. Elsewhere it does nothing."""
 MACHINES = {"x86_64": (0, 0xC000003E, 317), "aarch64": (1, 0xC00000B7, 277)}
 """machine -> its column of numbers in ``CALLS``, its AUDIT_ARCH value, and its number of seccomp(2)"""
 FLAGS_AT = {"open": 1, "openat": 2}
@@ -123,26 +127,37 @@ def calls_of(machine: str, *, locks: bool = False) -> dict[int, Call]:
     return {number: call for number, call in numbered if number is not None}
 
 
-def filter_of(machine: str, *, locks: bool = False) -> list[Instruction]:
-    """Return the BPF program that passes the intercepted calls to this script."""
+def cache_calls_of(machine: str) -> dict[int, str]:
+    return {(x86, arm)[MACHINES[machine][0]]: name for name, x86, arm in CACHE_CALLS}
+
+
+def is_known_machine() -> bool:
+    return os.uname().machine in MACHINES and sys.maxsize >= 1 << 32
+
+
+def filter_of(machine: str, *, locks: bool = False, points: bool = True) -> list[Instruction]:
+    """Return the BPF program that passes the intercepted calls on. Without ``points``, only ``CACHE_CALLS``."""
     code = [
         (LOAD, 0, 0, ARCHITECTURE),
         (IF_EQUAL, 1, 0, MACHINES[machine][1]),
         _ALLOWED,
         (LOAD, 0, 0, NUMBER),
     ]
-    for number, (name, *_) in calls_of(machine, locks=locks).items():
+    names = {number: call[0] for number, call in calls_of(machine, locks=locks).items()} if points else {}
+    for number, name in (names | cache_calls_of(machine)).items():
         then = _by_arguments(name)
         code += [(IF_EQUAL, 0, len(then), number), *then]
     return [*code, _ALLOWED]
 
 
 def _by_arguments(call: str) -> list[Instruction]:
-    """Return the instructions that decide whether a call of this name can be a point."""
+    """Return the instructions that decide whether a call of this name is intercepted."""
     if call in FLAGS_AT:
         return [_argument(FLAGS_AT[call]), (IF_ANY_BIT, 0, 1, os.O_CREAT | os.O_TRUNC), _NOTIFIED, _ALLOWED]
     if call == "mmap":
         return [_argument(3), (IF_ANY_BIT, 1, 0, MAP_ANONYMOUS), _NOTIFIED, _ALLOWED]
+    if call == "fadvise64":
+        return [_argument(3), (IF_EQUAL, 0, 1, os.POSIX_FADV_DONTNEED), _NOTIFIED, _ALLOWED]
     if call == "fcntl":
         tests = [step for command in LOCK_COMMANDS for step in ((IF_EQUAL, 0, 1, command), _NOTIFIED)]
         return [_argument(1), *tests, _ALLOWED]
@@ -153,10 +168,9 @@ def _argument(position: int) -> Instruction:
     return LOAD, 0, 0, ARGUMENTS + 8 * position
 
 
-def _install_filter(*, locks: bool) -> int:
+def install_filter(code: list[Instruction]) -> int:
     """Filter this thread and its future children. Return the descriptor that receives their calls."""
     machine = os.uname().machine
-    code = filter_of(machine, locks=locks)
     program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in code))
     header = struct.pack("HP", len(code), ctypes.addressof(program))
     arguments = (MACHINES[machine][2], SET_MODE_FILTER, NEW_LISTENER | WAIT_KILLABLE_RECV, header)
@@ -164,6 +178,43 @@ def _install_filter(*, locks: bool) -> int:
         _libc.prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
         listener = _libc.syscall(*arguments)
     return _checked(listener)
+
+
+def receive(listener: int) -> tuple[int, int, int, list[int]]:
+    """Return the id, thread, number and arguments of a waiting call. Raises OSError if it was interrupted."""
+    notification = bytearray(NOTIFICATION.size)
+    fcntl.ioctl(listener, RECEIVE, notification)
+    ident, tid, _, number, _, _, *arguments = NOTIFICATION.unpack(notification)
+    return ident, tid, number, arguments
+
+
+def release(listener: int, ident: int) -> None:
+    """Let a call continue, unless its thread has died."""
+    _libc.ioctl(listener, ctypes.c_ulong(SEND), RESPONSE.pack(ident, 0, 0, CONTINUE))
+
+
+def pass_on(data: str, tid: int, number: int, arguments: list[int]) -> None:
+    """Tell the FUSE server of the directory ``data``, if there is one, about one of ``CACHE_CALLS``.
+
+    Without the mount, the directory would be on its parent's file system, so a ``syncfs`` there counts too.
+    """
+    call = cache_calls_of(os.uname().machine)[number]
+    file = f"/proc/{tid}/fd/{ctypes.c_int(arguments[0]).value}"
+    with suppress(OSError):  # the descriptor is bad or belongs to another file system, or the thread has died
+        if call == "fadvise64":
+            os.removexattr(file, f"{REQUEST}evict.{arguments[1]}.{arguments[2]}")
+        elif os.path.ismount(data) and (call == "sync" or _may_share_device(file, data)):
+            fd = os.open(data, os.O_RDONLY)
+            _libc.syncfs(fd)  # so that the kernel hands over the mapped pages first
+            os.close(fd)
+            os.removexattr(data, f"{REQUEST}sync")
+
+
+def _may_share_device(file: str, data: str) -> bool:
+    try:
+        return os.stat(file).st_dev in (os.stat(data).st_dev, os.stat(f"{data}/..").st_dev)
+    except PermissionError:  # the process hides its descriptors
+        return True
 
 
 def _checked(result: int) -> int:
@@ -184,7 +235,7 @@ def _spawn(command: list[str], *, locks: bool = False) -> tuple[int, int]:
 
     def start() -> None:
         try:
-            listener = _install_filter(locks=locks)
+            listener = install_filter(filter_of(os.uname().machine, locks=locks))
             child = os.fork()
         except OSError as e:
             outcome.put(e)
@@ -320,7 +371,9 @@ def _connection(tid: int, fd: int) -> str:
 class Supervisor:
     """Receives the program's system calls, and lets them continue when the harness says so."""
 
-    def __init__(self, listener: int, control: socket.socket, namer: Namer) -> None:
+    def __init__(self, listener: int, control: socket.socket, namer: Namer, data: str) -> None:
+        self._data = data
+        self._cache_calls = cache_calls_of(os.uname().machine)
         self._listener = listener
         self._control = control
         self._namer = namer
@@ -343,12 +396,14 @@ class Supervisor:
                     return
 
     def _intercept(self) -> None:
-        notification = bytearray(NOTIFICATION.size)
         try:
-            fcntl.ioctl(self._listener, RECEIVE, notification)
-        except OSError:  # a signal has interrupted the call
+            ident, tid, number, arguments = receive(self._listener)
+        except OSError:
             return
-        ident, tid, _, number, _, _, *arguments = NOTIFICATION.unpack(notification)
+        if number in self._cache_calls:
+            pass_on(self._data, tid, number, arguments)
+            release(self._listener, ident)
+            return
         try:
             point = self._namer.point(tid, number, arguments)
         except (OSError, OverflowError, struct.error):  # the call has bad arguments, or the thread has died
@@ -357,7 +412,7 @@ class Supervisor:
             self._waiting[ident] = point
             self._control.sendall(f"{ident} {point}\n".encode())
         else:
-            self._release(ident)
+            release(self._listener, ident)
 
     def _obey(self) -> bool:
         received = self._control.recv(1 << 16)
@@ -370,19 +425,14 @@ class Supervisor:
             point = self._waiting.pop(int(ident))
             if word == b"mute":
                 self._muted.add(point)
-            self._release(int(ident))
+            release(self._listener, int(ident))
         return bool(received)
-
-    def _release(self, ident: int) -> None:
-        _libc.ioctl(
-            self._listener, ctypes.c_ulong(SEND), RESPONSE.pack(ident, 0, 0, CONTINUE)
-        )  # fails if it died
 
 
 def obstacle() -> str:
     """Return why programs cannot be intercepted on this machine, or "" if they can."""
-    if (machine := os.uname().machine) not in MACHINES or sys.maxsize < 1 << 32:
-        return f"crash points need an x86-64 or arm64 processor, not {machine}"
+    if not is_known_machine():
+        return f"crash points need an x86-64 or arm64 processor, not {os.uname().machine}"
     try:
         _, child = _spawn([sys.executable, "-IS", "-c", "import signal; signal.pause()"])
     except OSError as e:
@@ -414,7 +464,7 @@ def main(control_fd: str, data: str, calls: str, *command: str) -> None:
     except OSError as e:
         sys.exit(f"error: cannot run {command[0]}: {e.strerror}")
     with suppress(ConnectionError):
-        Supervisor(listener, control, namer).serve(child)
+        Supervisor(listener, control, namer, data).serve(child)
     os.kill(child, signal.SIGKILL)
     status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
     if status < 0:

@@ -28,7 +28,7 @@ import msgspec
 import harness
 from harness.errors import one_line
 from harness.live.errors import StartError
-from harness.live.faults.disk_errors import DiskCounts
+from harness.live.faults.disk_errors import FAILED_SYNC, DiskCounts
 from harness.live.reaper import start_time
 from nemeses.port import DiskTrouble, NodeState
 
@@ -73,6 +73,10 @@ class Lossy:
         self._trouble = DiskTrouble()
         self._refused_before = 0
         """how many operations had been refused when the present trouble began"""
+        self._keeps_cache: bool | None = None
+        """whether the node finds the pages of failed syncs when it starts; None before the first such start"""
+        self._has_chosen = False
+        """whether that has been decided for the latest fault"""
         self._exchanging = asyncio.Lock()
         self._name = name
         self._write_back_s = write_back_s
@@ -113,12 +117,32 @@ class Lossy:
         counts = await self._counts(f"trouble {msgspec.json.encode(trouble).decode()}")
         has_refused = counts.refused > self._refused_before
         self._trouble = trouble
+        if trouble.refuses == FAILED_SYNC:
+            self._has_chosen = False
         self._refused_before = counts.refused
         return has_refused
 
-    async def prepare_start(self) -> bool:
-        """Begin to count the syncs of a new start. Return whether ``drop_cache`` would change anything."""
-        return self.may_fail and (await self._counts("restart")).has_stale_cache
+    async def prepare_start(self, *, was_killed: bool) -> bool:
+        """Begin to count the syncs of a new start. Return whether it is a reboot that needs ``drop_cache``.
+
+        After a failed sync, a reboot shows whether a node has ignored the error. A restart that keeps the cache shows
+        whether its recovery trusts pages that are not on the disk. So a node that went on until it was killed is
+        rebooted, one that exited keeps its cache, and its later faults alternate.
+        """
+        if not (self.may_fail and (await self._counts("restart")).has_stale_cache):
+            return False
+        if not self._has_chosen:
+            self._has_chosen = True
+            self._keeps_cache = not (was_killed if self._keeps_cache is None else self._keeps_cache)
+        return not self._keeps_cache
+
+    async def plan_reboot(self) -> bool:
+        """If failed syncs have left pages only in the cache, make the next start a reboot, and return True."""
+        if not self.may_fail or self._process is None or not (await self._counts("count")).has_stale_cache:
+            return False
+        self._has_chosen = True
+        self._keeps_cache = False
+        return True
 
     async def fill(self, observed: NodeState) -> None:
         """Fill in the disk fields of ``observed``."""

@@ -38,7 +38,8 @@ import mfusepy
 import msgspec
 
 from harness.live.faults.disk_errors import FaultyDisk
-from harness.live.faults.unsynced import Disk, Lost
+from harness.live.faults.intercept import REQUEST
+from harness.live.faults.unsynced import PAGE, Disk, Lost, pages_of
 from harness.planning.random_streams import Streams
 from nemeses.port import DiskTrouble
 
@@ -47,6 +48,7 @@ CACHE_S = 3600
 BUSY_S = 20.0
 PINNED_S = 2.0
 """how long after an unmount the server waits for the kernel to end its session"""
+FALLOC_FL_KEEP_SIZE = 1
 STATS = (
     "st_atime",
     "st_ctime",
@@ -148,6 +150,35 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
             self._disk.close(own)
         return 0
 
+    def fallocate(self, _path: str, mode: int, offset: int, size: int, fh: int) -> int:
+        if mode & ~FALLOC_FL_KEEP_SIZE:
+            raise mfusepy.FuseOSError(errno.EOPNOTSUPP)
+        if self._is_troubled():
+            self._faulty.check_writable(needs_space=self._disk.reserved(fh, offset) < size)
+        self._disk.allocate(fh, offset, size, keeps_size=bool(mode))
+        return 0
+
+    def bypass_cache(self, path: str, size: int, offset: int) -> None:
+        """Prepare a read with O_DIRECT, which sees what is on the disk."""
+        self._disk.evict(path, pages_of(offset, size))
+
+    def removexattr(self, path: str, name: str) -> int:
+        """Obey a request of ``intercept.pass_on``. There are no extended attributes."""
+        match name.removeprefix(REQUEST).split("."):
+            case ["sync"]:
+                self._disk.sync_all()
+            case ["evict", offset, length]:
+                self._advise_eviction(path, int(offset), int(length))
+            case _:
+                raise mfusepy.FuseOSError(errno.EOPNOTSUPP)
+        return 0
+
+    def _advise_eviction(self, path: str, offset: int, length: int) -> None:
+        """POSIX_FADV_DONTNEED spares a page that it covers only in part, unless the file ends there."""
+        is_to_end = not length or offset + length == os.stat(self._disk.at(path)).st_size
+        end = sys.maxsize if is_to_end else offset + length
+        self._disk.evict(path, range(-(-offset // PAGE), end // PAGE))
+
     def fsync(self, _path: str, datasync: int, fh: int) -> int:
         (self._faulty if self._is_troubled() else self._disk).sync(fh, data_only=bool(datasync))
         return 0
@@ -224,6 +255,15 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         return 0
 
 
+class Session(mfusepy.FUSE):  # type: ignore[misc]
+    """Looks at the flags of each read, which mfusepy hides. A program may set O_DIRECT after it has opened a file."""
+
+    def read(self, path: bytes | None, buffer: Any, size: int, offset: int, info: Any) -> Any:
+        if path is not None and info.contents.flags & os.O_DIRECT:
+            self.operations.bypass_cache(os.fsdecode(path), size, offset)
+        return super().read(path, buffer, size, offset, info)
+
+
 class Mount:
     """The FUSE server of one folder. It remounts after each simulated power loss and exits when stdin closes."""
 
@@ -255,7 +295,7 @@ class Mount:
         users = {"allow_other": True, "default_permissions": True} if os.geteuid() == 0 else {}
         self._ended, self._interrupted = threading.Event(), False
         try:
-            mfusepy.FUSE(
+            Session(
                 Operations(self._disk, self._faulty),
                 str(self._folder),
                 foreground=True,

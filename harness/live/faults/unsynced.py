@@ -13,7 +13,9 @@ File contents behave as in LazyFS (github.com/dsrhaslab/lazyfs), and directories
   kernels do this after about 30 seconds.
 - A sync that fails marks its pages as clean without writing them, as Linux does. Reads still return the new data,
   and later syncs succeed, but write such a page only if it has been changed again. Once the cache is dropped, the
-  page has its old contents. As in XFS, the file's size grows only with pages that were written.
+  page has its old contents. As in XFS, the file's size grows only with pages that were written. Each other
+  descriptor of the file that is open at the time gets the error once, from its next sync.
+- sync and syncfs make everything durable. They cannot report an error here, so they write failed pages too.
 
 Files are tracked by inode number. A deleted file is kept in a sibling directory (``limbo``) until its deletion is
 durable.
@@ -21,6 +23,7 @@ durable.
 
 from __future__ import annotations
 
+import errno
 import math
 import os
 import shutil
@@ -57,6 +60,11 @@ class Lost(msgspec.Struct):
     lost_names: int = 0
     torn: int = 0
     syncs: int = 0
+
+
+def pages_of(offset: int, length: int) -> range:
+    """Return the numbers of the pages that these bytes touch."""
+    return range(offset // PAGE, -(-(offset + length) // PAGE))
 
 
 class Unsynced:
@@ -118,6 +126,10 @@ class Disk:
         self._files: dict[int, Unsynced] = {}
         self._open: dict[int, tuple[int, bool]] = {}
         """descriptor of an open file -> (its inode, whether each write to it is synced at once)"""
+        self._untold: set[int] = set()
+        """the descriptors that have yet to report a sync that failed through another one"""
+        self._reserved: dict[int, list[range]] = {}
+        """inode -> the pages that ``allocate`` has reserved"""
         self._names: dict[int, dict[str, int]] = {}
         """inode of a folder -> the names in it that a power loss would leave, if they differ from the present ones"""
         self._folders: dict[int, int] = {}
@@ -153,6 +165,7 @@ class Disk:
         self._open[fd] = inode, bool(flags & SYNCHRONOUS)
         if created:
             self._files[inode] = Unsynced(0, self._now(), fresh=True)
+            self._reserved.pop(inode, None)
             self._renamed.add(inode)
         elif flags & os.O_TRUNC:
             self.truncate(fd, 0)
@@ -160,6 +173,7 @@ class Disk:
 
     def close(self, fd: int) -> None:
         del self._open[fd]
+        self._untold.discard(fd)
         os.close(fd)
 
     def write(self, fd: int, data: bytes, offset: int, *, may_sync: bool = True) -> int:
@@ -169,7 +183,7 @@ class Disk:
         file.keep(fd, offset, offset + len(data))
         file.writes += 1
         written = os.pwrite(fd, data, offset)
-        pages = range(offset // PAGE, -(-(offset + written) // PAGE))
+        pages = pages_of(offset, written)
         file.dirty.update(pages)
         file.failed.difference_update(pages)
         if synchronous and may_sync:
@@ -180,14 +194,33 @@ class Disk:
         return self._open[fd][1]
 
     def truncate(self, fd: int, length: int) -> None:
-        file = self._unsynced(fd, self._open[fd][0])
+        inode = self._open[fd][0]
+        if inode in self._reserved and length <= os.fstat(fd).st_size:
+            kept = pages_of(0, length)
+            self._reserved[inode] = [kept[pages.start : pages.stop] for pages in self._reserved[inode]]
+        file = self._unsynced(fd, inode)
         file.keep(fd, length, file.size)
         file.writes += 1
         os.ftruncate(fd, length)
         file.dirty = {number for number in file.dirty if number * PAGE < length}
         file.failed = {number for number in file.failed if number * PAGE < length}
 
+    def allocate(self, fd: int, offset: int, length: int, *, keeps_size: bool = False) -> None:
+        """Reserve space, as fallocate does. The real file stays sparse."""
+        if not keeps_size and offset + length > os.fstat(fd).st_size:
+            self.truncate(fd, offset + length)
+        self._reserved.setdefault(self._open[fd][0], []).append(pages_of(offset, length))
+
+    def reserved(self, fd: int, offset: int) -> int:
+        """Return how many bytes are reserved from this offset on, without a gap."""
+        end = offset
+        for pages in sorted(self._reserved.get(self._open[fd][0], ()), key=lambda pages: pages.start):
+            if end // PAGE in pages:
+                end = pages.stop * PAGE
+        return end - offset
+
     def sync(self, fd: int, *, data_only: bool = False) -> None:
+        """Sync a file. Then raise OSError if another descriptor's sync has failed since this one's last."""
         inode = self._open[fd][0]
         self._syncs += 1
         file = self._files.pop(inode, None)
@@ -196,16 +229,39 @@ class Disk:
             self._commit()
         if file is not None and (rest := file.after_sync(os.fstat(fd).st_size)) is not None:
             self._files[inode] = rest
+        if fd in self._untold:
+            self._untold.remove(fd)
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    def sync_all(self) -> None:
+        self._syncs += 1
+        self._files.clear()
+        self._commit()
 
     def fail_sync(self, fd: int) -> bool:
         """Mark a file's dirty pages as clean without writing them. Return whether it had any."""
-        file = self._files.get(self._open[fd][0])
+        inode = self._open[fd][0]
+        file = self._files.get(inode)
         if file is None or not file.dirty:
             return False
         file.failed |= file.dirty
         file.dirty = set()
         self.has_stale_cache = True
+        self._untold.update(other for other, (opened, _) in self._open.items() if opened == inode)
+        self._untold.remove(fd)
         return True
+
+    def evict(self, path: str, pages: range) -> None:
+        """Give those of these pages that a sync has failed to write their contents on disk. The size stays."""
+        found = os.stat(self.at(path))
+        file = self._files.get(found.st_ino)
+        if file is None or not file.failed:
+            return
+        with open(self.at(path), "r+b") as real:
+            for number in file.failed:
+                if number in pages:
+                    page = file.pages.get(number, b"").ljust(PAGE, b"\0")
+                    os.pwrite(real.fileno(), page[: found.st_size - number * PAGE], number * PAGE)
 
     def drop_cache(self) -> Lost:
         """Give the pages of failed syncs their contents on disk. The other pages of such files are written first."""

@@ -113,6 +113,10 @@ class Runner(ABC):
             raise UsageError(f"{self.name}: disk errors change how a node starts; pass `--nemesis disk`")
         return False
 
+    async def plan_reboot(self) -> bool:
+        """If that file system has data only in its cache, have the next start drop them, and return True."""
+        return False
+
     async def observe_disk(self, observed: NodeState) -> None:  # noqa: B027  optional
         """Fill in what that file system has seen."""
 

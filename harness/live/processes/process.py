@@ -10,13 +10,15 @@ import shutil
 import signal
 import subprocess
 import threading
-from collections.abc import Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, nullcontext, suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import nodes
 from harness.live.errors import StartError
+from harness.live.faults import cache_calls
 from harness.live.faults.faketime import FakeClock
 from harness.live.faults.lazyfs import Lossy, settle
 from harness.live.faults.resources import limit_own_memory
@@ -185,9 +187,9 @@ class ProcessRunner(LocalRunner):
         self.up = True
 
     async def _prepare_disk(self, disk: Lossy) -> None:
-        """Mount the data directory. After a failed sync, the node starts without its cache, as after a reboot."""
+        """Mount the data directory. After a failed sync, the node may start without its cache, as in a reboot."""
         await disk.open()
-        if await disk.prepare_start():
+        if await disk.prepare_start(was_killed=self.exit_status == -signal.SIGKILL):
             if self._namespace is not None:
                 self._namespace.memory.close()
             self.listener.note(self.name, "unsynced", await disk.drop_cache())
@@ -198,6 +200,11 @@ class ProcessRunner(LocalRunner):
         with ExitStack() as stack:
             log = stack.enter_context((self.folder / "stderr.log").open("ab"))
             inherited = []
+            watch = None
+            if self._disk is not None and self._points is None and command:
+                watch = stack.enter_context(cache_calls.watched(self._data, command[0]))
+            if self.fake_clock is not None:
+                command = [*self.fake_clock.prefix, *command]
             if self._points is not None:
                 prefix, control = stack.enter_context(self._points.intercepted(self.name, self._data))
                 command = [*prefix, *command]
@@ -212,29 +219,33 @@ class ProcessRunner(LocalRunner):
                 bufsize=0,
                 start_new_session=True,
                 # safe although the harness has threads: between fork and exec the child makes only system calls
-                preexec_fn=None if self.program.is_ours else self._prepare_child,  # noqa: PLW1509
+                preexec_fn=None if self.program.is_ours else partial(self._prepare_child, watch),  # noqa: PLW1509
             )
 
     def _environment(self) -> dict[str, str]:
         clock = {} if self.fake_clock is None else self.fake_clock.environment()
         return {**os.environ, "SPLITBRAIN_DATA": str(self._data), **self.program.variables(), **clock}
 
-    def _prepare_child(self) -> None:
+    def _prepare_child(self, watch: Callable[[], None] | None) -> None:
         if self._namespace is not None:
             self._namespace.memory.enter()
         die_with_harness()
+        if watch is not None:
+            watch()
 
     def exec(self, argv: list[str]) -> str:
         """The program has the node's network and variables, so it is ended with the node's other processes."""
-        ran = subprocess.run(
-            [*self._enter, *argv],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            env=self._environment(),
-            errors="replace",
-            start_new_session=True,
-            check=False,
-        )
+        with nullcontext() if self._disk is None else cache_calls.watched(self._data, argv[0]) as watch:
+            ran = subprocess.run(
+                [*self._enter, *argv],
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                env=self._environment(),
+                errors="replace",
+                start_new_session=True,
+                preexec_fn=watch,
+                check=False,
+            )
         if ran.returncode:
             raise subprocess.CalledProcessError(ran.returncode, argv, ran.stdout, ran.stderr)
         return ran.stdout
@@ -339,6 +350,9 @@ class ProcessRunner(LocalRunner):
         if self._disk is None or not self._disk.may_fail:
             return await super().set_disk(trouble)
         return await self._disk.set_trouble(trouble)
+
+    async def plan_reboot(self) -> bool:
+        return self._disk is not None and await self._disk.plan_reboot()
 
     async def observe_disk(self, observed: NodeState) -> None:
         if self._disk is not None:

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import os
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
 from harness.hunting.first_runs import first_runs
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.space import search_space
-from harness.live.faults.disk_errors import FaultyDisk
+from harness.live.faults.disk_errors import DiskCounts, FaultyDisk
+from harness.live.faults.lazyfs import Lossy
 from harness.live.faults.unsynced import PAGE, Disk
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
@@ -131,3 +134,106 @@ def test_only_a_loss_of_acknowledged_data_fails(
     spec.time_limit = 5
     outcome = execute(spec, tmp_path / "run", report=False)
     assert outcome.verdict == verdict, [(result.checker, result.why) for result in outcome.results]
+
+
+def test_each_open_descriptor_reports_a_failed_sync_once(tmp_path: Path) -> None:
+    disk = fresh(tmp_path)
+    other, closed, unrelated = (disk.open(name, os.O_RDWR | os.O_CREAT) for name in "ffg")
+    first = after_failed_sync(disk, b"b", 0)
+    disk.close(closed)
+    later = disk.open("f", os.O_RDWR)
+    with pytest.raises(OSError, match=os.strerror(errno.EIO)):
+        disk.sync(other)
+    for fd in (first, other, unrelated, later):
+        disk.sync(fd)
+        disk.close(fd)
+
+
+def test_a_full_disk_accepts_writes_into_reserved_space_until_it_is_freed(tmp_path: Path) -> None:
+    disk = fresh(tmp_path)
+    faulty = FaultyDisk(disk)
+    fd = disk.open("f", os.O_RDWR | os.O_CREAT)
+    disk.allocate(fd, PAGE, PAGE, keeps_size=True)
+    disk.allocate(fd, 0, PAGE)
+    faulty.set(DiskTrouble(refuses="full"))
+    assert faulty.write(fd, bytes(PAGE), 1) == PAGE
+    assert faulty.counts().refused == 0
+    assert faulty.write(fd, b"abcd", 2 * PAGE - 1) == 1
+    disk.truncate(fd, PAGE)
+    assert faulty.write(fd, b"abcd", 0) == 4
+    with pytest.raises(OSError, match=os.strerror(errno.ENOSPC)):
+        faulty.write(fd, b"a", PAGE)
+    disk.close(fd)
+
+
+@pytest.mark.parametrize("was_killed", [False, True])
+def test_the_faults_of_a_node_alternate_between_reboots_and_restarts(
+    tmp_path: Path, was_killed: bool
+) -> None:
+    disk = Lossy("n0", tmp_path, may_fail=True)
+    disk.open = AsyncMock()
+    disk._counts = AsyncMock(return_value=DiskCounts(has_stale_cache=True))
+    for is_reboot in (was_killed, not was_killed, was_killed):
+        for refuses in ("failed-sync", ""):
+            asyncio.run(disk.set_trouble(DiskTrouble(refuses=refuses)))
+            assert asyncio.run(disk.prepare_start(was_killed=was_killed)) == is_reboot
+
+
+LOG = """
+import os, threading
+from splitbrain.adapters import Embedded
+
+__splitbrain__ = {{"workloads": ["g-set"]}}
+lock, elements, fd = threading.Lock(), [], None
+
+def store(position):
+    os.pwrite(fd, b"%4096d" % elements[position], 4096 * position)
+    try:
+        os.fsync(fd)
+    except OSError:
+        os._exit(1)
+
+class Client(Embedded):
+    def open(self, directory):
+        global fd
+        with lock:
+            if fd is None:
+                fd = os.open(directory / "log", os.O_RDWR | os.O_CREAT)
+                {before}
+                while (record := os.read(fd, 4096)).startswith(b" "):
+                    elements.append(int(record))
+                {after}
+
+    def invoke(self, op):
+        with lock:
+            if op["type"] == "read":
+                return list(elements)
+            elements.append(op["element"])
+            store(len(elements) - 1)
+
+    def close(self):
+        pass
+"""
+
+
+@pytest.mark.nightly
+@pytest.mark.needs("fuse", "seccomp")
+@pytest.mark.parametrize(
+    ("before", "after", "verdict"),
+    [
+        ("", "os.fsync(fd)", "invalid"),
+        ("", "elements and store(len(elements) - 1)", "valid"),
+        ("os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)", "", "valid"),
+    ],
+    ids=["trusts-the-cache", "rewrites", "evicts"],
+)
+def test_a_recovery_from_the_cache_loses_data_at_a_later_reboot(
+    tmp_path: Path, before: str, after: str, verdict: str
+) -> None:
+    spec = spec_of(tmp_path, "")
+    Path(spec.system).write_text(LOG.format(before=before, after=after))
+    spec.faults = [Fault(start_ms=1000, stop_ms=2500, family="disk", shape="failed-sync", target="one")]
+    spec.time_limit = 8
+    outcome = execute(spec, tmp_path / "run", report=False)
+    found = {anomaly.type for result in outcome.results for anomaly in result.anomalies}
+    assert (outcome.verdict, "lost" in found) == (verdict, verdict == "invalid"), found

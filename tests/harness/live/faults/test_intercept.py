@@ -116,6 +116,7 @@ def test_the_call_numbers_are_those_of_the_kernel(machine: str, header: str) -> 
     rows = (line.split() for line in path.read_text().replace("__NR3264_", "__NR_").splitlines())
     defined = {(row[1], int(row[2])) for row in rows if len(row) == 3 and row[2].isdigit()}
     own = {(f"__NR_{call[0]}", number) for number, call in intercept.calls_of(machine, locks=True).items()}
+    own |= {(f"__NR_{name}", number) for number, name in intercept.cache_calls_of(machine).items()}
     assert own | {("__NR_seccomp", intercept.MACHINES[machine][2])} <= defined
 
 

@@ -1,0 +1,173 @@
+"""Sequences of system calls whose results must be the same on the disk model and on real file systems.
+
+    python -m tests.harness.live.faults.disk_calls DIRECTORY CASE...
+
+As a program, it prints each event that it needs, waits for a line, and finally prints the results as JSON.
+"""
+
+import ctypes
+import errno
+import fcntl
+import json
+import mmap
+import os
+import sys
+from functools import partial
+from itertools import groupby
+from pathlib import Path
+
+PAGE = 4096
+DOOMED = b"b"
+"""the byte of which the writes consist that fail to reach the disk"""
+libc = ctypes.CDLL(None)
+
+
+def outcome(call, *arguments):
+    try:
+        call(*arguments)
+    except OSError as e:
+        return errno.errorcode[e.errno]
+    return "ok"
+
+
+def runs(data):
+    return " ".join(f"{chr(byte) if byte else 0}*{len(list(run))}" for byte, run in groupby(data))
+
+
+class File:
+    """A durable file of two pages. ``cause`` takes one of fail, fill, heal, reboot and power-loss."""
+
+    def __init__(self, path, cause):
+        self.path, self.cause, self._fds = path, cause, []
+        self.fd = self.open(os.O_CREAT)
+        os.write(self.fd, b"a" * 2 * PAGE)
+        os.fsync(self.fd)
+
+    def open(self, flags=0):
+        self._fds.append(os.open(self.path, os.O_RDWR | flags))
+        return self._fds[-1]
+
+    def fail(self, offset=0, length=PAGE):
+        self.cause("fail")
+        os.pwrite(self.fd, DOOMED * length, offset)
+        assert outcome(os.fsync, self.fd) == "EIO"
+        self.cause("heal")
+
+    def read(self):
+        return runs(self.path.read_bytes())
+
+    def after(self, event):
+        while self._fds:
+            os.close(self._fds.pop())
+        self.cause(event)
+        return self.read()
+
+
+def descriptors(file):
+    early = [file.open(), file.open()]
+    file.fail()
+    return [[outcome(sync, fd) for sync in (os.fdatasync, os.fsync)] for fd in (file.fd, *early, file.open())]
+
+
+def two_failures(file):
+    other = file.open()
+    file.fail()
+    file.fail(PAGE)
+    return [outcome(os.fsync, other) for _ in range(2)]
+
+
+def synchronous_descriptor(file):
+    other = file.open(os.O_DSYNC)
+    file.fail()
+    return [outcome(os.pwrite, other, b"c" * PAGE, PAGE) for _ in range(2)], file.after("reboot")
+
+
+def failed_write(offset, later, file):
+    file.fail(offset)
+    if later is not None:
+        os.pwrite(file.fd, b"c", later)
+    return outcome(os.fsync, file.fd), file.after("heal"), file.after("reboot")
+
+
+def eviction(offset, length, file):
+    file.fail(PAGE)
+    os.posix_fadvise(file.fd, offset, length, os.POSIX_FADV_DONTNEED)
+    return file.read()
+
+
+def direct_read(file):
+    file.fail()
+    fcntl.fcntl(file.fd, fcntl.F_SETFL, os.O_DIRECT)
+    with mmap.mmap(-1, 2 * PAGE) as aligned:
+        os.preadv(file.fd, [aligned], 0)
+        return runs(aligned[:])
+
+
+def whole_sync(call, file):
+    os.write(file.fd, b"c" * 50 * PAGE)
+    file.path = file.path.rename(f"{file.path}.new")
+    with mmap.mmap(file.fd, PAGE) as mapped:
+        mapped[:] = b"m" * PAGE
+        getattr(libc, call)(file.fd)
+    return file.after("power-loss")
+
+
+def no_sync(file):
+    os.pwrite(file.fd, b"c" * 50 * PAGE, 0)
+    return file.read() == file.after("power-loss")
+
+
+def reserved_space(mode, file):
+    assert libc.fallocate(file.fd, mode, ctypes.c_long(2 * PAGE), ctypes.c_long(4 * PAGE)) == 0
+    os.fsync(file.fd)
+    file.cause("fill")
+    written = [os.pwrite(file.fd, b"c" * 100, 2 * PAGE + at) for at in (0, 100, PAGE)]
+    synced = outcome(os.fsync, file.fd)
+    kept = runs(os.pread(file.fd, 10 * PAGE, 0))
+    appended = [outcome(os.pwrite, file.fd, b"d" * (1 << 20), at << 20) for at in (1, 2)]
+    return written, synced, kept, appended[-1], outcome(os.posix_fallocate, file.fd, 0, 1 << 24)
+
+
+def full_overwrite(file):
+    file.cause("fill")
+    return outcome(os.pwrite, file.fd, b"c" * PAGE, 0)
+
+
+def syncfs_after_failure(file):
+    file.fail()
+    return libc.syncfs(file.fd), file.after("reboot")
+
+
+CASES = {
+    "descriptors": descriptors,
+    "two-failures": two_failures,
+    "synchronous-descriptor": synchronous_descriptor,
+    "overwrite": partial(failed_write, 0, None),
+    "overwrite-changed-again": partial(failed_write, 0, 1),
+    "append": partial(failed_write, 2 * PAGE, None),
+    "append-changed-again": partial(failed_write, 2 * PAGE, 2 * PAGE),
+    "append-and-more": partial(failed_write, 2 * PAGE, 3 * PAGE),
+    "eviction": partial(eviction, 0, 0),
+    "eviction-of-part-of-a-page": partial(eviction, 0, PAGE + 1),
+    "direct-read": direct_read,
+    "syncfs": partial(whole_sync, "syncfs"),
+    "sync": partial(whole_sync, "sync"),
+    "no-sync": no_sync,
+    "reserved-space": partial(reserved_space, 0),
+    "reserved-space-beyond-the-end": partial(reserved_space, 1),
+    "full-overwrite": full_overwrite,
+    "syncfs-after-failure": syncfs_after_failure,
+}
+
+
+def print_results(directory, cause, names):
+    results = {}
+    for name in names:
+        file = File(directory / name, cause)
+        results[name] = CASES[name](file)
+        file.after("heal")
+    sys.stdout.write(json.dumps(results) + "\n")
+
+
+if __name__ == "__main__":
+    print_results(Path(sys.argv[1]), lambda event: input(f"{event}\n"), sys.argv[2:])
