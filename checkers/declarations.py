@@ -75,11 +75,39 @@ class Severity(StrEnum):
     """something happened too late, or not at all"""
 
 
+class Evidence(StrEnum):
+    """What the operations and events that an anomaly cites show. The diagnosis dates and tells it accordingly."""
+
+    MISSED_WRITE = "missed-write"
+    """a write, and then the reads that lack it"""
+    LOST_WRITE = "lost-write"
+    """the same with final reads, in which the diagnosis looks for further lost writes"""
+    VANISHED_WRITE = "vanished-write"
+    """a missed write, about which the reads on other nodes say nothing"""
+    UNREPLICATED_WRITE = "unreplicated-write"
+    """a lost write, about which the reads on other nodes say nothing"""
+    DIVERGENCE = "divergence"
+    """final reads that disagree"""
+    RESURRECTION = "resurrection"
+    """a remove, and a later read of the removed data"""
+    MISREAD = "misread"
+    """a transaction that read an invalid value; ``data["txns"]`` lists the writer, then the reader"""
+    LAST_RESPONSE = "last-response"
+    """operations of which the last got the wrong response"""
+    OUTAGE = "outage"
+    """some of the requests that failed in a period without service"""
+    OMISSION = "omission"
+    """events after which something was left undone"""
+    EXCEPTION = "exception"
+    """the event of a crash, and its repetitions"""
+
+
 class AnomalyType(msgspec.Struct, frozen=True, omit_defaults=True):
     """A type of anomaly. ``meaning`` is a clause that can lead a report: what was observed, or what it implies.
 
     ``severity`` and ``guarantee`` default to those of the checker. ``kinds`` gives the meanings of the subtypes that
-    the checker names in ``Anomaly.data["kind"]``.
+    the checker names in ``Anomaly.data["kind"]``. ``title`` begins the headline of a failure: it is what the field
+    calls the anomaly, such as "stale read". ``kind_titles`` has those of subtypes.
     """
 
     name: str
@@ -87,12 +115,22 @@ class AnomalyType(msgspec.Struct, frozen=True, omit_defaults=True):
     severity: Severity | None = None
     guarantee: str = ""
     kinds: dict[str, str] = {}
+    title: str = ""
+    kind_titles: dict[str, str] = {}
+    evidence: Evidence | None = None
     timing: bool | None = None
     """whether a slow machine can cause it in a correct system; by default, whether its severity is ``LIVENESS``"""
 
     def __post_init__(self) -> None:
-        if not (isinstance(self.meaning, str) and isinstance(self.severity, Severity | None)):
-            raise TypeError(f"anomaly {self.name!r}: expected a meaning in words, and optionally a Severity")
+        for field, kind, expected in (
+            ("meaning", str, "a text"),
+            ("title", str, "a text"),
+            ("severity", Severity | None, "a Severity"),
+            ("evidence", Evidence | None, "an Evidence"),
+            ("timing", bool | None, "True or False"),
+        ):
+            if not isinstance(getattr(self, field), kind):
+                raise TypeError(f"anomaly {self.name!r}: {field}: expected {expected}")
 
     @property
     def is_timing(self) -> bool:

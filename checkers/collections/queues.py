@@ -20,7 +20,7 @@ from typing import Any
 
 import msgspec
 
-from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option, OptionType, Severity
+from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Evidence, Option, OptionType, Severity
 from checkers.formatting import canonical, how_often, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result, Tolerated
@@ -86,7 +86,12 @@ class Queue(Running):
             "unexpected",
             "a value was dequeued that nobody had enqueued, or whose enqueue had failed or not begun",
         ),
-        AnomalyType("duplicated", "a value was dequeued more often than it was enqueued", Severity.MINOR),
+        AnomalyType(
+            "duplicated",
+            "a value was dequeued more often than it was enqueued",
+            Severity.MINOR,
+            title="duplicate write",
+        ),
     )
 
     def __init__(self, options: Any = None) -> None:
@@ -250,7 +255,9 @@ class TotalQueue(Queue):
     anomalies = Anomalies(
         *Queue.anomalies.types,
         AnomalyType(
-            "lost", "an acknowledged value was never dequeued, although the queue was later found empty"
+            "lost",
+            "an acknowledged value was never dequeued, although the queue was later found empty",
+            evidence=Evidence.LOST_WRITE,
         ),
     )
 

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from checkers.declarations import Anomalies, AnomalyType
+from checkers.declarations import Anomalies, AnomalyType, Evidence
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
@@ -46,7 +46,9 @@ class FinalSet(Running):
     initial_state = "empty"
     accepts = ()
     anomalies = Anomalies(
-        AnomalyType("lost", "acknowledged elements are missing from the final reads"),
+        AnomalyType(
+            "lost", "acknowledged elements are missing from the final reads", evidence=Evidence.LOST_WRITE
+        ),
         AnomalyType("unexpected", "a read returned an element that was never added, or whose add failed"),
     )
 

@@ -32,7 +32,7 @@ from checkers.collections import set_explanations
 from checkers.collections.set_columns import NEVER, REMOVES, Sets
 from checkers.collections.set_explanations import ADDS, UNACKNOWLEDGED, UNDURABLE
 from checkers.columns import Int64, columnar
-from checkers.declarations import Anomalies, AnomalyType, Severity, option_value
+from checkers.declarations import Anomalies, AnomalyType, Evidence, Severity, option_value
 from checkers.formatting import quantiles_ms
 from checkers.operations import Operation
 from checkers.record import Record
@@ -54,16 +54,31 @@ class SetFull:
         shared.UNACKNOWLEDGED_CONVERGE,
     )
     anomalies = Anomalies(
-        AnomalyType("lost", "acknowledged elements are missing from the final reads"),
-        AnomalyType("stale", "acknowledged elements were temporarily missing from reads"),
-        AnomalyType("resurrected", "an element reappeared after it was removed"),
+        AnomalyType(
+            "lost", "acknowledged elements are missing from the final reads", evidence=Evidence.LOST_WRITE
+        ),
+        AnomalyType(
+            "stale",
+            "acknowledged elements were temporarily missing from reads",
+            evidence=Evidence.MISSED_WRITE,
+        ),
+        AnomalyType(
+            "resurrected", "an element reappeared after it was removed", evidence=Evidence.RESURRECTION
+        ),
         AnomalyType("unexpected", "a read returned an element that was never added, or whose add failed"),
-        AnomalyType("duplicated", "an element was returned more often than it was added", Severity.MINOR),
+        AnomalyType(
+            "duplicated",
+            "an element was returned more often than it was added",
+            Severity.MINOR,
+            title="duplicate write",
+        ),
         AnomalyType(
             UNACKNOWLEDGED,
             "elements whose adds were never acknowledged were read, but are missing from some nodes' final reads",
             Severity.MINOR,
             "A write of unknown outcome ends on all nodes or on none.",
+            title="divergence",
+            evidence=Evidence.UNREPLICATED_WRITE,
         ),
         AnomalyType(
             UNDURABLE,
@@ -71,6 +86,8 @@ class SetFull:
             "were lost afterwards",
             Severity.MINOR,
             "An element that a read has returned is never lost.",
+            title="dirty read",
+            evidence=Evidence.LOST_WRITE,
         ),
     )
 

@@ -37,7 +37,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from checkers import options as shared
-from checkers.declarations import TEXT, TEXTS, Anomalies, AnomalyType, Option
+from checkers.declarations import TEXT, TEXTS, Anomalies, AnomalyType, Evidence, Option
 from checkers.formatting import canonical, identity, seconds
 from checkers.history import Op
 from checkers.kernels.ordering import AGAINST, Order
@@ -233,10 +233,16 @@ class Sessions(Running):
             "the results order a client's write before a write that it had already seen",
         ),
         AnomalyType(
-            "read-your-writes", "the results imply that a client read a value older than its own write"
+            "read-your-writes",
+            "the results imply that a client read a value older than its own write",
+            title="read-your-writes violation",
+            evidence=Evidence.LAST_RESPONSE,
         ),
         AnomalyType(
-            "monotonic-reads", "the results imply that a client read a value older than one it had read"
+            "monotonic-reads",
+            "the results imply that a client read a value older than one it had read",
+            title="non-monotonic read",
+            evidence=Evidence.LAST_RESPONSE,
         ),
     )
 

@@ -106,7 +106,11 @@ class Leases(Running):
         ),
     )
     anomalies = Anomalies(
-        AnomalyType("two-holders", "the responses gave two clients the same lock or task at the same time"),
+        AnomalyType(
+            "two-holders",
+            "the responses gave two clients the same lock or task at the same time",
+            title="mutual exclusion violation",
+        ),
         AnomalyType("use-after-expiry", "a lease was used after it should have expired"),
         AnomalyType("renewed-after-expiry", "a lease was renewed after it should have expired"),
         AnomalyType("outlived-lease", "a value was still read after its lease should have expired"),

@@ -205,7 +205,11 @@ class Tasks(Running):
         AnomalyType("phantom-task", "a worker was given a task that was never added"),
         AnomalyType("held-by-nobody", "a task was listed with a claim that had never been granted"),
         AnomalyType("token-not-monotonic", "fencing tokens did not increase from one holder to the next"),
-        AnomalyType("two-holders", "the responses gave two clients the same lock or task at the same time"),
+        AnomalyType(
+            "two-holders",
+            "the responses gave two clients the same lock or task at the same time",
+            title="mutual exclusion violation",
+        ),
         AnomalyType("withheld", "workers were told that no task was ready, although a task was available"),
         AnomalyType("cancel-ignored", "a task was still treated as active after it was cancelled"),
         AnomalyType("cycle-accepted", "a dependency was accepted although it created a cycle"),

@@ -43,6 +43,12 @@ KINDS = {
     "took effect twice or the newer write was undone",
     **{declared.name: declared.meaning for declared in ANOMALIES.types},  # of append-only lists
 }
+TITLES = {
+    "stale read": "stale read",
+    "lost write": "lost write",
+    "failed write took effect": "dirty read",
+    **{declared.name: declared.title for declared in ANOMALIES.types},
+}
 RETURNS = OptionType(
     f"a map from function names to one of {', '.join(MEANINGS)}",
     lambda value: isinstance(value, Mapping) and all(meaning in MEANINGS for meaning in value.values()),
@@ -106,7 +112,11 @@ class Linearizability:
         Option("engine", TEXT, "the checking algorithm; by default, the first that can handle the key"),
         *shared.SEARCH_LIMITS,
     )
-    anomalies = Anomalies(AnomalyType("nonlinearizable", NO_ORDER, kinds=KINDS))
+    anomalies = Anomalies(
+        AnomalyType(
+            "nonlinearizable", NO_ORDER, kinds=KINDS, title="linearizability violation", kind_titles=TITLES
+        )
+    )
     final_violations = True
     lasting = Renamed("final_violations")
 

@@ -21,7 +21,9 @@ class ServiceHealth(Stepwise):
     guarantee = "Services recover from faults by themselves."
     severity = Severity.LIVENESS
     accepts = ()
-    anomalies = Anomalies(AnomalyType("unhealthy", "a service did not become healthy again"))
+    anomalies = Anomalies(
+        AnomalyType("unhealthy", "a service did not become healthy again", title="unhealthy service")
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)

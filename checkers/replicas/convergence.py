@@ -30,7 +30,7 @@ from typing import Any
 import msgspec
 
 from checkers import options as shared
-from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option, Severity
+from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Evidence, Option, Severity
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import FINAL, PHASE, away, faults
 from checkers.formatting import (
@@ -109,6 +109,7 @@ class Convergence(Running):
             Severity.MINOR,
             kinds={UNACKNOWLEDGED: "replicas did not agree on writes that were never acknowledged"},
             timing=True,
+            evidence=Evidence.DIVERGENCE,
         ),
         AnomalyType("too-late", "the nodes took longer to converge than allowed", timing=True),
     )

@@ -22,7 +22,7 @@ from typing import Any
 import msgspec
 
 from checkers import options as shared
-from checkers.declarations import BOOLEAN, NUMBER, TEXT, Anomalies, AnomalyType, Option, Severity
+from checkers.declarations import BOOLEAN, NUMBER, TEXT, Anomalies, AnomalyType, Evidence, Option, Severity
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import FINAL, faults, phase_of
 from checkers.formatting import canonical, identity, moment, who
@@ -89,8 +89,16 @@ class Crdt(Running):
         ),
     )
     anomalies = Anomalies(
-        AnomalyType("missing-update", "an acknowledged update is missing from the final state"),
-        AnomalyType("resurrected-element", "an element reappeared after it was removed"),
+        AnomalyType(
+            "missing-update",
+            "an acknowledged update is missing from the final state",
+            evidence=Evidence.UNREPLICATED_WRITE,
+        ),
+        AnomalyType(
+            "resurrected-element",
+            "an element reappeared after it was removed",
+            evidence=Evidence.RESURRECTION,
+        ),
         AnomalyType(
             "phantom-element",
             "a read returned a value that was never added or written",
@@ -102,12 +110,15 @@ class Crdt(Running):
         AnomalyType(
             "lost-update",
             "a read returned a value that a node had already seen when it acknowledged a newer write",
+            title="lost update",
         ),
         AnomalyType("superseded-value", "a read returned a value that a later write should have replaced"),
         AnomalyType(
             VANISHED,
             "a node's read lacked an update that it had acknowledged or returned",
             guarantee=MONOTONIC,
+            title="non-monotonic read",
+            evidence=Evidence.VANISHED_WRITE,
         ),
         AnomalyType(RETURNED, "a node returned a value that it had already dropped", guarantee=MONOTONIC),
     )

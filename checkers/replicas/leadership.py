@@ -96,7 +96,12 @@ class Leadership(Stepwise):
         shared.ONE_CLOCK,
     )
     anomalies = Anomalies(
-        AnomalyType("stale-leader", "a deposed leader kept serving requests", guarantee=UP_TO_DATE),
+        AnomalyType(
+            "stale-leader",
+            "a deposed leader kept serving requests",
+            guarantee=UP_TO_DATE,
+            title="stale leader",
+        ),
         AnomalyType(
             "hasty-leader",
             "a new leader served requests before it could know which entries were committed",
@@ -106,6 +111,7 @@ class Leadership(Stepwise):
             "isolated-leader",
             "a leader responded to a request while it was cut off from the majority",
             guarantee=UP_TO_DATE,
+            title="stale leader",
         ),
         AnomalyType(
             "isolated-candidate",

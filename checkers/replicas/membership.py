@@ -30,7 +30,7 @@ from typing import Any
 import msgspec
 
 from checkers import options as shared
-from checkers.declarations import NUMBER, TEXTS, Anomalies, AnomalyType, Option, Severity
+from checkers.declarations import NUMBER, TEXTS, Anomalies, AnomalyType, Evidence, Option, Severity
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import EXECUTION, HONESTY, LIFE, MESSAGES, STABILITY, TIMELY_MESSAGES, Fault, away
 from checkers.formatting import how_often, listing, seconds
@@ -155,7 +155,10 @@ class Membership(FaultAware):
             "live-seen-dead", "a member was running, but other members considered it dead", timing=True
         ),
         AnomalyType(
-            "dead-seen-alive", "a member had stopped, but other members considered it alive", timing=True
+            "dead-seen-alive",
+            "a member had stopped, but other members considered it alive",
+            timing=True,
+            evidence=Evidence.OMISSION,
         ),
         AnomalyType(MemberLists.ANOMALY, "a node gave a client a wrong list of the members", timing=True),
         AnomalyType(

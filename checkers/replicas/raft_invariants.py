@@ -52,6 +52,10 @@ from checkers.requests import named
 from checkers.result import Result
 
 
+def _invariant(name: str, meaning: str, severity: Severity | None = None) -> AnomalyType:
+    return AnomalyType(name, meaning, severity, title=f"invariant {name} violated")
+
+
 class RaftInvariants(ElectionRules):
     name = "raft-invariants"
     counted = tuple(INTEGERS)
@@ -62,33 +66,33 @@ class RaftInvariants(ElectionRules):
     )
     accepts = (shared.NODES, shared.ONE_CLOCK)
     anomalies = Anomalies(
-        AnomalyType("MonotonicTerm", "a node's term went backwards", Severity.INTERNAL),
-        AnomalyType("SingleVote", "a node voted for two candidates in the same term", Severity.INTERNAL),
-        AnomalyType("ElectionSafety", "two nodes became leader in the same term"),
-        AnomalyType(
+        _invariant("MonotonicTerm", "a node's term went backwards", Severity.INTERNAL),
+        _invariant("SingleVote", "a node voted for two candidates in the same term", Severity.INTERNAL),
+        AnomalyType("ElectionSafety", "two nodes became leader in the same term", title="split brain"),
+        _invariant(
             "ElectionRestriction",
             "a node voted for a candidate whose log was less up to date than its own",
             Severity.INTERNAL,
         ),
-        AnomalyType("LeaderCampaigned", "a leader started an election without stepping down first"),
-        AnomalyType("LeaderCompleteness", "a new leader's log lacked an entry that had been committed"),
-        AnomalyType("LogMatching", "two logs contained the same entry but differed in earlier entries"),
-        AnomalyType("LeaderAppendOnly", "a leader overwrote or removed entries of its own log"),
-        AnomalyType(
+        _invariant("LeaderCampaigned", "a leader started an election without stepping down first"),
+        _invariant("LeaderCompleteness", "a new leader's log lacked an entry that had been committed"),
+        _invariant("LogMatching", "two logs contained the same entry but differed in earlier entries"),
+        _invariant("LeaderAppendOnly", "a leader overwrote or removed entries of its own log"),
+        _invariant(
             "CommittedIsDurable", "a committed entry was not, or no longer, durably stored on a majority"
         ),
-        AnomalyType("MonotonicCommit", "a node's commit index went backwards", Severity.INTERNAL),
-        AnomalyType(
+        _invariant("MonotonicCommit", "a node's commit index went backwards", Severity.INTERNAL),
+        _invariant(
             "CurrentTermCommit",
             "a leader committed an entry from an earlier term by counting replicas",
             Severity.INTERNAL,
         ),
-        AnomalyType("StateMachineSafety", "two nodes applied different entries at the same log index"),
-        AnomalyType("ExecutedOnce", "a request was executed twice"),
-        AnomalyType(
+        _invariant("StateMachineSafety", "two nodes applied different entries at the same log index"),
+        AnomalyType("ExecutedOnce", "a request was executed twice", title="duplicate execution"),
+        _invariant(
             "LatestConfiguration", "a node used an outdated membership configuration", Severity.INTERNAL
         ),
-        AnomalyType(
+        _invariant(
             "CurrentTermChange",
             "a leader changed the membership before it had committed an entry from its own term",
             Severity.INTERNAL,

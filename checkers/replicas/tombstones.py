@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from checkers import options as shared
-from checkers.declarations import Anomalies, AnomalyType
+from checkers.declarations import Anomalies, AnomalyType, Evidence
 from checkers.formatting import listing, plural, seconds
 from checkers.liveness.quorums import ENDS
 from checkers.record import TraceEvent
@@ -51,7 +51,11 @@ class Tombstones(FaultAware):
         shared.BYZANTINE,
     )
     anomalies = Anomalies(
-        AnomalyType("kept-tombstone", "a node kept a tombstone that no node needed any more")
+        AnomalyType(
+            "kept-tombstone",
+            "a node kept a tombstone that no node needed any more",
+            evidence=Evidence.OMISSION,
+        )
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

@@ -39,7 +39,7 @@ from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
 from itertools import pairwise
 
-from checkers.declarations import Anomalies, AnomalyType
+from checkers.declarations import Anomalies, AnomalyType, Evidence
 
 CYCLES = ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item")
 VARIANTS = ("", "-process", "-realtime")
@@ -58,6 +58,11 @@ NO_SKEW = "no-serial-order"
 NO_WRITE_ORDER = "no-write-order"
 """the kind of an anomaly whose cycle depends on the order of writes, each order having one"""
 _UNORDERED = {NO_WRITE_ORDER: "no order of the writes explains what the transactions read"}
+_KIND_TITLES = {
+    NON_REPEATABLE: "non-repeatable read (G-single)",
+    NO_SKEW: "anti-dependency cycle (G2-item)",
+    NO_WRITE_ORDER: "dependency cycle in every write order",
+}
 
 STRONGER: dict[str, tuple[str, ...]] = {
     "read-uncommitted": (),
@@ -183,27 +188,66 @@ def _forbidden() -> dict[str, frozenset[str]]:
 FORBIDDEN: Mapping[str, frozenset[str]] = _forbidden()
 """model -> every type of anomaly that its histories cannot have"""
 
+
+def _ordered_cycle(name: str, meaning: str, title: str = "dependency cycle") -> AnomalyType:
+    """Declare a cycle that only process order or real time closes."""
+    return AnomalyType(name, meaning, kinds=_UNORDERED, title=f"{title} ({name})", kind_titles=_KIND_TITLES)
+
+
 ANOMALIES = Anomalies(
-    AnomalyType("duplicate-elements", "an element appears more than once in a list"),
+    AnomalyType(
+        "duplicate-elements",
+        "an element appears more than once in a list",
+        title="duplicate write",
+        evidence=Evidence.MISREAD,
+    ),
     AnomalyType("garbage-read", "a read returned a value that was never written"),
-    AnomalyType("incompatible-order", "two reads saw the same list in incompatible orders"),
+    AnomalyType(
+        "incompatible-order", "two reads saw the same list in incompatible orders", title="divergence"
+    ),
     AnomalyType("internal", "a transaction contradicted its own earlier reads or writes"),
     AnomalyType("future-read", "a transaction read its own write before making that write"),
-    AnomalyType("G1a", "a transaction read a value written by a failed transaction (dirty read)"),
-    AnomalyType("G1b", "a transaction read another transaction's intermediate value (intermediate read)"),
+    AnomalyType(
+        "G1a",
+        "a transaction read a value written by a failed transaction (aborted read)",
+        title="aborted read (G1a)",
+        evidence=Evidence.MISREAD,
+    ),
+    AnomalyType(
+        "G1b",
+        "a transaction read another transaction's intermediate value (intermediate read)",
+        title="intermediate read (G1b)",
+        evidence=Evidence.MISREAD,
+    ),
     AnomalyType("dirty-update", "a read showed a committed write after a write from a failed transaction"),
-    AnomalyType("lost-update", "several transactions read the same version of a key, and each updated it"),
-    AnomalyType("G-cursor", "the results imply a write over a version newer than the one read (lost update)"),
+    AnomalyType(
+        "lost-update",
+        "several transactions read the same version of a key, and each updated it",
+        title="lost update",
+    ),
+    AnomalyType(
+        "G-cursor",
+        "the results imply a write over a version newer than the one read (lost update)",
+        title="lost update",
+    ),
     AnomalyType("OTV", "a transaction saw one write of another, and afterwards missed one (it vanished)"),
     AnomalyType(
-        "fractured-read", "the results imply that a transaction saw only part of another (fractured read)"
+        "fractured-read",
+        "the results imply that a transaction saw only part of another (fractured read)",
+        title="fractured read",
     ),
     AnomalyType(
         "causality-violation", "the results imply that a transaction saw an effect but not its cause"
     ),
     AnomalyType("cyclic-versions", "no order of a register's versions fits the results"),
-    AnomalyType("G0", "no order of the transactions' writes fits the results (dirty write)"),
-    AnomalyType("G1c", "the results imply a cycle of write and read dependencies between transactions"),
+    AnomalyType(
+        "G0", "no order of the transactions' writes fits the results (dirty write)", title="dirty write (G0)"
+    ),
+    AnomalyType(
+        "G1c",
+        "the results imply a cycle of write and read dependencies between transactions",
+        title="circular information flow (G1c)",
+    ),
     AnomalyType(
         "G-single",
         "the results imply that a transaction missed an earlier write (read skew)",
@@ -211,33 +255,44 @@ ANOMALIES = Anomalies(
             NON_REPEATABLE: "a transaction read a key twice and got different results (non-repeatable read)",
             **_UNORDERED,
         },
+        title="read skew (G-single)",
+        kind_titles=_KIND_TITLES,
     ),
     AnomalyType(
-        "G-nonadjacent", "the results imply a cycle with several missed writes (long fork)", kinds=_UNORDERED
+        "G-nonadjacent",
+        "the results imply a cycle with several missed writes (long fork)",
+        kinds=_UNORDERED,
+        title="long fork",
+        kind_titles=_KIND_TITLES,
     ),
     AnomalyType(
         "G2-item",
         "the results imply that transactions missed each other's writes (write skew)",
         kinds={NO_SKEW: "no serial order of the transactions fits the results", **_UNORDERED},
+        title="write skew (G2-item)",
+        kind_titles=_KIND_TITLES,
     ),
-    AnomalyType("G0-process", "no order of the writes fits both the results and process order"),
-    AnomalyType("G1c-process", "the results imply dependencies that contradict process order"),
-    AnomalyType("G-single-process", "the results and process order imply a missed write (stale read)"),
-    AnomalyType(
+    _ordered_cycle("G0-process", "no order of the writes fits both the results and process order"),
+    _ordered_cycle("G1c-process", "the results imply dependencies that contradict process order"),
+    _ordered_cycle(
+        "G-single-process", "the results and process order imply a missed write (stale read)", "stale read"
+    ),
+    _ordered_cycle(
         "G-nonadjacent-process",
         "the results and process order imply a cycle of non-adjacent anti-dependencies",
     ),
-    AnomalyType("G2-item-process", "the results and process order imply a cycle with several missed writes"),
-    AnomalyType("G0-realtime", "no order of the writes fits both the results and real time"),
-    AnomalyType("G1c-realtime", "the results imply dependencies that contradict real time"),
-    AnomalyType("G-single-realtime", "the results and real time imply a missed write (stale read)"),
-    AnomalyType(
+    _ordered_cycle(
+        "G2-item-process", "the results and process order imply a cycle with several missed writes"
+    ),
+    _ordered_cycle("G0-realtime", "no order of the writes fits both the results and real time"),
+    _ordered_cycle("G1c-realtime", "the results imply dependencies that contradict real time"),
+    _ordered_cycle(
+        "G-single-realtime", "the results and real time imply a missed write (stale read)", "stale read"
+    ),
+    _ordered_cycle(
         "G-nonadjacent-realtime", "the results and real time imply a cycle of non-adjacent anti-dependencies"
     ),
-    AnomalyType(
-        "G2-item-realtime",
-        "the results and real time imply a cycle with several missed writes",
-    ),
+    _ordered_cycle("G2-item-realtime", "the results and real time imply a cycle with several missed writes"),
 )
 """all anomalies, in the order of reports. Dependencies are inferred, so no cycle is worded as an event."""
 
