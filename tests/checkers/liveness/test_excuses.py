@@ -92,7 +92,7 @@ def test_each_excuse_is_needed_shown_and_limited(excuse):
         ([13, "TimeoutError: "], "valid"),
         ([13, "UnknownError: ReadTimeout: "], "valid"),
         ([13, "URLError: <urlopen error timed out>"], "valid"),
-        ([1, "cannot open a client: timed out"], "valid"),
+        ([1, "cannot open a client: timed out"], "valid"),  # data
         ("TimeoutError: it did not return within 0.2 s", "valid"),  # data
         ([13, "ConnectionResetError: reset by peer"], "invalid"),
         ([13, "upstream timed out"], "invalid"),
