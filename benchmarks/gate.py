@@ -115,14 +115,12 @@ def first_failure_s(system: str, seed: int, limit_s: float, *, directed: bool) -
     from harness.gating import correctness, untested  # noqa: PLC0415 (those of the clone)
     from harness.gating.answers import Inquiry  # noqa: PLC0415
     from harness.gating.change import Change, common_commit  # noqa: PLC0415
-    from harness.hunting.display import HuntProgress  # noqa: PLC0415
-    from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
-    from harness.hunting.preparation import prepare  # noqa: PLC0415
+    from harness.hunting.orchestration import HuntObserver, HuntRequest, hunt  # noqa: PLC0415
+    from harness.hunting.scheduler import Bounds  # noqa: PLC0415
     from harness.planning import versions  # noqa: PLC0415
     from harness.planning.spec import RunSpec  # noqa: PLC0415
     from harness.sim.probes import probing  # noqa: PLC0415
     from harness.storage.store import Store  # noqa: PLC0415
-    from splitbrain_io.console import console  # noqa: PLC0415
 
     root, spec, store = Path.cwd(), RunSpec(system=system), Store(Path(tempfile.mkdtemp(dir="..")))
     base = common_commit(root, "HEAD")
@@ -134,12 +132,12 @@ def first_failure_s(system: str, seed: int, limit_s: float, *, directed: bool) -
         with probing(statements):  # without the runs that then check whether the base has the failure
             found = correctness.hunt(inquiry, store, base_is_complete=False).new is not None
     else:
-        space = prepare(spec).space
-        hunter = Hunter(
-            space, seed, (), Bounds(limit_s, first=True), store, HuntProgress(space, console(), limit_s)
+        plain = RunSpec(system=system, seed=seed)
+        bounds = Bounds(limit_s, first=True)
+        request = HuntRequest(
+            base=plain, stated=frozenset(), bounds=bounds, began=time.monotonic(), shrink=False
         )
-        hunter.open(resume=False)
-        found = hunter.run(1).code == 1
+        found = bool(hunt(request, store, HuntObserver()).failures)
     return time.process_time() - began if found else float("inf")
 
 

@@ -86,7 +86,8 @@ class Version:
         self._frontier = None
 
     def hunt(self, seeds: range) -> None:
-        self._frontier = execute_short_runs.batch(self._space, frozenset(), seeds, self._frontier).frontier
+        stated = () if hasattr(self._space, "stated") else (frozenset(),)  # an argument before 0.7.0
+        self._frontier = execute_short_runs.batch(self._space, *stated, seeds, self._frontier).frontier
 
     def repeat(self, specs: list[bytes]) -> None:
         with seldom_collecting():

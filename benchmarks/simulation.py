@@ -98,12 +98,12 @@ def short_runs(commit: str, seconds: float) -> None:
 def go_on(space: SearchSpace, totals: ShortRuns, frontier: Frontier, size: int = BATCH) -> Frontier:
     """Make the next batch of a series, as a hunt does, which sends the frontier to a worker and back."""
     began = time.process_time()
-    made = batch(space, frozenset(), range(totals.runs, totals.runs + size), sent(frontier))
+    made = batch(space, range(totals.runs, totals.runs + size), sent(frontier))
     frontier = sent(made.frontier)
     made.totals.cpu_s = time.process_time() - began
     totals.add(made.totals)
     for failed, sign in made.failed:
-        print(f"invalid: {sign} {msgspec.json.encode(failed).decode()}", flush=True)
+        print(f"invalid: {sign} {msgspec.json.encode(failed.spec).decode()}", flush=True)
     return frontier
 
 
@@ -125,7 +125,7 @@ def in_turns(system: str, earlier: Path, seconds: float) -> tuple[float, float]:
             print(seconds / TURNS if turn else 1, file=other.stdin, flush=True)
             made, took_s = other.stdout.readline().split()
             if not turn:  # both sides import their checkers first
-                batch(space, frozenset(), range(10**6, 10**6 + 3 * BATCH))
+                batch(space, range(10**6, 10**6 + 3 * BATCH))
                 continue
             runs, spent_s = runs + int(made), spent_s + float(took_s)
             while totals.cpu_s < turn * seconds / TURNS / 2:

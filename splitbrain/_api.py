@@ -59,9 +59,8 @@ with own_packages():
     from nodes.systems import SYSTEMS
 
 if TYPE_CHECKING:
-    from harness.hunting.hunter import Hunter
     from harness.hunting.orchestration import HuntResult
-    from harness.hunting.scheduler import Bounds
+    from harness.hunting.scheduler import Bounds, Scheduler
 
 StrPath = str | os.PathLike[str]
 Function = Callable[[Any, Any], object] | str
@@ -279,12 +278,12 @@ def hunt(
         )
 
         class Observer(orchestration.HuntObserver):
-            def searching(self, hunter: Hunter) -> None:
-                _note(hunter.folder, store)
+            def searching(self, directory: Path, _scheduler: Scheduler) -> None:
+                _note(directory, store)
 
         result = orchestration.hunt(request, _store(store), Observer())
         if result.judgement.code != OK:
-            _note_failure(result.hunter.folder)
+            _note_failure(result.directory)
         return _of_hunt(result)
 
 
@@ -306,29 +305,30 @@ def _of_hunt(result: HuntResult) -> Outcome:
     from harness.campaigns.workload_totals import caveat_lines  # noqa: PLC0415
     from harness.hunting.display import lines, verdict_lines  # noqa: PLC0415
 
-    hunter = result.hunter
-    if hunter.interrupted:
+    if result.interrupted:
         raise KeyboardInterrupt
     if result.failures:
         failure = result.failures[0]
         is_minimal = failure.outcome is not None and failure.outcome.complete
         outcome = _of_failure(failure.directory, failure.smallest, is_minimal=is_minimal)
-        outcome.runs = hunter.runs
-        outcome.workloads = hunter.tried().by_workload
+        outcome.runs = result.runs
+        outcome.workloads = result.tried.by_workload
         return outcome
-    entries = hunter.state.runs
+    entries = result.state.runs
     code = result.judgement.code
     if code in (USAGE, FAILED):
         why = next((entry.why for entry in entries if entry.failed or entry.refused), "")
         raise (UsageError if code == USAGE else HarnessError)(f"hunt: {why}")
     verdicts: dict[int, Verdict] = {OK: "valid", INVALID: "invalid"}
     verdict = verdicts.get(code, "unknown")
-    summary = lines(entries, hunter.tried())
+    summary = lines(entries, result.tried)
     if (test := _test()) is not None:
-        caveats = caveat_lines(hunter.tried().by_workload, is_hunt=True)
-        test.hunts.append([*verdict_lines(entries, hunter.tried(), together=True), *caveats])
-    outcome = Outcome(verdict, [], None, lambda: summary, lambda: campaign_report(hunter.folder), hunter.runs)
-    return _with_totals(outcome, hunter.tried().by_workload)
+        caveats = caveat_lines(result.tried.by_workload, is_hunt=True)
+        test.hunts.append([*verdict_lines(entries, result.tried, together=True), *caveats])
+    outcome = Outcome(
+        verdict, [], None, lambda: summary, lambda: campaign_report(result.directory), result.runs
+    )
+    return _with_totals(outcome, result.tried.by_workload)
 
 
 @brief_errors

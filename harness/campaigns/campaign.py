@@ -113,6 +113,7 @@ class Planned(msgspec.Struct, frozen=True):
     """the settings in which the run's cell differs from the other cells of the matrix"""
     rows: dict[str, str] = {}
     """the rows of the campaign's ``table`` whose faults the run may inject"""
+    recipe: str = ""
 
 
 _SPEC_FIELDS = tuple(f for f in RunSpec.__struct_fields__ if f not in FIXED)
@@ -401,7 +402,7 @@ def digest(planned: Sequence[Planned]) -> str:
     """Compute the SHA-256 of the plan. An interrupted campaign can be resumed only if its plan is still the same."""
     content: list[dict[str, Any]] = msgspec.to_builtins(list(planned))
     for run in content:
-        del run["setting"], run["rows"]  # labels, which do not change a run
+        del run["setting"], run["rows"], run["recipe"]  # labels, which do not change a run
         run["spec"] = {key: value for key, value in run["spec"].items() if value or key not in LATER}
         if run["spec"]["heal"] == "all":
             del run["spec"]["heal"]

@@ -28,12 +28,18 @@ class Reason(msgspec.Struct):
     why: str
 
 
+class RecipeTotals(msgspec.Struct):
+    runs: int = 0
+    failed: int = 0
+    cpu_s: float = 0.0
+
+
 class ShortRuns(msgspec.Struct, kw_only=True):
     """Totals of short runs. They have no journal entries, except for the first failures of each kind.
 
     ``failures`` counts the invalid runs by their worst anomaly, and ``unknowns`` the unknown ones by checker.
     ``telling`` counts the runs in which a fault took effect and a write was acknowledged. ``messages`` counts what
-    was sent of each type, ``points`` the faults at each message point, and ``dense`` the dense runs.
+    was sent of each type, ``points`` the faults at each message point, and ``recipes`` the runs of each recipe.
     """
 
     valid: int = 0
@@ -47,7 +53,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     shapes: dict[str, int] = {}
     messages: dict[str, int] = {}
     points: dict[str, int] = {}
-    dense: int = 0
+    recipes: dict[str, RecipeTotals] = {}
     by_workload: dict[str, WorkloadTotals] = {}
 
     @property
@@ -87,14 +93,22 @@ class ShortRuns(msgspec.Struct, kw_only=True):
         first = self.unknowns.setdefault(checker, Reason(0, reason.seed, reason.why))
         first.runs += reason.runs
 
+    def count_recipe(self, name: str, more: RecipeTotals) -> None:
+        totals = self.recipes.setdefault(name, RecipeTotals())
+        totals.runs += more.runs
+        totals.failed += more.failed
+        totals.cpu_s += more.cpu_s
+
     def add(self, other: ShortRuns) -> None:
-        for name in ("valid", "telling", "operations", "leader_changes", "cpu_s", "dense"):
+        for name in ("valid", "telling", "operations", "leader_changes", "cpu_s"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         for name in ("failures", "workloads", "shapes", "messages", "points"):
             add_counts(getattr(self, name), getattr(other, name))
         add_totals(self.by_workload, other.by_workload)
         for checker, reason in other.unknowns.items():
             self.count_unknown(checker, reason)
+        for name, totals in other.recipes.items():
+            self.count_recipe(name, totals)
 
 
 class Unreached(msgspec.Struct):

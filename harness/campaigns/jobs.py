@@ -174,6 +174,7 @@ def blank(job: Job) -> Entry:
         bug=spec.bug,
         workload=spec.workload,
         setting=job.planned.setting,
+        recipe=job.planned.recipe,
         nodes=spec.nodes,
         checkers=[c for c in looked_up(spec).checkers if c not in GENERAL] if job.planned.rows else [],
         rows=job.planned.rows,

@@ -57,6 +57,8 @@ class Entry(msgspec.Struct, kw_only=True):
     workload: str
     setting: str = ""
     """the settings that distinguish the run's cell in the matrix, except those that have a field here"""
+    recipe: str = ""
+    """the kind of run, if a hunt generated it"""
     nodes: int = 0
     checkers: list[str] = []
     """the checkers that are specific to the workload, if the run belongs to the campaign's ``table``"""

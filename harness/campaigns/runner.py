@@ -6,7 +6,6 @@ from it, so an interrupted campaign can be resumed.
 
 from __future__ import annotations
 
-import math
 import shutil
 from collections import Counter, deque
 from collections.abc import Iterable, Sequence
@@ -19,7 +18,7 @@ import msgspec
 
 from harness.campaigns.campaign import Campaign, Keep, Planned, baselines, digest
 from harness.campaigns.expected_bugs import Hunt, hunts
-from harness.campaigns.gate import Gate, Judgement, judge
+from harness.campaigns.gate import Judgement, judge
 from harness.campaigns.hunt_coverage import Tried
 from harness.campaigns.jobs import Batch, Failure, Job, Nearest, Place, attempt, blank, heartbeat, results
 from harness.campaigns.journal_entry import Entry, Figures, figures
@@ -30,7 +29,9 @@ from harness.campaigns.markdown_summary import summary
 from harness.campaigns.recovery_calibration import Recoveries
 from harness.campaigns.recurrence import Recurrence
 from harness.campaigns.side_by_side import CLUSTERS_MAX, SideBySide, is_doubtful, most_clusters, saturates
+from harness.campaigns.work_source import Summary, WorkSource
 from harness.campaigns.worker_pool import LocalPool
+from harness.errors import HarnessError
 from harness.planning.spec import RunSpec
 from harness.storage import logs, node_data
 from harness.storage.store import CAMPAIGN_FILE, Store, slug, utc_now, write_atomic
@@ -147,7 +148,7 @@ def _lane_of(run: Planned) -> tuple[bool, int]:
 
 
 class CampaignRunner:
-    """Executes a campaign's planned runs. When resuming, it skips those that already finished."""
+    """Executes a campaign's planned runs, then those of ``work``. When resuming, it skips those that finished."""
 
     def __init__(
         self,
@@ -157,6 +158,7 @@ class CampaignRunner:
         store: Store,
         progress: Progress,
         known: Sequence[KnownFailure] = (),
+        work: WorkSource | None = None,
     ) -> None:
         """Prepare the run queues. ``known`` lists failures from earlier campaigns, which are retried first."""
         self.campaign = campaign
@@ -164,6 +166,7 @@ class CampaignRunner:
         self.source = source
         self.store = store
         self.progress = progress
+        self._work = work or WorkSource()
         self.digest = digest(planned)
         self.folder = Path()
         self.started = ""
@@ -183,7 +186,7 @@ class CampaignRunner:
         self._recoveries = Recoveries()
         self._lanes = _lanes(everything)
         self._lane_by_number = {run.number: self._lanes[_lane_of(run)] for run in everything}
-        self.clusters = SideBySide(campaign.clusters)
+        self.clusters = self._work.clusters or SideBySide(campaign.clusters)
         self._restarts: deque[Planned] = deque()
         """runs whose cluster failed to start alongside others, waiting for a retry"""
         self._beside: dict[str, Job] = {}
@@ -205,7 +208,7 @@ class CampaignRunner:
                 _cut_to_lines(folder / JOURNAL_FILE)
                 break
         else:
-            self.folder = self.store.new(self.campaign.name, self.planned[0].spec.seed)
+            self.folder = self.store.new(self.campaign.name, self._seeds()[0])
             self.started = utc_now()
             header = Header(self.campaign.name, self.digest, self.started)
             (self.folder / JOURNAL_FILE).write_bytes(msgspec.json.encode(header) + b"\n")
@@ -223,6 +226,7 @@ class CampaignRunner:
         ``jobs`` is the number of local workers, or a worker pool, for simulated runs. Runs on real clusters follow,
         as many at once as ``clusters`` allows.
         """
+        self._work.start(self.folder)
         self._write("running")
         self.progress.begin(self.campaign.name, self._remaining() + len(self.entries), self._runs())
         try:
@@ -243,6 +247,10 @@ class CampaignRunner:
                 self._unconfirmed(job, entry)
             self.progress.end()
             self._write("running")
+        return self.finish()
+
+    def finish(self) -> Judgement:
+        """Evaluate the runs that have ended, and write the result files."""
         return self._write("finished")
 
     def _run_simulated(self, place: Place) -> None:
@@ -256,7 +264,7 @@ class CampaignRunner:
             source = partial(self._next_beside, remote)
             for job, result in results(place, source, self.progress.waiting):
                 self._ended(job, result)
-                if self.is_over():
+                if self._work.is_over():
                     return
             if (alone := self._next_alone()) is None:
                 return
@@ -267,7 +275,13 @@ class CampaignRunner:
     def _next_beside(self, remote: Place | None) -> Job | Batch | None:
         """Return the next job for a real cluster in a worker, or None if there is no room or it must run alone."""
         lane = next((lane for lane in self._lanes.values() if lane.live and lane.is_ready), None)
-        spec = self._restarts[0].spec if self._restarts else lane.waiting[0].spec if lane else self.drawing()
+        spec = (
+            self._restarts[0].spec
+            if self._restarts
+            else lane.waiting[0].spec
+            if lane
+            else self._work.real_base
+        )
         if spec is None or spec.env == "ssh" or self._urgent() is not None:
             return None
         machines = 0 if remote is None else remote.machines_for(spec)
@@ -300,7 +314,7 @@ class CampaignRunner:
             if self._is_established(entry.sign):
                 del self._doubtful[entry.number]
                 self._finished(first, entry)
-            elif self.fits(first.spec):
+            elif self._fits(first.spec):
                 return self._job(first.planned)
             else:
                 self._unconfirmed(first, entry)
@@ -312,11 +326,11 @@ class CampaignRunner:
         A hunt generates runs until its time is over, and would then have none left. It therefore stops for the
         first failure of each kind.
         """
-        if self.drawing() is None:
+        if self._work.real_base is None:
             return None
         for job, entry in self._doubtful.values():
             is_new = entry.sign not in self._repeated_signs and not self._is_established(entry.sign)
-            if is_new and self.fits(job.spec):
+            if is_new and self._fits(job.spec):
                 return job, entry
         return None
 
@@ -328,6 +342,7 @@ class CampaignRunner:
         if isinstance(job, Batch):
             self._finished(job, result)
             return
+        excuse = self._work.attempt_ended(job, result, shared=shared)
         first = self._doubtful.pop(job.planned.number, None)
         if isinstance(result, Failure) and first is not None:
             shutil.rmtree(job.folder, ignore_errors=True)
@@ -336,9 +351,9 @@ class CampaignRunner:
         elif isinstance(result, Failure) and result.cut_off:
             shutil.rmtree(job.folder, ignore_errors=True)
             self._forget(job, f"{job.relative}: {result.message}")
-        elif isinstance(result, Failure) and result.at_start and (why := self.excuse(job, result, shared)):
+        elif excuse:
             node_data.delete(Path(job.folder))
-            self._forget(job, why)
+            self._forget(job, excuse)
         elif isinstance(result, Failure) and result.at_start and shared:
             self._restart(job, result)
         elif isinstance(result, Entry) and shared and is_doubtful(result, job.spec):
@@ -353,7 +368,8 @@ class CampaignRunner:
             self._finished(job, result)
 
     def _forget(self, job: Job, why: str) -> None:
-        self._lane_by_number[job.planned.number].busy -= 1
+        if lane := self._lane_by_number.get(job.planned.number):
+            lane.busy -= 1
         self.progress.note(why, job.relative)
 
     def _restart(self, job: Job, failure: Failure) -> None:
@@ -396,47 +412,16 @@ class CampaignRunner:
         entry.anomalies, entry.caught, entry.caught_by = [], False, []
         self._finished(job, entry)
 
-    def drawing(self) -> RunSpec | None:
-        """Return the base of the runs on real clusters that ``more`` generates, or None."""
-        return None
+    def _fits(self, spec: RunSpec) -> bool:
+        return self._work.expected_s(spec) < self._work.within_s()
 
-    def is_over(self) -> bool:
-        """Return whether to stop the runs on real clusters that are under way. Overridden by the ``hunt`` command."""
-        return False
-
-    def fits(self, spec: RunSpec) -> bool:
-        """Return whether there is time for this run. Overridden by the ``hunt`` command."""
-        del spec
-        return True
-
-    def within_s(self) -> float:
-        """Return the seconds after which runs on real clusters are cut off. Overridden by the ``hunt`` command."""
-        return math.inf
-
-    def excuse(self, job: Job, failure: Failure, shared: bool) -> str:
-        """Return why a failed start does not count, or "" if it does. Overridden by the ``hunt`` command."""
-        del job, failure, shared
-        return ""
-
-    def overview(self) -> list[str]:
-        """Return lines that replace the totals in ``summary.md``, if the journal does not have all runs."""
-        return []
-
-    def tried(self) -> Tried | None:
-        """Return coverage statistics, or None. Overridden by ``hunt``, which generates runs at random."""
-        return None
+    def _seeds(self) -> list[int]:
+        return [*(run.spec.seed for run in self.planned), *self._work.seeds]
 
     def simulated(self) -> int:
-        """Return the number of simulated runs that are still queued."""
-        return sum(len(lane.waiting) for lane in self._lanes.values() if not lane.live)
-
-    def more(self) -> Planned | Batch | None:
-        """Return more work once the plan is exhausted, or None. Overridden by the ``hunt`` command."""
-        return None
-
-    def gate(self) -> Gate:
-        """Return the campaign's pass criteria."""
-        return self.campaign.gate
+        """Return how many simulated jobs are left for workers."""
+        queued = sum(len(lane.waiting) for lane in self._lanes.values() if not lane.live)
+        return queued if self.planned else self._work.simulated_jobs
 
     def _next(self, *, live: bool) -> Job | Batch | None:
         runs = (lane.take() for lane in self._lanes.values() if live or not lane.live)
@@ -444,13 +429,7 @@ class CampaignRunner:
         return self._job(run) if isinstance(run, Planned) else run
 
     def _another(self) -> Planned | Batch | None:
-        run = self.more()
-        if not isinstance(run, Planned):
-            return run
-        lane = self._lanes.setdefault(_lane_of(run), _Lane(live=not run.spec.simulated, exclusive=False))
-        self._lane_by_number[run.number] = lane
-        lane.busy += 1
-        return run
+        return self._work.next(self._doubtful.values())
 
     def _job(self, run: Planned) -> Job:
         spec = self._recoveries.with_recovery_time(run.spec)
@@ -467,10 +446,20 @@ class CampaignRunner:
         keep: Keep = "all" if FIRST < run.number < 0 else self.campaign.keep
         self.progress.started(relative)
         run = msgspec.structs.replace(run, spec=spec)
-        return Job(run, str(folder), relative, keep, self.campaign.limits, within_s=self.within_s())
+        return Job(run, str(folder), relative, keep, self.campaign.limits, within_s=self._work.within_s())
 
     def _finished(self, job: Job | Batch, result: Any) -> None:
-        assert isinstance(job, Job)
+        if isinstance(job, Batch):
+            if isinstance(result, Failure):
+                raise HarnessError(f"{job.name}: {result.message}")
+            self._work.batch_ended(job, result)
+        elif isinstance(result, Failure) or self._work.run_ended(job, result):
+            self._record(job, result)
+        else:
+            shutil.rmtree(job.folder, ignore_errors=True)
+            self._forget(job, "")
+
+    def _record(self, job: Job, result: Entry | Failure) -> None:
         if isinstance(result, Failure):
             entry = blank(job)
             entry.failed, entry.refused = not result.usage, result.usage
@@ -485,7 +474,8 @@ class CampaignRunner:
             node_data.keep(self.store, self.folder / entry.folder, spare=not is_new)
             logs.record_templates(self.folder, entry.folder, entry.system, entry.verdict, entry.sign)
         self.entries[entry.number] = entry
-        self._lane_by_number[entry.number].back(entry)
+        if lane := self._lane_by_number.get(entry.number):
+            lane.back(entry)
         with (self.folder / JOURNAL_FILE).open("ab") as journal:
             journal.write(msgspec.json.encode(entry) + b"\n")
         # Rewrite campaign.json after every run at first, then less often as the file grows.
@@ -510,19 +500,20 @@ class CampaignRunner:
     def asks(self, failure: RunSpec) -> bool:
         """Return whether ``failure``'s configuration is expected to pass, so that a recurrence fails the campaign."""
         cells = {run.cell: run.spec for run in self.planned if run.expect == "valid"}
-        return any(asks(spec, failure) for spec in cells.values())
+        return self._work.covers(failure) or any(asks(spec, failure) for spec in cells.values())
 
     def _write(self, state: Literal["running", "finished"]) -> Judgement:
         runs, baseline = self._runs(), self._baseline()
         known = self.recurrences()
-        tried = self.tried()
+        of_work = self._work.summary(runs, is_final=state == "finished")
+        gate, tried, overview = of_work or Summary(self.campaign.gate)
         short = tried.short if tried else None
         unconfirmed = tried.unconfirmed if tried else ()
         judgement = judge(
-            self.gate(),
+            gate,
             runs,
             baseline,
-            self._remaining(),
+            0 if of_work else self._remaining(),  # a hunt may end at any time
             known,
             short,
             unconfirmed,
@@ -531,7 +522,7 @@ class CampaignRunner:
         total = figures(runs, self.started)
         trend_file = self.folder.parent / TREND_FILE
         trend = [*read_trend(trend_file), total]
-        seeds = sorted({run.spec.seed for run in self.planned})
+        seeds = sorted(set(self._seeds()))
         data = State(
             name=self.campaign.name,
             file=self.source,
@@ -556,7 +547,7 @@ class CampaignRunner:
                 file.write(msgspec.json.encode(total) + b"\n")
             name = self.campaign.name
             write_atomic(self.folder / "junit.xml", junit(name, runs, judgement))
-            text = summary(name, runs, baseline, trend, judgement, known, self.overview())
+            text = summary(name, runs, baseline, trend, judgement, known, overview)
             write_atomic(self.folder / "summary.md", text)
         return judgement
 

@@ -42,9 +42,8 @@ from harness.cli.shrink import progress_reporter, say_failure, say_shrinking, sa
 from harness.cli.test import one_of_envs
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError
 from harness.hunting import display, orchestration
-from harness.hunting.hunter import Hunter
 from harness.hunting.orchestration import SHRINK_SHARE, HuntObserver, HuntRequest, HuntResult, listed_names
-from harness.hunting.scheduler import Bounds
+from harness.hunting.scheduler import Bounds, Scheduler
 from harness.planning.fields import HUNT, Fields, resolve
 from harness.planning.flags import Argument, arguments, command_line, parse_pairs
 from harness.planning.spec import VERSION_FIELDS
@@ -91,10 +90,10 @@ class _Printer(HuntObserver):
     def found(self, line: str) -> None:
         say(line)
 
-    def searching(self, hunter: Hunter) -> None:
+    def searching(self, _directory: Path, scheduler: Scheduler) -> None:
         say(f"seed {self._seed}; again: {self._command}")
-        if hunter.drawing() is not None:
-            say(hunter.clusters.in_words())
+        if scheduler.real_base is not None:
+            say(scheduler.clusters.in_words())
 
     def shrinking(self, time_s: float) -> None:
         say_shrinking(time_s)
@@ -124,21 +123,20 @@ def _command(request: HuntRequest, fields: Fields) -> str:
 
 def _say_result(result: HuntResult, *, verbose: bool) -> None:
     """Write the hunt's report, and print its totals and its last line. Coverage would bury a failure's summary."""
-    hunter = result.hunter
-    runs = hunter.state.runs
-    page = campaign_report(hunter.folder)
-    tried = hunter.tried()
+    runs = result.state.runs
+    page = campaign_report(result.directory)
+    tried = result.tried
     totals = replace(tried, first_pass=None)  # the last line has that
     is_brief = result.judgement.code == INVALID and not verbose
     for line in (
         display.verdict_lines(runs, totals, together=False) if is_brief else display.lines(runs, totals)
     ):
         say(line)
-    say_known(hunter.state, hunter.folder)
+    say_known(result.state, result.directory)
     outcome = outcome_line(result.judgement.code, runs, unconfirmed=bool(tried.unconfirmed))
     if tried.first_pass is not None:
         outcome = f"{outcome}, but {tried.first_pass.summary}"
-    if hunter.interrupted:
+    if result.interrupted:
         outcome = f"interrupted after {count(len(runs), 'run')}; {outcome}"
     say(f"{outcome}; report: {page}", STYLES[result.judgement.conclusion.verdict])
 

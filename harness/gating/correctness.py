@@ -5,11 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Any
 
-import msgspec
-
-from harness.campaigns.campaign import Planned
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.hunt_coverage import SHORT
 from harness.campaigns.jobs import Batch, Job
@@ -23,10 +19,10 @@ from harness.gating.edits import Edit
 from harness.gating.origin import Origins
 from harness.hunting.display import HuntProgress
 from harness.hunting.execute_short_runs import ABORTED
-from harness.hunting.hunter import Hunter
+from harness.hunting.orchestration import open_runner
 from harness.hunting.preparation import prepare
-from harness.hunting.scheduler import Bounds
-from harness.planning.spec import RunSpec
+from harness.hunting.scheduler import Bounds, Goal
+from harness.hunting.simulated_scheduler import SimulatedScheduler
 from harness.report import run_report
 from harness.running.replay import load_spec
 from harness.shrinking.search import shrink
@@ -41,7 +37,7 @@ SHRINK_S, EXPLAIN_S = 12.0, 30.0
 """the most time that a new failure takes after the hunt"""
 
 
-class ChangeHunter(Hunter):
+class ChangeHunter:
     """A hunt that ends at the first failure that the base does not have too."""
 
     def __init__(self, inquiry: Inquiry, store: Store, *, base_is_complete: bool, is_new: bool) -> None:
@@ -65,29 +61,22 @@ class ChangeHunter(Hunter):
         """a run for each kind of failure that the base has too"""
         bounds = Bounds(inquiry.left_s(), first=True)
         progress = _Progress(prepared.space, console(), bounds.seconds)
-        own = Store(inquiry.directory)
-        base = None if is_new else inquiry.base
-        super().__init__(prepared.space, inquiry.seed, (), bounds, own, progress, known, prepared, base)
-        self.campaign = msgspec.structs.replace(self.campaign, limits=LONG_LIMITS)
+        goal = Goal(None if is_new else inquiry.base, self.origins.is_new, self._stops)
+        self.scheduler = SimulatedScheduler(prepared, inquiry.seed, bounds, progress, goal)
+        self.short = self.scheduler.short
+        self.runner = open_runner(self.scheduler, Store(inquiry.directory), known, LONG_LIMITS)
 
-    def more(self) -> Planned | Batch | None:
-        return None if self.aborted else super().more()
-
-    def is_wanted(self, spec: RunSpec, sign: str) -> bool:
-        return self.origins.is_new(spec, sign)
-
-    def _finished(self, job: Job | Batch, result: Any) -> None:
-        super()._finished(job, result)
+    def _stops(self, job: Job | Batch, result: object) -> bool:
         if reason := self.short.unknowns.get(ABORTED):
             self.aborted = f"seed {reason.seed}: {reason.why}"
         if isinstance(result, Entry) and result.verdict == "unknown" and not result.undecided:
-            self.aborted = f"{self.folder / result.folder}: {result.why}"
+            self.aborted = f"{self.runner.folder / result.folder}: {result.why}"
         if isinstance(result, Entry) and result.verdict == "invalid":
-            if self.is_wanted(job.spec, result.sign):
-                self.scheduler.has_failed = True
+            if self.origins.is_new(job.spec, result.sign):
                 self.new = self.new or result
             else:
                 self.old.setdefault(result.sign, result)
+        return bool(self.aborted or self.new)
 
 
 class _Progress(HuntProgress):
@@ -101,10 +90,11 @@ class _Progress(HuntProgress):
 def hunt(inquiry: Inquiry, store: Store, *, base_is_complete: bool, is_new: bool = False) -> ChangeHunter:
     """Retry the known failures in ``store``, then hunt until the time is up or a new failure is found."""
     hunter = ChangeHunter(inquiry, store, base_is_complete=base_is_complete, is_new=is_new)
-    hunter.open(resume=False)
-    hunter.run(inquiry.jobs)
-    if hunter.interrupted:
-        raise KeyboardInterrupt
+    try:
+        hunter.runner.run(inquiry.jobs)
+    except KeyboardInterrupt:
+        hunter.runner.finish()
+        raise
     return hunter
 
 
@@ -112,15 +102,15 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
     """Minimize and explain what a hunt has found, and add it to the known failures in ``store``."""
     findings = [] if hunter.new is None else [_new_failure(inquiry, hunter, hunter.new, changed)]
     for sign, entry in hunter.old.items():
-        directory = hunter.folder / entry.folder
+        directory = hunter.runner.folder / entry.folder
         text = f"The base has this failure too, so it does not stop the change: {sign}."
         findings.append(Finding(text=text, level="warning", details=headline(directory), run=str(directory)))
     if hunter.is_new:
         text = "The base has no protocol in this file, so upgrades and costs were not compared."
         findings.append(Finding(text=text, level="warning"))
-    remember(store, hunter.folder, hunter.state.runs, hunter.state.known, utc_now())
-    page = campaign_report(hunter.folder)
-    long = [entry for entry in hunter.state.runs if entry.group != SHORT]
+    remember(store, hunter.runner.folder, hunter.runner.state.runs, hunter.runner.state.known, utc_now())
+    page = campaign_report(hunter.runner.folder)
+    long = [entry for entry in hunter.runner.state.runs if entry.group != SHORT]
     valid = hunter.short.valid + sum(entry.verdict == "valid" for entry in long)
     return Answer(
         summary=_summary(hunter, valid),
@@ -131,11 +121,11 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
 
 
 def _summary(hunter: ChangeHunter, valid: int) -> str:
-    known = sum(one.state in ("again", "gone") for one in hunter.state.known)
+    known = sum(one.state in ("again", "gone") for one in hunter.runner.state.known)
     retried = f"Retried {count(known, 'known failure')}. " if known else ""
     text = f"{retried}{_verdicts(hunter, valid)}"
-    if hunter.differing:
-        runs = count(hunter.differing, "run")
+    if hunter.scheduler.differing:
+        runs = count(hunter.scheduler.differing, "run")
         return f"{text} In at least {runs}, the base responded differently to copies of the inputs."
     if hunter.new is None and hunter.origins.base_is_complete:
         return f"{text} Apart from timeouts, the short runs showed no difference from the base, which proves nothing."
@@ -145,12 +135,12 @@ def _summary(hunter: ChangeHunter, valid: int) -> str:
 def _verdicts(hunter: ChangeHunter, valid: int) -> str:
     """Account for every run. The lines of progress count long and short runs apart, so name both numbers."""
     invalid = hunter.short.invalid + sum(
-        entry.verdict == "invalid" for entry in hunter.state.runs if entry.group != SHORT
+        entry.verdict == "invalid" for entry in hunter.runner.state.runs if entry.group != SHORT
     )
-    rest = {"invalid": invalid, "unknown": hunter.runs - valid - invalid}
+    rest = {"invalid": invalid, "unknown": hunter.scheduler.runs - valid - invalid}
     others = "".join(f", {number:,} {verdict}" for verdict, number in rest.items() if number > 0)
-    lengths = f"{hunter.runs - hunter.short.runs:,} long, {hunter.short.runs:,} short"
-    return f"Of {count(hunter.runs, 'run')} with faults ({lengths}), {valid:,} were valid{others}."
+    lengths = f"{hunter.scheduler.runs - hunter.short.runs:,} long, {hunter.short.runs:,} short"
+    return f"Of {count(hunter.scheduler.runs, 'run')} with faults ({lengths}), {valid:,} were valid{others}."
 
 
 def _undecided(hunter: ChangeHunter, valid: int) -> str:
@@ -158,22 +148,22 @@ def _undecided(hunter: ChangeHunter, valid: int) -> str:
         return ""
     if hunter.aborted:
         return f"a node may hang ({hunter.aborted})"
-    broken = (entry for entry in hunter.entries.values() if entry.failed or entry.refused)
+    broken = (entry for entry in hunter.runner.entries.values() if entry.failed or entry.refused)
     if entry := next((one for one in broken if one.number > FIRST), None):
-        return f"{entry.why} ({hunter.folder / entry.folder})"
+        return f"{entry.why} ({hunter.runner.folder / entry.folder})"
     if hunter.origins.has_new:
         return "a run failed, but not when it was repeated; the protocol is probably not deterministic"
     if valid < RUNS_MIN:
         return (
             f"only {count(valid, 'run')} could be checked, and a pass needs {RUNS_MIN}; allow more --minutes"
         )
-    if 2 * valid < hunter.runs:
+    if 2 * valid < hunter.scheduler.runs:
         return "fewer than half of the runs were valid"
     return ""
 
 
 def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: Sequence[Edit]) -> Finding:
-    directory = hunter.folder / entry.folder
+    directory = hunter.runner.folder / entry.folder
     inquiry.note(f"found {entry.sign}; minimizing it and looking for its cause")
     spec, smallest = load_spec(directory)[0], None
     with suppress(UsageError, HarnessError):  # the run is evidence even if it cannot be made smaller

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import time
 from collections import deque
-from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from statistics import median
@@ -14,18 +13,20 @@ from checkers.faults import faults
 from checkers.history import read
 from harness.campaigns.campaign import Planned
 from harness.campaigns.hunt_coverage import FirstPass, Tried
-from harness.campaigns.jobs import Batch, Job
+from harness.campaigns.jobs import Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.side_by_side import RECENT, SideBySide, most_clusters
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparation import Prepared
+from harness.hunting.recipe import Generated
 from harness.hunting.scheduler import Bounds, Scheduler
 from harness.hunting.service_runs import grouped, service_run
-from harness.hunting.space import SearchSpace, tried
+from harness.hunting.space import tried
 from harness.planning.random_streams import Streams
 from harness.planning.run_options import SETTLING_S
 from harness.planning.spec import RunSpec
 
+RECIPE = "services"
 ENDING_S = 8.0
 """a guess at the time for a run's quiet period, its final calls and its removal"""
 SEPARATING_RUNS = 2.5
@@ -37,16 +38,9 @@ DRAWS = 20
 class ApplicationScheduler(Scheduler):
     """Chooses the runs of the hunt of a Compose stack. Each has several faults, which shrinking separates."""
 
-    def __init__(
-        self,
-        space: SearchSpace,
-        seed: int,
-        stated: Iterable[str],
-        bounds: Bounds,
-        progress: HuntProgress,
-        prepared: Prepared,
-    ) -> None:
-        super().__init__(space, seed, stated, bounds, progress)
+    def __init__(self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress) -> None:
+        super().__init__(prepared, seed, bounds, progress)
+        space = self.space
         self._began = time.monotonic()
         self._start_s = prepared.trials.start_s
         self._unfinished = grouped(space, space.turns[: space.first_pass])
@@ -61,8 +55,8 @@ class ApplicationScheduler(Scheduler):
         self._failed_s = 0.0
         """how long the first failed run took"""
         self._drawn = 0
-        run = service_run(space, self._waiting[0], seed, self._stated)
-        self.first = self._first_run(run.spec)
+        run = service_run(space, self._waiting[0], seed)
+        self.first = self._first_run(Generated(RECIPE, run.spec))
         if self.begins_with_first:
             self._names[self.first.number] = self._waiting.pop(0), run.names
             self._drawn = 1
@@ -70,20 +64,19 @@ class ApplicationScheduler(Scheduler):
             bounds.clusters, prepared.use, most_clusters(space.base), self._start_s, run.spec.nodes
         )
 
-    def _new_work(self, search_s: float) -> Planned | None:
+    def new_work(self, search_s: float) -> Planned | None:
         """Return the first waiting run that would end in time, or else a random one that would."""
         if self._bounds.runs is not None and self._long_begun >= self._bounds.runs:
             return None
         room_s = search_s - self.clusters.wait_s()
         seed = self._seed + self._drawn
         for names in [*self._waiting] or self._mixtures(seed):
-            run = service_run(self.space, names, seed, self._stated)
+            run = service_run(self.space, names, seed)
             if self.expected_s(run.spec) <= room_s:
                 with suppress(ValueError):
                     self._waiting.remove(names)
-                planned = self._planned(run.spec)
+                planned = self._planned(Generated(RECIPE, run.spec))
                 self._names[planned.number] = names, run.names
-                self._long_begun += 1
                 self._drawn += 1
                 return planned
         return None
@@ -104,7 +97,7 @@ class ApplicationScheduler(Scheduler):
     def shrinking_s(self) -> float:
         return max(super().shrinking_s(), SEPARATING_RUNS * self._failed_s)
 
-    def accept(self, job: Job, entry: Entry) -> bool:
+    def run_ended(self, job: Job, entry: Entry) -> bool:
         """Also name the run's faults in its entry: those that took effect, unless none did."""
         if entry.number in self._names:
             names, origins = self._names.pop(entry.number)
@@ -117,12 +110,7 @@ class ApplicationScheduler(Scheduler):
                 self._failed_s = self._failed_s or entry.elapsed_s
             else:
                 self._overheads_s.append(max(0.0, entry.elapsed_s - job.spec.time_limit))
-        return super().accept(job, entry)
-
-    def batch_ended(self, batch: Batch, result: object) -> None:
-        raise AssertionError(
-            f"the hunt of an application has no batches, but {batch.name} returned {result!r}"
-        )
+        return super().run_ended(job, entry)
 
     def coverage(self, runs: list[Entry]) -> Tried:
         found = tried(self.space, runs)
@@ -135,7 +123,7 @@ class ApplicationScheduler(Scheduler):
 
     def _needed_minutes(self) -> int:
         """Estimate how long a hunt needs for its first pass: the time so far, and the runs that are left."""
-        specs = (service_run(self.space, names, self._seed, self._stated).spec for names in self._unfinished)
+        specs = (service_run(self.space, names, self._seed).spec for names in self._unfinished)
         runs_s = [self.expected_s(spec) for spec in specs]
         left_s = max(sum(runs_s) / self.clusters.limit, *runs_s)
         preparation_s = self._start_s + ENDING_S

@@ -12,33 +12,28 @@ import msgspec
 from checkers.faults import PHASE, faults
 from checkers.history import Op
 from checkers.result import Result
-from harness.campaigns.hunt_coverage import Reason, ShortRuns, add_counts
+from harness.campaigns.hunt_coverage import Reason, RecipeTotals, ShortRuns, add_counts
 from harness.campaigns.limits import Limits, SpentError, within
 from harness.campaigns.workload_totals import Scope, WorkloadTotals, add_totals
 from harness.diagnosis.severity import signs
 from harness.hunting import code_coverage
-from harness.hunting.focus import Watch, focused_run, is_watched
+from harness.hunting.focus import Watch, is_watched
 from harness.hunting.frontier import Frontier, Start
-from harness.hunting.generate_dense_run import dense_run
 from harness.hunting.generate_long_run import drawn
-from harness.hunting.generate_short_run import message_types, short_run
-from harness.hunting.generate_strained_run import strained_run
-from harness.hunting.mutate_run import FAULTS_MAX, RECOVERIES_MAX, derived_run
+from harness.hunting.generate_short_run import message_types, usual_short_run
+from harness.hunting.mutate_run import FAULTS_MAX, RECOVERIES_MAX
+from harness.hunting.recipe import Draft, Generated, generate
+from harness.hunting.short_recipes import RECIPES
 from harness.hunting.situations import Situations
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import Plan, make_plan
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import MS, RunSpec
-from harness.planning.system_registry import under_test
 from harness.running.run import Recording, bite_counts
 from harness.sim.environment import seldom_collecting
 from nemeses import request, step
 
 LIMITS = Limits(real_s=60)
-DENSE_PPM, DENSE_WITH_INVARIANTS_PPM = 800_000, 100_000
-"""The share of dense runs. Invariants report a faulty step before it does harm, so smaller runs suffice."""
-DERIVED_PPM = 700_000
-"""how often any other run is derived from an earlier one"""
 ABORTED = "limits"
 """in place of a checker that could not decide: the run exceeded ``LIMITS``"""
 BROKEN = ""
@@ -50,7 +45,7 @@ class Made(msgspec.Struct):
 
     totals: ShortRuns
     frontier: Frontier
-    failed: list[tuple[RunSpec, str]] = []
+    failed: list[tuple[Generated, str]] = []
     arcs: code_coverage.Arcs = {}
     elapsed_s: float = 0.0
     measured: int = 0
@@ -61,7 +56,6 @@ class Made(msgspec.Struct):
 
 def batch(
     space: SearchSpace,
-    stated: frozenset[str],
     seeds: range,
     frontier: Frontier | None = None,
     *,
@@ -71,7 +65,7 @@ def batch(
 ) -> Made:
     """Execute as many short runs as there are ``seeds``, or with ``first`` those up to the first failure.
 
-    A run is drawn from its seed, or derived from an earlier one (mutate_run.py), whose seed it then keeps.
+    Each seed chooses one of ``RECIPES``. A run that is derived from an earlier one keeps the seed of that one.
     ``frontier`` is that of the batch before, if this one continues a series.
 
     With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
@@ -80,53 +74,38 @@ def batch(
     With the version ``base``, many runs are directed at what has changed since then (focus.py).
     """
     made = Made(ShortRuns(), frontier or Frontier())
-    system = under_test(space.base)
-    dense_ppm = DENSE_WITH_INVARIANTS_PPM if system.invariants or system.step_invariants else DENSE_PPM
-    dense_ppm *= step.FAMILY.name in space.faults
     began, started = time.process_time(), time.monotonic()
     files = code_coverage.sources(space.base) if measure else {}
     with seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
         for seed in seeds:
-            draws = Streams(seed).stream("derive")
-            dense = made.frontier.recoveries > 0 and Streams(seed).stream("kind").chance(dense_ppm)
-            strained = strained_run(space, seed, stated)  # not watched, since no run may be derived from it
-            focused = (
-                (strained, None)
-                if strained
-                else focused_run(space, stated, seed, made.frontier, draws, dense=dense)
-            )
-            spec, new_ms = focused or _usual_run(space, stated, seed, made.frontier, draws, dense=dense)
-            watched = base is not None and not focused and is_watched(made.frontier, draws)
-            spec.faults = [fault for fault in spec.faults if space.allows(fault)]
-            try:
-                sign = _explored(spec, new_ms, made, draws, base if watched else None)
-            except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
-                sign = BROKEN
-            if sign is not None:
-                made.failed.append((spec, sign))
-                if first:
-                    break
+            _execute(Draft(space, Streams(seed), usual_short_run, made.frontier), made, base)
+            if first and made.failed:
+                break
             if base is not None and ABORTED in made.totals.unknowns:  # the change may hang in every run
                 break
         made.totals.cpu_s = time.process_time() - began
         if files and not made.failed:
             with suppress(Exception, SpentError), within(LIMITS):  # only its coverage counts
-                Recording(make_plan(drawn(space, seeds[0], stated)), None).make(None)
+                Recording(make_plan(drawn(space, seeds[0])), None).make(None)
     made.measured = made.totals.runs + (not made.failed) if files else 0
     made.elapsed_s = time.monotonic() - started
     return made
 
 
-def _usual_run(
-    space: SearchSpace, stated: frozenset[str], seed: int, frontier: Frontier, draws: Stream, *, dense: bool
-) -> tuple[RunSpec, int | None]:
-    """Return a dense, derived or fresh run, and the time from which it is new; None for a dense one."""
-    if dense:
-        return dense_run(space, seed, stated, frontier.rates), None
-    start = frontier.choose(draws) if draws.chance(DERIVED_PPM) else None
-    if start and (derived := derived_run(space, start, draws)):
-        return derived, start.ms
-    return short_run(space, seed, stated), 0
+def _execute(draft: Draft, made: Made, base: str | None) -> None:
+    """Generate and execute one run, and add it to ``made``."""
+    began = time.process_time()
+    run = generate(RECIPES, draft)
+    run.spec.faults = [fault for fault in run.spec.faults if draft.space.allows(fault)]
+    draws = draft.streams.stream("derive")
+    watched = base is not None and run.gives_leads and is_watched(made.frontier, draws)
+    try:
+        sign = _explored(run.spec, draft.new_ms, made, draws, base if watched else None)
+    except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
+        sign = BROKEN
+    if sign is not None:
+        made.failed.append((run, sign))
+    made.totals.count_recipe(run.recipe, RecipeTotals(1, int(sign is not None), time.process_time() - began))
 
 
 def _explored(
@@ -147,7 +126,6 @@ def _explored(
     made.frontier.recoveries += recording.history[-1].time / spec.short_ns if recording.history else 0
     add_counts(made.totals.messages, {**dict.fromkeys(message_types(planned.sut.messages), 0), **sent})
     add_counts(made.totals.points, Counter(_points(recording.history)))
-    made.totals.dense += new_ms is None
     made.differing += watch is not None and watch.differs
     if sign is not None or sum(fault.family != request.FAMILY.name for fault in spec.faults) > FAULTS_MAX:
         return sign

@@ -11,7 +11,6 @@ from collections.abc import Mapping, Sequence
 from itertools import cycle
 
 from harness.hunting.space import SearchSpace
-from harness.planning.system_registry import under_test
 from nemeses import disk
 from workloads import registry as workloads
 
@@ -61,7 +60,7 @@ def first_runs(space: SearchSpace) -> list[tuple[str, str]]:
         (best[position % len(best)], fault) for position, fault in wanted if fault and fault in possible
     ]
     others = [fault for fault in space.gravest if all(fault != one for _, one in OPENING)]
-    if under_test(space.base).adapter is not None:
+    if space.system.adapter is not None:
         opening += [(best[0], fault) for shape in disk.ERRORS if (fault := f"disk:{shape}") in possible]
     return list(dict.fromkeys([*opening, *zip(cycle(best), others, strict=False)]))
 

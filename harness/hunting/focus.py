@@ -15,12 +15,12 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.hunting.frontier import Frontier, Lead, Start
-from harness.hunting.generate_dense_run import dense_run
+from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_run
 from harness.hunting.generate_short_run import short_run
 from harness.hunting.mutate_run import derived_run
+from harness.hunting.recipe import Draft
 from harness.hunting.situations import Moment
-from harness.hunting.space import SearchSpace
-from harness.planning.random_streams import Stream
+from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import MS, RunSpec
 from harness.planning.system_registry import under_test
 from harness.sim import probes
@@ -29,8 +29,6 @@ from harness.sim.step_faults import tag_of
 from nemeses.draws import weighted
 from nodes.kernel import Send
 
-DIFFERENCE_PPM, STATEMENT_PPM = 600_000, 250_000
-"""the greatest share of runs that follow leads, if one of them is a difference and if none is"""
 DIFFERENCE_RUNS, STATEMENT_RUNS = 24, 6
 """the most runs that follow one lead"""
 LEADS_MAX = 40
@@ -104,24 +102,31 @@ def _promise(lead: Lead) -> int:
     return lead.runs * (DIFFERENCE_RUNS // STATEMENT_RUNS if lead.differs else 1)
 
 
-def focused_run(
-    space: SearchSpace, stated: frozenset[str], seed: int, frontier: Frontier, draws: Stream, *, dense: bool
-) -> tuple[RunSpec, int | None] | None:
-    """Return a run that follows a lead, and the time from which it is new. None if this run should follow none.
+def has_leads(draft: Draft) -> bool:
+    return bool(draft.frontier.leads)
+
+
+def focused_ppm(draft: Draft) -> int:
+    """Return the share of the runs that follow leads, which is greater if one of them is a difference."""
+    return 600_000 if any(lead.differs for lead in draft.frontier.leads) else 250_000
+
+
+def focused_run(draft: Draft, draws: Stream) -> RunSpec | None:
+    """Return a run that follows a lead; None if no fault fits there.
 
     The run adds faults at the moment of the lead, repeats the lead's schedule with another seed, or keeps only its
-    workload and settings. ``dense`` says that the hunt would otherwise have made a dense run.
+    workload and settings. It is dense only if the hunt would otherwise have made a dense run.
     """
-    leads = frontier.leads
-    if not leads or not draws.chance(DIFFERENCE_PPM if any(one.differs for one in leads) else STATEMENT_PPM):
-        return None
-    lead = weighted(draws, [(lead, _promise(lead)) for lead in leads])
+    space, frontier, seed = draft.space, draft.frontier, draft.streams.seed
+    dense = Streams(seed).stream(DENSE_STREAM).chance(dense_ppm(draft))
+    lead = weighted(draws, [(lead, _promise(lead)) for lead in frontier.leads])
     lead.runs -= 1
-    frontier.leads = [one for one in leads if one.runs]
+    frontier.leads = [one for one in frontier.leads if one.runs]
     start, parent = lead.start, lead.start.spec()
     if not dense and draws.below(4):
         derived = derived_run(space, start, draws)
-        return None if derived is None else (derived, start.ms)
+        draft.new_ms = start.ms if derived else None
+        return derived
     if draws.below(2):
         kept = {name: parent.options[name] for name in SETTINGS if name in parent.options}
         base = replace(space.base, options={**space.base.options, **kept})
@@ -129,7 +134,8 @@ def focused_run(
         rates = frontier.rates
         if start.message in rates and draws.below(2):
             rates = {start.message: rates[start.message]}
-        spec = dense_run(alike, seed, stated, rates) if dense else short_run(alike, seed, stated)
+        spec = dense_run(alike, seed, rates) if dense else short_run(alike, seed)
         if spec.recovery_s == parent.recovery_s:  # otherwise its times were chosen for another network
-            return replace(spec, op_timeout=max(spec.op_timeout, parent.op_timeout)), None if dense else 0
-    return replace(parent, seed=seed), None
+            draft.new_ms = None if dense else 0
+            return replace(spec, op_timeout=max(spec.op_timeout, parent.op_timeout))
+    return replace(parent, seed=seed)

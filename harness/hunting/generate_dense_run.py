@@ -8,7 +8,7 @@ sends requests just after it, and combines a few independent ingredients at rand
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -23,11 +23,10 @@ from harness.hunting.generate_short_run import (
     short_settings,
     writing_workloads,
 )
-from harness.hunting.generate_upgrades import upgrading
+from harness.hunting.recipe import Draft
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
 from nemeses import request, step
 from nemeses.draws import weighted
 from nemeses.fault import Fault, Target
@@ -47,14 +46,22 @@ RESTARTS = (6, 20, 40)
 OUTAGES = ((step.ISOLATE, 3), (step.PAUSE, 3), (step.CRASH_ON_SEND, 1))
 MISDELIVERIES = ((step.DELAY, 3), (step.DUPLICATE, 4), (step.DROP, 2))
 ALWAYS = 1_000
+DENSE_STREAM = "kind"
 
 
-def dense_run(space: SearchSpace, seed: int, stated: Container[str], rates: Mapping[str, float]) -> RunSpec:
+def dense_ppm(draft: Draft) -> int:
+    """Return the share of dense runs. Invariants report a faulty step before it does harm, so small runs suffice."""
+    if not draft.frontier.recoveries or step.FAMILY.name not in draft.space.faults:
+        return 0
+    system = draft.space.system
+    return 100_000 if system.invariants or system.step_invariants else 800_000
+
+
+def dense_run(space: SearchSpace, seed: int, rates: Mapping[str, float]) -> RunSpec:
     """Generate the dense run of ``seed``. ``rates``: how often each type of message is sent in a recovery time."""
     draws, base = Streams(seed).stream("dense"), space.base
-    system = under_test(base)
-    nodes = base.nodes if "nodes" in stated or base.groups else cluster_size(draws, system, changing=False)
-    spec = replace(base, seed=seed, nodes=nodes, workload=_workload(draws, space))
+    system = space.system
+    spec = replace(base, seed=seed, nodes=cluster_size(draws, space), workload=_workload(draws, space))
     options, recovery_s, answer_s = short_settings(draws, spec, system, retries=draws.below(4) > 0)
     options |= {"burst": draws.choice((1, 2, 2, 3)), **base.options, "config": options["config"]}
     options["workload"] = _workload_options(draws, spec.workload) | base.options.get("workload", {})
@@ -66,7 +73,7 @@ def dense_run(space: SearchSpace, seed: int, stated: Container[str], rates: Mapp
     faults: list[Fault] = []
     if not draws.below(3):
         names = spec.member_names()
-        usual = ShortSchedule(draws, space, system, options["config"], names, recovery_ms, limit_ms)
+        usual = ShortSchedule(draws, space, options["config"], names, recovery_ms, limit_ms)
         faults += usual.lasting(draws.between(2, 6))
     faults += dense.drawn(alone=not faults, slow_disks=all(fault.family != "disk" for fault in faults))
     for name in space.faults.get(request.FAMILY.name, ()):
@@ -74,7 +81,7 @@ def dense_run(space: SearchSpace, seed: int, stated: Container[str], rates: Mapp
         barred = shape == request.RETRY and not keeps_sessions(system, options["config"])
         if shape != request.HAND_OVER and not barred and draws.below(6):
             faults.append(dense.fault(request.FAMILY.name, shape, "all", times=FOLLOW_UPS))
-    spec = replace(
+    return replace(
         spec,
         faults=sorted((f for f in faults if f.family in space.faults), key=lambda fault: fault.start_ms),
         recovery_s=recovery_ms / 1000,
@@ -85,7 +92,6 @@ def dense_run(space: SearchSpace, seed: int, stated: Container[str], rates: Mapp
         op_timeout=round(max(answer_s, draws.choice((0.5, 1.0, 2.0)) * recovery_s), 3),
         options=options,
     )
-    return upgrading(space, spec)
 
 
 def _workload(draws: Stream, space: SearchSpace) -> str:

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Container
+from collections.abc import Callable
+from functools import partial
 
 from msgspec.structs import replace
 
 from checkers.replicas.growth import ENTRIES_SLACK, INTERVALS
 from harness.hunting.first_runs import choices, first_runs
 from harness.hunting.generate_upgrades import upgrading
+from harness.hunting.recipe import Draft, Generated, Recipe, generate
 from harness.hunting.space import LIVE_NODES, SearchSpace, runnable
 from harness.planning.maintenance import without_maintenance
 from harness.planning.random_settings import RECOVERIES, varied
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
-from harness.planning.system_under_test import SystemUnderTest
 from nemeses import registry as nemeses
 from nemeses.draws import weighted
 from nemeses.family import EXECUTION, LIFE, MESSAGES
@@ -30,15 +30,14 @@ FAMILIES = ((1, 3), (2, 5), (3, 2), (9, 1))
 """pairs: the most families of faults that one run may mix, and the weight with which this number is drawn"""
 UNHEALED_PPM = 200_000
 """the share of the runs in which only a quorum is healed"""
-REPLACED_PPM, DEATHS_MAX = 120_000, 4
-"""the share of the simulated runs in which members die in turn, if the system replaces them; the most that die"""
+DEATHS_MAX = 4
+"""the most members that die in turn, if the system replaces them"""
 STRETCHED_S_MAX = 10_000.0
 """leaves room for a ``SLOWER`` network within the longest time limit of a run"""
-FLOOD_PPM = 40_000
 FLOOD, FLOOD_CLIENTS, FLOOD_NODES = 6_000, 120, 3
-"""the share of the simulated runs that are one burst of requests; its requests, clients and nodes"""
-WRITES_PPM, WRITES = 70_000, 10_000
-"""the share of the runs that are one second of writes, if nodes acknowledge before they replicate; its writes"""
+"""the requests, clients and nodes of a run that is one burst of requests"""
+WRITES = 10_000
+"""the size of a run that is one second of writes, for nodes that acknowledge before they replicate"""
 READ_PERCENT = "read_percent"
 DEQUEUES_ONE_IN = 4
 """on real clusters, one in this many runs of a queue also dequeues during the faults"""
@@ -54,19 +53,26 @@ OPERATOR = ("request:hand-over", "step:shutdown")
 """the operator's requests, besides those that change the members"""
 ABSENCE = frozenset({LIFE, EXECUTION, MESSAGES})
 """the fault effects that make a node unavailable: crash, pause and partition"""
+PACE = ("rate", "time_limit", "concurrency")
 
 
-def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: int = 0) -> RunSpec:
-    """Generate a run with a random workload, faults and settings. Fields named in ``stated`` keep their values.
+def long_run(space: SearchSpace, seed: int, number: int = 0) -> Generated:
+    """Generate a run by one of ``RECIPES``.
 
     ``number`` is the run's index, from 0. On real clusters, where runs are slow, the most telling runs come first.
     """
-    return upgrading(space, _random_run(space, seed, stated, number))
-
-
-def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: int) -> RunSpec:
-    draws = Streams(seed).stream("hunt")
     opening = [] if space.base.simulated else first_runs(space)[number : number + 1]
+    draft = Draft(space, Streams(seed), partial(_usual_run, number=number, opening=opening))
+    return Generated("opening", upgrading(space, draft.usual)) if opening else generate(RECIPES, draft)
+
+
+def drawn(space: SearchSpace, seed: int, number: int = 0) -> RunSpec:
+    return long_run(space, seed, number).spec
+
+
+def _usual_run(space: SearchSpace, streams: Streams, number: int, opening: list[tuple[str, str]]) -> RunSpec:
+    """Generate a run with random settings. Its workload and faults are random too, unless ``opening`` has them."""
+    draws, system = streams.stream("hunt"), space.system
     first = [fault for _, fault in opening]
     # Of the faults that only the simulator has, long runs get just the operator's requests.
     # Maintenance is added later, beside the others (maintenance.py).
@@ -78,7 +84,7 @@ def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: i
     asked = [name for name in OPERATOR if name in space.faults.get(name.partition(":")[0], ())]
     spec = replace(
         space.base,
-        seed=seed,
+        seed=streams.seed,
         workload=opening[0][0] if opening else draws.choice(choices(space)),
         nemesis=first or space.nemesis or _nemesis(draws, lasting),
     )
@@ -86,45 +92,50 @@ def _random_run(space: SearchSpace, seed: int, stated: Container[str], number: i
         spec.nemesis = draws.shuffle(space.nemesis)[: weighted(draws, FAMILIES)]
     elif asked and not draws.below(4):
         spec.nemesis = [*spec.nemesis, draws.choice(asked)]
-    spec = varied(_with_disk_variants(space, spec), stated)
+    spec = varied(_with_disk_variants(space, spec), space.stated)
     if not spec.simulated and number % DEQUEUES_ONE_IN != DEQUEUES_ONE_IN - 1:
         spec = enqueuing(spec)
-    if opening and "nodes" not in stated:
+    if opening and "nodes" not in space.stated:
         spec.nodes = LIVE_NODES
-    system, is_timed = under_test(spec), spec.simulated and spec.recovery_s is not None
     if system.is_probed and first and first[0].startswith("partition:"):
         # With latency the harness carries every packet, which slows the copying of data when a cluster starts.
         spec.options = space.base.options | {k: v for k, v in spec.options.items() if k == "workload"}
-    if is_timed and system.timeouts_grow and "op_timeout" not in stated:
+    if _is_timed(spec) and system.timeouts_grow and "op_timeout" not in space.stated:
         spec.op_timeout = max(min(600.0, spec.op_timeout), client_timeout_s(spec.recovery_s or 0.0))
-    # The runs below set all of these.
-    any_rate = is_timed and not any(field in stated for field in ("rate", "time_limit", "concurrency"))
-    if any_rate and system.serves is None and draws.chance(FLOOD_PPM):
-        return _flooded(spec, stated)
-    if any_rate and system.monotonic_replicas and draws.chance(WRITES_PPM):
-        return _flooded_with_writes(space, spec, stated, draws)
-    dying = any_rate and not space.nemesis and replaces(space, system) and draws.chance(REPLACED_PPM)
-    if dying and (replaced := _replaced(spec, draws)):
-        return replaced
-    spec = _stretched(spec) if any_rate else spec
-    if any_rate and system.timeouts_grow and "latency" not in space.base.options and not draws.below(6):
-        times = draws.choice(SLOWER)
-        if system.snapshot_entries and (spec.recovery_s or 0.0) <= LATE_RECOVERY_S and draws.below(3):
-            return _always_late(spec, system.snapshot_entries(spec.options["config"]), stated)
-        spec = _slowed(spec, times)
+    return spec
+
+
+def _is_timed(spec: RunSpec) -> bool:
+    return spec.simulated and spec.recovery_s is not None
+
+
+def _with_faults(draft: Draft, draws: Stream) -> RunSpec:
+    may_stretch = _is_timed(draft.usual) and draft.space.stated.isdisjoint(PACE)
+    return _perhaps_unhealed(draft.space, _stretched(draft.usual) if may_stretch else draft.usual, draws)
+
+
+def _on_slow_network(draft: Draft, draws: Stream) -> RunSpec:
+    space, spec = draft.space, _stretched(draft.usual)
+    times = draws.choice(SLOWER)
+    if space.system.snapshot_entries and (spec.recovery_s or 0.0) <= LATE_RECOVERY_S and draws.below(3):
+        return _always_late(space, spec, space.system.snapshot_entries(spec.options["config"]))
+    return _perhaps_unhealed(space, _slowed(spec, times), draws)
+
+
+def _perhaps_unhealed(space: SearchSpace, spec: RunSpec, draws: Stream) -> RunSpec:
     if space.nemesis or (space.may_lose is not None and space.may_lose < minority(spec.nodes)):
         return spec
     # If too few nodes found the cluster, a permanent fault may end it before the others have joined.
-    founders = system.checker_options(spec.nodes, spec.options.get("config", {})).get("founders")
-    if founders and not system.may_fail(founders):
+    founders = space.system.checker_options(spec.nodes, spec.options.get("config", {})).get("founders")
+    if founders and not space.system.may_fail(founders):
         return spec
     unhealed = replace(spec, heal="quorum")
-    return unhealed if not first and draws.chance(UNHEALED_PPM) and runnable(unhealed) else spec
+    return unhealed if draws.chance(UNHEALED_PPM) and runnable(unhealed) else spec
 
 
 def _with_disk_variants(space: SearchSpace, spec: RunSpec) -> RunSpec:
     """Name a third-party system's disk faults by variant, as ``disk`` includes some that it need not tolerate."""
-    if "disk" not in spec.nemesis or space.nemesis or under_test(spec).adapter is None:
+    if "disk" not in spec.nemesis or space.nemesis or space.system.adapter is None:
         return spec
     return replace(spec, nemesis=[*(name for name in spec.nemesis if name != "disk"), *space.faults["disk"]])
 
@@ -140,14 +151,14 @@ def enqueuing(spec: RunSpec) -> RunSpec:
     return replace(spec, options={**spec.options, "workload": options})
 
 
-def replaces(space: SearchSpace, system: SystemUnderTest) -> bool:
+def replaces(space: SearchSpace) -> bool:
     """Return whether the hunt may kill more nodes for good than may fail at once."""
-    return system.replacement_s is not None and not system.groups and "kill" in space.faults
+    return space.system.replacement_s is not None and not space.system.groups and "kill" in space.faults
 
 
-def deaths(spec: RunSpec, draws: Stream, calm_ms: int) -> list[Fault]:
+def deaths(space: SearchSpace, spec: RunSpec, draws: Stream, calm_ms: int) -> list[Fault]:
     """Draw more permanent kills than the system tolerates at once, after ``calm_ms``; none if it has no spares."""
-    system, config = under_test(spec), spec.options.get("config", {})
+    system, config = space.system, spec.options.get("config", {})
     assert system.replacement_s is not None
     most = min(
         DEATHS_MAX, system.may_replace(spec.nodes, config) + system.may_fail(spec.nodes), spec.nodes - 2
@@ -160,10 +171,11 @@ def deaths(spec: RunSpec, draws: Stream, calm_ms: int) -> list[Fault]:
     return successive_deaths(draws, count, calm_ms + replacement_ms // 4, replacement_ms, system.has_leader)
 
 
-def _replaced(spec: RunSpec, draws: Stream) -> RunSpec | None:
+def _replaced(draft: Draft, draws: Stream) -> RunSpec | None:
     """Return the run in which members die in turn, and nothing else happens; None if it has no spares."""
+    spec = draft.usual
     assert spec.recovery_s is not None
-    if not (faults := deaths(spec, draws, round(1000 * spec.recovery_s))):
+    if not (faults := deaths(draft.space, spec, draws, round(1000 * spec.recovery_s))):
         return None
     time_limit = round(faults[-1].stop_ms / 1000 + RECOVERIES / 2 * spec.recovery_s, 3)
     rate = round(spec.rate * min(1.0, spec.time_limit / time_limit), 3)
@@ -182,13 +194,14 @@ def _stretched(spec: RunSpec) -> RunSpec:
     return replace(spec, time_limit=time_limit, rate=round(spec.rate * spec.time_limit / time_limit, 3))
 
 
-def _flooded(spec: RunSpec, stated: Container[str]) -> RunSpec:
+def _flooded(draft: Draft, _: Stream) -> RunSpec:
     """Return the run without faults, but with thousands of requests at once, which fill queues and buffers."""
+    space, spec = draft.space, draft.usual
     assert spec.recovery_s is not None
     return replace(
         spec,
         nemesis=[],
-        nodes=spec.nodes if "nodes" in stated else min(spec.nodes, FLOOD_NODES),
+        nodes=spec.nodes if "nodes" in space.stated else min(spec.nodes, FLOOD_NODES),
         time_limit=spec.recovery_s / 2,
         rate=min(1e6, round(2 * FLOOD / spec.recovery_s)),
         concurrency=FLOOD_CLIENTS,
@@ -196,21 +209,22 @@ def _flooded(spec: RunSpec, stated: Container[str]) -> RunSpec:
     )
 
 
-def _flooded_with_writes(space: SearchSpace, spec: RunSpec, stated: Container[str], draws: Stream) -> RunSpec:
+def _flooded_with_writes(draft: Draft, draws: Stream) -> RunSpec:
     """Return a run without faults in which writes arrive far faster than the nodes can replicate them.
 
     It has the default settings, network and disks. With timers tuned to the disks, replication would keep up.
     """
+    space = draft.space
     mixed = [w for w in space.workloads if any(o.name == READ_PERCENT for o in workloads.get(w).options)]
     if not mixed:
-        return _flooded(spec, stated)
+        return _flooded(draft, draws)
     base = space.base
     return replace(
         base,
-        seed=spec.seed,
+        seed=draft.streams.seed,
         workload=draws.choice(mixed) if draws.below(2) else mixed[0],
         nemesis=[],
-        nodes=base.nodes if "nodes" in stated else FLOOD_NODES,
+        nodes=base.nodes if "nodes" in space.stated else FLOOD_NODES,
         time_limit=1.0,
         rate=WRITES,
         concurrency=FLOOD_CLIENTS,
@@ -242,7 +256,7 @@ def _slowed(spec: RunSpec, times: int) -> RunSpec:
     )
 
 
-def _always_late(spec: RunSpec, snapshot_entries: int, stated: Container[str]) -> RunSpec:
+def _always_late(space: SearchSpace, spec: RunSpec, snapshot_entries: int) -> RunSpec:
     """Return the run without faults, but with every message too late for the first timeouts.
 
     A slower network alone seldom does that: the timeouts also allow for the disk, and a random delay is often short.
@@ -254,7 +268,7 @@ def _always_late(spec: RunSpec, snapshot_entries: int, stated: Container[str]) -
     return replace(
         spec,
         nemesis=[],
-        nodes=spec.nodes if "nodes" in stated else min(spec.nodes, LATE_NODES),
+        nodes=spec.nodes if "nodes" in space.stated else min(spec.nodes, LATE_NODES),
         recovery_s=2 * pause_s,
         time_limit=2 * (INTERVALS * snapshot_entries + ENTRIES_SLACK) * pause_s,
         rate=1 / pause_s,
@@ -291,3 +305,22 @@ def _shape(draws: Stream, names: list[str]) -> str:
 
 def _removes(family: str) -> bool:
     return not ABSENCE.isdisjoint(nemeses.get(family).takes)
+
+
+def _if_timed(applies: Callable[[SearchSpace], bool]) -> Callable[[Draft], bool]:
+    """Limit a recipe to simulated runs whose recovery time is known."""
+    return lambda draft: _is_timed(draft.usual) and applies(draft.space)
+
+
+_serves_any_rate = _if_timed(lambda space: space.system.serves is None)
+_replicates_later = _if_timed(lambda space: space.system.monotonic_replicas)
+_may_replace = _if_timed(lambda space: replaces(space) and not space.nemesis)
+_may_be_slow = _if_timed(lambda space: space.system.timeouts_grow and "latency" not in space.base.options)
+
+RECIPES = (
+    Recipe("flood", _flooded, 40_000, _serves_any_rate, PACE, stream="hunt"),
+    Recipe("write-flood", _flooded_with_writes, 70_000, _replicates_later, PACE, stream="hunt"),
+    Recipe("replacement", _replaced, 120_000, _may_replace, PACE, stream="hunt"),
+    Recipe("slow-network", _on_slow_network, 166_667, _may_be_slow, PACE, stream="hunt"),
+    Recipe("faults", _with_faults, stream="hunt"),
+)

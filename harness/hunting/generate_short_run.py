@@ -5,21 +5,19 @@ All times are multiples of the system's recovery time. The faults are part of th
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 from functools import cache
 from typing import Any, get_args
 
 from msgspec.structs import replace
 
 from harness.hunting.generate_long_run import SLOWER, client_timeout_s, deaths, replaces
-from harness.hunting.generate_upgrades import upgrading
+from harness.hunting.recipe import Draft, Recipe, generate
 from harness.hunting.space import SearchSpace
 from harness.planning.random_settings import tuned_config
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
-from harness.planning.system_registry import under_test
-from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import is_upgrade
 from nemeses import registry as nemeses
 from nemeses import request, step
@@ -69,8 +67,8 @@ system tolerates that, and their least value of ``OPERATIONS``.
 """
 DENSE_ONLY = ("step:isolate", "step:pause", "request:read-back", "request:after-restart", "request:cut-off")
 """variants that pay only if they fire many times (generate_dense_run.py)"""
-LONG_TAIL_PPM, FLOODS = 100_000, 10
-"""Of the same runs: the share in which a deposed leader has a long uncommitted tail, and the floods that it gets."""
+FLOODS = 10
+"""the floods of writes that give a deposed leader a long uncommitted tail"""
 LONG_TAIL = ("step:isolate", "request:cut-off", "request:new-leader")
 LEAVE = "kill:leave"
 SLOW_DISK, SLOW_DISK_PPM = "disk:slow", 250_000
@@ -88,25 +86,29 @@ KEY_OPTIONS = ("keys", "key_count")
 """workload options that count keys"""
 
 
-def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> RunSpec:
-    """Generate the short run of ``seed``. The user's options and the fields in ``stated`` keep their values."""
-    draws, base = Streams(seed).stream("short"), space.base
-    system = under_test(base)
+def short_run(space: SearchSpace, seed: int) -> RunSpec:
+    """Generate a short run that depends on ``seed`` alone, and not on earlier runs."""
+    return generate(FRESH_RECIPES, Draft(space, Streams(seed), usual_short_run)).spec
+
+
+def usual_short_run(space: SearchSpace, streams: Streams) -> RunSpec:
+    """Generate a run with a few random faults of any type. The user's options keep their values."""
+    draws, system = streams.stream("short"), space.system
     changing = MEMBERSHIP in space.faults and draws.chance(CHANGING_PPM)
     lagging = draws.chance(LAGGING_PPM << changing)
-    nodes = base.nodes if "nodes" in stated or base.groups else cluster_size(draws, system, changing=changing)
-    dying = replaces(space, system) and not changing and draws.chance(REPLACED_PPM)
-    if dying and "nodes" not in stated:
+    nodes = cluster_size(draws, space, changing=changing)
+    dying = replaces(space) and not changing and draws.chance(REPLACED_PPM)
+    if dying and "nodes" not in space.stated:
         nodes += draws.below(3)
     spares = 0 if not changing else SPARES if nodes < NODES_MIN or not draws.below(4) else 1
-    spec = replace(base, seed=seed, nodes=nodes, workload=_workload(draws, space))
+    spec = replace(space.base, seed=streams.seed, nodes=nodes, workload=_workload(draws, space))
     options, recovery_s, answer_s = short_settings(draws, spec, system, retries=draws.below(2) > 0)
     recovery_ms = max(1, round(recovery_s * 1000))
     limit_ms = recovery_ms * weighted(draws, LENGTHS)
-    faults = ShortSchedule(
-        draws, space, system, options["config"], spec.member_names(), recovery_ms, limit_ms
-    ).drawn(spares=spares, lagging=lagging)
-    if dying and (died := deaths(replace(spec, options=options), draws, limit_ms >> draws.below(2))):
+    faults = ShortSchedule(draws, space, options["config"], spec.member_names(), recovery_ms, limit_ms).drawn(
+        spares=spares, lagging=lagging
+    )
+    if dying and (died := deaths(space, replace(spec, options=options), draws, limit_ms >> draws.below(2))):
         faults = sorted([*(f for f in faults if not f.permanent), *died], key=lambda fault: fault.start_ms)
         limit_ms = max(limit_ms, died[-1].stop_ms + recovery_ms)
     least = (
@@ -116,7 +118,7 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
     )
     counts = OPERATIONS_CONCURRENT if "linearizability" in system.unpromised else OPERATIONS
     operations = max(weighted(draws, counts), least) / max(NODES_MIN, nodes)
-    spec = replace(
+    return replace(
         spec,
         faults=faults,
         spares=spares or None,
@@ -128,25 +130,31 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
         op_timeout=round(max(answer_s, draws.choice((0.5, 1.0)) * recovery_s), 3),
         options=options,
     )
-    has_tail = not spares and _may_have_long_tail(space, system, spec) and draws.chance(LONG_TAIL_PPM)
-    return upgrading(space, _with_long_tail(space, spec, draws) if has_tail else spec)
 
 
-def _may_have_long_tail(space: SearchSpace, system: SystemUnderTest, spec: RunSpec) -> bool:
+def _fresh(draft: Draft, _: Stream) -> RunSpec:
+    draft.new_ms = 0
+    return draft.usual
+
+
+def _may_have_long_tail(draft: Draft) -> bool:
+    system, spec = draft.space.system, draft.usual
     return (
         system.has_leader
+        and not spec.spares
         and spec.nodes >= NODES_MIN
-        and all(name in space.faults.get(name.partition(":")[0], ()) for name in LONG_TAIL)
+        and all(name in draft.space.faults.get(name.partition(":")[0], ()) for name in LONG_TAIL)
         and system.snapshot_entries is not None
         and system.snapshot_entries(spec.options["config"]) <= SNAPSHOT_ENTRIES_MAX
     )
 
 
-def _with_long_tail(space: SearchSpace, spec: RunSpec, draws: Stream) -> RunSpec:
+def _with_long_tail(draft: Draft, draws: Stream) -> RunSpec:
     """Return the run in which a deposed leader's log is longer than the snapshot that it gets, before it restarts.
 
     The leader is cut off and flooded with writes, while the others commit just enough for a snapshot.
     """
+    space, spec = draft.space, _fresh(draft, draws)
     recovery_ms = spec.short_ns // MS
     cut_ms, down_ms = recovery_ms, draws.between(recovery_ms, 3 * recovery_ms // 2)
     crash_ms = cut_ms + down_ms + draws.between(recovery_ms // 2, recovery_ms)
@@ -170,8 +178,17 @@ def _with_long_tail(space: SearchSpace, spec: RunSpec, draws: Stream) -> RunSpec
     )
 
 
-def cluster_size(draws: Stream, system: System, *, changing: bool) -> int:
-    """Choose a cluster size: usually the smallest that tolerates a fault."""
+FRESH_RECIPES = (
+    Recipe("long-tail", _with_long_tail, 100_000, _may_have_long_tail, stream="short", gives_leads=True),
+    Recipe("fresh", _fresh, gives_leads=True),
+)
+
+
+def cluster_size(draws: Stream, space: SearchSpace, *, changing: bool = False) -> int:
+    """Choose a cluster size, unless it is fixed: usually the smallest that tolerates a fault."""
+    if "nodes" in space.stated or space.base.groups:
+        return space.base.nodes
+    system = space.system
     least = max(NODES_MIN, system.nodes_min)
     fewest = next((n for n in range(least, NODES_MAX) if system.may_fail(n)), least)
     # A cluster whose members change also passes through the smallest sizes, where each member matters most.
@@ -273,14 +290,13 @@ class ShortSchedule:
         self,
         draws: Stream,
         space: SearchSpace,
-        system: SystemUnderTest,
         config: dict[str, Any],
         names: tuple[str, ...],
         recovery_ms: int,
         limit_ms: int,
     ) -> None:
         self._draws = draws
-        self._system = system
+        self._system = system = space.system
         self._config = config
         self._nodes, nodes = names, len(names)
         self._recovery_ms = recovery_ms

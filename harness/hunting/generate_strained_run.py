@@ -6,24 +6,19 @@ further faults could take it beyond what the system tolerates.
 
 from __future__ import annotations
 
-from collections.abc import Container
-
 from msgspec.structs import replace
 
 from harness.hunting.generate_long_run import ROUNDS, SLOWER
 from harness.hunting.generate_short_run import ShortSchedule, cluster_size, short_run, short_settings
-from harness.hunting.space import SearchSpace, drifts_as_byzantine
-from harness.planning.random_streams import Stream, Streams
+from harness.hunting.recipe import Draft
+from harness.planning.random_streams import Stream
 from harness.planning.run_options import LINK_BYTES_S, VALUE_BYTES
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
 from nemeses import clock, request
 from nemeses import registry as nemeses
 from nemeses.fault import Fault
 from workloads import register
 
-HEAVY_PPM, DRIFTING_PPM = 20_000, 60_000
-"""the shares of a hunt's short runs with large values, and with drift, if the system tolerates them"""
 SIZES = (70_000, 150_000, 260_000)
 BANDWIDTHS = (1 << 16, 1 << 16, 1 << 17, 1 << 19)
 """the bytes that a link carries in one recovery time"""
@@ -33,23 +28,19 @@ LENGTH, OPERATIONS = 8, 12
 """the recovery times and the requests of a run with large values"""
 
 
-def strained_run(space: SearchSpace, seed: int, stated: Container[str]) -> RunSpec | None:
-    """Generate the run of ``seed`` if it is one with large values or with drift; else return None."""
-    draws, system = Streams(seed).stream("strained"), under_test(space.base)
-    # The earlier version of an upgrade need not cope with large values.
-    may_be_heavy = system.large_values and space.base.upgrade_from is None
-    if may_be_heavy and register.WORKLOAD.name in space.workloads and draws.chance(HEAVY_PPM):
-        return heavy_run(space, seed, stated, draws)
-    if drifts_as_byzantine(space) and draws.chance(DRIFTING_PPM):
-        return drifting_run(short_run(space, seed, stated), draws)
-    return None
+def may_be_heavy(draft: Draft) -> bool:
+    """Return whether runs may have large values. The earlier version of an upgrade need not cope with them."""
+    space = draft.space
+    is_declared = space.system.large_values and space.base.upgrade_from is None
+    return is_declared and register.WORKLOAD.name in space.workloads
 
 
-def heavy_run(space: SearchSpace, seed: int, stated: Container[str], draws: Stream) -> RunSpec:
+def heavy_run(draft: Draft, draws: Stream) -> RunSpec:
     """Generate a run in which every value is large, and may take longer on a link than any first timeout."""
-    base, system = space.base, under_test(space.base)
-    nodes = base.nodes if "nodes" in stated or base.groups else cluster_size(draws, system, changing=False)
-    spec = replace(base, seed=seed, nodes=nodes, workload=register.WORKLOAD.name)
+    space = draft.space
+    base, system = space.base, space.system
+    nodes = cluster_size(draws, space)
+    spec = replace(base, seed=draft.streams.seed, nodes=nodes, workload=register.WORKLOAD.name)
     options, usual_s, answer_s = short_settings(draws, spec, system, retries=True, small=False)
     size = VALUE_BYTES.of(base) or draws.choice(SIZES)
     # A slow network stretches the recovery time. The links slow down with it only as far as `large_values` declares.
@@ -63,9 +54,7 @@ def heavy_run(space: SearchSpace, seed: int, stated: Container[str], draws: Stre
     assumed_bytes_s = min(bytes_s, min(BANDWIDTHS) / usual_s)
     recovery_ms = round(1000 * (usual_s + TRANSFERS * size / assumed_bytes_s))
     limit_ms = LENGTH * recovery_ms
-    schedule = ShortSchedule(
-        draws, space, system, options["config"], spec.member_names(), recovery_ms, limit_ms
-    )
+    schedule = ShortSchedule(draws, space, options["config"], spec.member_names(), recovery_ms, limit_ms)
     faults = schedule.drawn(spares=0, lagging=draws.below(2) > 0)
     return replace(
         spec,
@@ -80,13 +69,14 @@ def heavy_run(space: SearchSpace, seed: int, stated: Container[str], draws: Stre
     )
 
 
-def drifting_run(spec: RunSpec, draws: Stream) -> RunSpec | None:
-    """Return ``spec`` with drift throughout, on as many nodes as may be Byzantine; None if none may.
+def drifting_run(draft: Draft, draws: Stream) -> RunSpec | None:
+    """Return a fresh run with drift throughout, on as many nodes as may be Byzantine; None if none may.
 
     Their clocks stay wrong. So they are the Byzantine nodes if the run has any, and no node fails for good.
     """
+    spec = short_run(draft.space, draft.streams.seed)
     liars = next((fault.target for fault in spec.faults if nemeses.get(fault.family).liars), None)
-    chosen = draws.shuffle(spec.member_names())[: under_test(spec).may_lie(spec.nodes)]
+    chosen = draws.shuffle(spec.member_names())[: draft.space.system.may_lie(spec.nodes)]
     if not chosen:
         return None
     shape = clock.FAMILY.shape("drift")

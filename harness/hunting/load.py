@@ -7,18 +7,20 @@ therefore has no faults, and its clients send as fast as the system responds. So
 from __future__ import annotations
 
 import math
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
+from harness.campaigns.campaign import Planned
 from harness.campaigns.side_by_side import UNLIMITED_RATE
 from harness.hunting.space import LIVE_NODES, SearchSpace
-from harness.planning.maintenance import without_maintenance
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from workloads import drivers
 from workloads import registry as workloads
 
+LOAD = "load"
+"""the recipe of load runs"""
 HEAVY_RATE = 1000.0
 """The rate of heavy runs with faults. Without a limit, rejections by a dead node would fill the history."""
 HEAVY_ONE_IN = 3
@@ -45,27 +47,26 @@ HEAVY_READ_PERCENT = 2
 """Under load, workloads with one of those checkers read seldom, because each read returns all that was written."""
 
 
-def is_possible(space: SearchSpace, stated: Container[str]) -> bool:
+def is_possible(space: SearchSpace) -> bool:
     """Return whether the hunt chooses the load. An application's drivers keep their own pace."""
-    return "rate" not in stated and drivers.NAME not in space.workloads
+    return "rate" not in space.stated and drivers.NAME not in space.workloads
 
 
-def load_run(space: SearchSpace, seed: int, stated: Container[str], workload: str, seconds: float) -> RunSpec:
+def load_run(space: SearchSpace, seed: int, workload: str, seconds: float) -> RunSpec:
     """Return a run without faults in which the clients saturate the system."""
     base = space.base
-    own = {
-        "nodes": base.nodes if base.groups else LIVE_NODES,
-        "time_limit": seconds,
-        "quiet": QUIET_S,
-        "op_timeout": PATIENCE_S,
-        "recovery_s": max(PATIENCE_S, base.recovery_s or 0.0),
-    }
-    unstated = {field: value for field, value in own.items() if field not in stated}
-    spec = replace(base, seed=seed, workload=workload, nemesis=[], **unstated)
-    return heavy(space, spec, stated, UNLIMITED_RATE)
+    spec = space.unless_stated(
+        replace(base, seed=seed, workload=workload, nemesis=[]),
+        nodes=base.nodes if base.groups else LIVE_NODES,
+        time_limit=seconds,
+        quiet=QUIET_S,
+        op_timeout=PATIENCE_S,
+        recovery_s=max(PATIENCE_S, base.recovery_s or 0.0),
+    )
+    return heavy(space, spec, UNLIMITED_RATE)
 
 
-def heavy(space: SearchSpace, spec: RunSpec, stated: Container[str], rate: float = HEAVY_RATE) -> RunSpec:
+def heavy(space: SearchSpace, spec: RunSpec, rate: float = HEAVY_RATE) -> RunSpec:
     """Return the run with many clients and a high rate.
 
     It gets no random latency, because the harness would have to carry every packet.
@@ -77,10 +78,8 @@ def heavy(space: SearchSpace, spec: RunSpec, stated: Container[str], rate: float
     if reads_everything and any(option.name == "read_percent" for option in workload.options):
         options["workload"] = {"read_percent": HEAVY_READ_PERCENT, **options.get("workload", {})}
     spec = replace(spec, rate=rate, options=options)
-    if "concurrency" in stated:
-        return spec
     clients = Streams(spec.seed).stream("load").choice(CLIENTS)
-    return replace(spec, concurrency=f"{max(2, math.ceil(clients / spec.nodes))}n")
+    return space.unless_stated(spec, concurrency=f"{max(2, math.ceil(clients / spec.nodes))}n")
 
 
 def contended(spec: RunSpec, hunt_seed: int, turn: int) -> RunSpec:
@@ -134,15 +133,11 @@ class LoadRuns:
         rotation = [*isolating[:1], *isolating[:1], *isolating] or telling
         return rotation[len(self._begun) % len(rotation)], LATER_S
 
-    def count(self, spec: RunSpec, expected_s: float, clusters: int = 1) -> None:
+    def count(self, run: Planned, expected_s: float, clusters: int = 1) -> None:
         """Note that a run of any kind has begun. Other runs than load runs share their time among ``clusters``."""
-        if not is_load_run(spec):
+        if run.recipe != LOAD:
             self._other_s += expected_s / clusters
             return
         self._left -= 1
-        self._begun.append(spec.workload)
+        self._begun.append(run.spec.workload)
         self._load_s += expected_s
-
-
-def is_load_run(spec: RunSpec) -> bool:
-    return spec.rate == UNLIMITED_RATE and not without_maintenance(spec.nemesis)

@@ -13,22 +13,14 @@ from harness.planning.spec import RunSpec
 from nemeses.types import maintenance
 
 TURNS = {
-    "sweep": (True, True, True, False),
-    "holds": (True, True, False),
-    "load": (False, True),
-    "faults": (False, True),
+    sweeps.SWEEP: (True, True, True, False),
+    sweeps.HOLD_SWEEP: (True, True, False),
+    load.LOAD: (False, True),
+    "other": (False, True),
 }
-"""A kind of run -> which of its runs have maintenance, in rotation. Maintenance slows the workload, so some runs go
+"""A recipe -> which of its runs have maintenance, in rotation. Maintenance slows the workload, so some runs go
 without. Most sweeps have it, because it leads to crash points that requests seldom reach.
 """
-
-
-def _kind(spec: RunSpec) -> str:
-    if sweeps.is_sweep(spec):
-        return "sweep"
-    if sweeps.HOLDS in spec.nemesis:
-        return "holds"
-    return "load" if load.is_load_run(spec) else "faults"
 
 
 class MaintenanceTurns:
@@ -37,15 +29,15 @@ class MaintenanceTurns:
     def __init__(self) -> None:
         self._runs: Counter[str] = Counter()
 
-    def added_to(self, spec: RunSpec, space: SearchSpace) -> RunSpec:
+    def added_to(self, spec: RunSpec, recipe: str, space: SearchSpace) -> RunSpec:
         """Count a new run, and return it with maintenance if that is due."""
         if space.nemesis or spec.faults or not any(map(is_maintenance, space.faults)):
             return spec
-        kind = _kind(spec)
+        kind = recipe if recipe in TURNS else "other"
         is_due = TURNS[kind][self._runs[kind] % len(TURNS[kind])]
         self._runs[kind] += 1
         if not is_due or any(map(is_maintenance, spec.nemesis)):
             return spec
         # A sweep of holds gives each point only a moment, in which the operations must reach it often.
-        fault = f"{maintenance.NAME}:continuous" if kind == "holds" else maintenance.NAME
+        fault = f"{maintenance.NAME}:continuous" if kind == sweeps.HOLD_SWEEP else maintenance.NAME
         return replace(spec, nemesis=[*spec.nemesis, fault])

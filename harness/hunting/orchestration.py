@@ -6,24 +6,30 @@ import io
 import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
+from pathlib import Path
 from typing import Literal
 
 import msgspec
 from msgspec.structs import replace
 from rich.console import Console
 
+from harness.campaigns.campaign import Campaign
 from harness.campaigns.gate import Judgement
+from harness.campaigns.hunt_coverage import Tried
 from harness.campaigns.jobs import Place
-from harness.campaigns.known_failures import first_of_each_kind, of_systems, remember
+from harness.campaigns.known_failures import Failure, first_of_each_kind, of_systems, remember
+from harness.campaigns.limits import Limits
+from harness.campaigns.runner import CampaignRunner, State
 from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, OnProgress, minimized, no_progress
 from harness.errors import UsageError
 from harness.hunting import preparation
+from harness.hunting.application_scheduler import ApplicationScheduler
 from harness.hunting.display import HuntProgress
-from harness.hunting.hunter import Hunter
-from harness.hunting.scheduler import Bounds
+from harness.hunting.real_scheduler import RealScheduler
+from harness.hunting.scheduler import Bounds, Scheduler
+from harness.hunting.simulated_scheduler import SimulatedScheduler
 from harness.planning.options import warn_of_unused
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
 from harness.storage.store import Store, utc_now
 
 SHRINK_SHARE = 0.25
@@ -63,11 +69,15 @@ class HuntRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class HuntResult(msgspec.Struct, frozen=True):
-    """The result of a hunt. ``hunter`` has its directory, runs and coverage."""
+    """The result of a hunt. ``runs`` counts long and short runs, whereas ``state`` has only those with files."""
 
-    hunter: Hunter
+    directory: Path
+    state: State
+    tried: Tried
+    runs: int
     judgement: Judgement
     failures: list[Minimized]
+    interrupted: bool
 
 
 class HuntObserver:
@@ -84,7 +94,7 @@ class HuntObserver:
     def found(self, line: str) -> None:
         """Take a finding of the preparation."""
 
-    def searching(self, hunter: Hunter) -> None:
+    def searching(self, directory: Path, scheduler: Scheduler) -> None:
         """Note that the hunt has its directory, and that its first run is about to begin."""
 
     def shrinking(self, time_s: float) -> None:
@@ -115,21 +125,39 @@ def listed_names(flag: str, given: object) -> list[str]:
 def hunt(request: HuntRequest, store: Store, observer: HuntObserver) -> HuntResult:
     """Hunt for failures, and keep the runs in ``store``. Raises UsageError.
 
-    Ctrl-C during the search ends it and sets ``hunter.interrupted``; the failures so far are then not shrunk.
+    Ctrl-C during the search ends it and sets ``interrupted``; the failures so far are then not shrunk.
     """
     warn_of_unused([request.base])
-    hunter = _prepared_hunter(request, store, observer)
-    hunter.open(resume=False)
-    observer.searching(hunter)
+    scheduler = _scheduler(request, observer)
+    known = of_systems(store, [scheduler.space.base]) if request.remembers else []
+    runner = open_runner(scheduler, store, known, Limits())
+    observer.searching(runner.folder, scheduler)
     began = time.monotonic()
-    judgement = hunter.run(request.place or request.jobs)
-    failures = _failures(request, hunter, time.monotonic() - began, observer)
+    interrupted = False
+    try:
+        judgement = runner.run(request.place or request.jobs)
+    except KeyboardInterrupt:
+        interrupted = True
+        judgement = runner.finish()
+        request = replace(request, shrink=False)
+    wanted_s = max(CAMPAIGN_S, scheduler.shrinking_s(), SHRINK_SHARE * (time.monotonic() - began))
+    failures = _failures(request, runner, wanted_s, observer)
+    state = runner.state
     if request.remembers:
-        remember(store, hunter.folder, hunter.state.runs, hunter.state.known, utc_now())
-    return HuntResult(hunter, judgement, failures)
+        remember(store, runner.folder, state.runs, state.known, utc_now())
+    assert state.tried is not None
+    return HuntResult(runner.folder, state, state.tried, scheduler.runs, judgement, failures, interrupted)
 
 
-def _prepared_hunter(request: HuntRequest, store: Store, observer: HuntObserver) -> Hunter:
+def open_runner(scheduler: Scheduler, store: Store, known: list[Failure], limits: Limits) -> CampaignRunner:
+    """Create the directory of a hunt, and return the runner of the ``known`` failures and the scheduler's runs."""
+    campaign = Campaign(name=f"hunt-{scheduler.space.base.name}", limits=limits)
+    runner = CampaignRunner(campaign, [], "hunt", store, scheduler.progress, known, scheduler)
+    runner.open(resume=False)
+    return runner
+
+
+def _scheduler(request: HuntRequest, observer: HuntObserver) -> Scheduler:
     with observer.preparing() as on_step:
         prepared = preparation.prepare(
             replace(request.base, seed=1),  # what the preparation finds must not depend on the hunt's seed
@@ -142,31 +170,33 @@ def _prepared_hunter(request: HuntRequest, store: Store, observer: HuntObserver)
     space = prepared.space
     bounds = replace(request.bounds, seconds=request.left_s())
     progress = HuntProgress(space, observer.console, bounds.seconds)
-    known = of_systems(store, [space.base]) if request.remembers else []
     # A single server or an embedded library is no cluster, so the hunt must not vary its size.
-    stated = request.stated | ({"nodes"} & under_test(space.base).run_defaults.keys())
-    return Hunter(space, request.base.seed, stated, bounds, store, progress, known, prepared)
+    stated = request.stated | ({"nodes"} & space.system.run_defaults.keys())
+    prepared = replace(prepared, space=replace(space, stated=stated))
+    if space.base.simulated:
+        return SimulatedScheduler(prepared, request.base.seed, bounds, progress)
+    kind = ApplicationScheduler if space.turns else RealScheduler
+    return kind(prepared, request.base.seed, bounds, progress)
 
 
 def _failures(
-    request: HuntRequest, hunter: Hunter, searched_s: float, observer: HuntObserver
+    request: HuntRequest, runner: CampaignRunner, wanted_s: float, observer: HuntObserver
 ) -> list[Minimized]:
     """Return the failures that the request asks for, shrunk if there is time."""
-    runs = first_of_each_kind(hunter.state.runs)
+    runs = first_of_each_kind(runner.state.runs)
     if request.failures == "first":
         runs = runs[:1]
-    wanted_s = max(CAMPAIGN_S, hunter.scheduler.shrinking_s(), SHRINK_SHARE * searched_s)
     time_s = min(wanted_s, max(0.0, request.left_s()))
-    has_time = request.base.simulated or any(run.elapsed_s <= time_s for run in hunter.state.runs if run.sign)
-    if not (runs and request.shrink and has_time) or hunter.interrupted:
-        results = [Minimized(run, hunter.folder / run.folder) for run in runs]
+    has_time = request.base.simulated or any(run.elapsed_s <= time_s for run in runner.state.runs if run.sign)
+    if not (runs and request.shrink and has_time):
+        results = [Minimized(run, runner.folder / run.folder) for run in runs]
         for failure in results:
             observer.not_shrunk(failure)
         return results
     observer.shrinking(time_s)
     results = []
     for failure in minimized(
-        hunter.folder,
+        runner.folder,
         runs,
         time_s,
         jobs=request.jobs,

@@ -95,14 +95,14 @@ def prepare(
     ``on_step`` receives the current step, and ``say`` the findings. ``workload`` and ``nemesis`` limit the hunt.
     """
     on_step("detecting which workloads and faults the system supports")
-    space, sut = search_space(base, workload, nemesis), under_test(base)
-    must_try = "requests" not in sut.stated
+    space = search_space(base, workload, nemesis)
+    must_try = "requests" not in space.system.stated
     if base.simulated:
         is_open = base.system not in SYSTEMS and not workload
         leads: dict[str, Lead] = {}
         skipped = _rejected(space, leads) if is_open else {}
         space = _without(space, skipped)
-        space = measured(space) if sut.recovery_s is None else space
+        space = measured(space) if space.system.recovery_s is None else space
         skipped |= _inconclusive(space, leads) if is_open else {}
         space = _with_fresh_reads(_without(space, skipped))
         return Prepared(_with_leads(space, leads.values()), skipped=skipped)
@@ -131,7 +131,7 @@ def prepare(
 def _with_fresh_reads(space: SearchSpace, pending: Sequence[str] = ()) -> SearchSpace:
     """Demand as much of sets and counters, which may still be ``pending``, as of the registers that are served."""
     later = [name for name in pending if "linearizability" not in workloads.get(name).checkers]
-    base = with_fresh_reads(space.base, under_test(space.base), [*space.workloads, *later])
+    base = with_fresh_reads(space.base, space.system, [*space.workloads, *later])
     return replace(space, base=base)
 
 
@@ -159,7 +159,7 @@ def _rejected(space: SearchSpace, leads: dict[str, Lead]) -> dict[str, str]:
 
     The protocol's default workload is kept, and so are all if it rejects all. The hunt then reports the error.
     """
-    usual = under_test(space.base).defaults.get("workload")
+    usual = space.system.defaults.get("workload")
     sound = replace(space.base, bug=None)
     rejected = {
         name: why for name in space.workloads if name != usual and (why := _rejection(sound, name, leads))
@@ -292,10 +292,10 @@ def _tried(
     if trials.one_shot and len(trials.one_shot) < len(base.groups):
         say(f"one-shot jobs, which get no faults: {', '.join(trials.one_shot)}")
         space = _without_jobs(space, trials)
-    if under_test(base).is_application:
+    if space.system.is_application:
         say(f"connections: {', '.join(map(' to '.join, trials.connections)) or 'none'}")
         return aimed(space, trials.connections), trials
-    if under_test(base).workloads:
+    if space.system.workloads:
         trials.served, trials.pending = [*trials.served, *trials.pending], []
     for line in trial_lines(trials):
         say(line)

@@ -26,15 +26,15 @@ from harness.campaigns.side_by_side import RECENT, SideBySide, most_clusters
 from harness.hunting import load, sweeps
 from harness.hunting.display import HuntProgress
 from harness.hunting.first_runs import OPENING, isolating, overlooked, telling
-from harness.hunting.generate_long_run import drawn
+from harness.hunting.generate_long_run import drawn, long_run
 from harness.hunting.maintenance import MaintenanceTurns
 from harness.hunting.preparation import Prepared, trial_lines
+from harness.hunting.recipe import Generated
 from harness.hunting.run_length import Expiry, needed_s, with_granted_ttl
 from harness.hunting.scheduler import Bounds, Scheduler
-from harness.hunting.space import SearchSpace, runnable, tried
+from harness.hunting.space import runnable, tried
 from harness.hunting.trials import Trials, try_pending
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
 from harness.planning.upgrades import is_upgrade
 from workloads import registry as workloads
 
@@ -49,6 +49,9 @@ RUNS_PER_LOAD_RUN = 4
 SECOND_START_S = 60.0
 """how long a cluster has to start under a fault family under which it has failed to start once"""
 SHORTEST_RUN_S = 3.0
+OVERLOOKED = "overlooked"
+INSERTED = (load.LOAD, sweeps.SWEEP, sweeps.HOLD_SWEEP, OVERLOOKED)
+"""the recipes whose runs are outside the usual order"""
 
 
 class _RiskyFaults:
@@ -103,27 +106,18 @@ class _RiskyFaults:
 class RealScheduler(Scheduler):
     """Chooses the runs of a hunt on real clusters, and tries the workloads for which the preparation had no time."""
 
-    def __init__(
-        self,
-        space: SearchSpace,
-        seed: int,
-        stated: Iterable[str],
-        bounds: Bounds,
-        progress: HuntProgress,
-        prepared: Prepared,
-    ) -> None:
-        super().__init__(space, seed, stated, bounds, progress)
+    def __init__(self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress) -> None:
+        super().__init__(prepared, seed, bounds, progress)
+        space = self.space
         self._first_space = self.space
         self._trials = prepared.trials
         self._untried = list(prepared.trials.pending)
         self._expiries = dict(prepared.trials.expiries)
-        self._risky = _RiskyFaults(() if under_test(space.base).has_wal else AT_START)
+        self._risky = _RiskyFaults(() if space.system.has_wal else AT_START)
         self._next_offset = 0
         """how far the next run's seed is from the first, unless its faults are not available"""
-        self._sweeps = 0
-        self._hold_sweeps = 0
-        self._inserted = 0
-        """how many runs were sweeps, load runs or for overlooked workloads, outside the usual order"""
+        self._recipes: Counter[str] = Counter()
+        """the number of runs of each recipe"""
         self._overheads_s: deque[float] = deque(maxlen=RECENT)
         """the time that recent runs spent outside their main phases"""
         self._begun: Counter[str] = Counter()
@@ -131,11 +125,12 @@ class RealScheduler(Scheduler):
         self._turns: Counter[str] = Counter()
         """the number of runs of any kind of each workload"""
         self._maintenance = MaintenanceTurns()
-        self._chooses_load = load.is_possible(space, self._stated)
+        self._chooses_load = load.is_possible(space)
         self._load_runs = load.LoadRuns(self._most_load_runs())
-        usual = self._usual_run(0)
-        spec = self._load_run(usual.workload, 0) if bounds.seconds > 2 * self.expected_s(usual) else None
-        self.first = self._first_run(self._completed(self._shortened(spec or usual), bounds.seconds))
+        run = self._usual_run(0)
+        if bounds.seconds > 2 * self.expected_s(run.spec):
+            run = self._load_run(run.spec.workload, 0) or run
+        self.first = self._first_run(self._completed(run.recipe, self._shortened(run.spec), bounds.seconds))
         self.clusters = SideBySide(
             bounds.clusters,
             prepared.use,
@@ -144,7 +139,11 @@ class RealScheduler(Scheduler):
             self.first.spec.nodes,
         )
         if self.begins_with_first:
-            self._count(self.first, 0, is_inserted=spec is not None)
+            self._count(self.first, 0)
+
+    @property
+    def _inserted(self) -> int:
+        return sum(self._recipes[recipe] for recipe in INSERTED)
 
     def _most_load_runs(self) -> float:
         if not self._chooses_load or self.space.nemesis:
@@ -154,118 +153,114 @@ class RealScheduler(Scheduler):
     def _shortened(self, spec: RunSpec) -> RunSpec:
         """Shorten the first run if the hunt has too little time for it."""
         spare_s = self._bounds.seconds - self.expected_s(spec)
-        if spare_s >= 0 or "time_limit" in self._stated:
+        if spare_s >= 0 or "time_limit" in self.space.stated:
             return spec
         shorter = replace(spec, time_limit=round(max(SHORTEST_RUN_S, spec.time_limit + spare_s), 3))
         return shorter if runnable(shorter) else spec
 
     def start(self, directory: Path) -> None:
         if why := sweeps.obstacle(self.space):
-            self._progress.note(f"no sweeps over crash points: {why}")
+            self.progress.note(f"no sweeps over crash points: {why}")
         super().start(directory)
 
-    def _new_work(self, search_s: float) -> Planned | Batch | None:
+    def new_work(self, search_s: float) -> Planned | Batch | None:
         """Return the next run or the trials that must precede it; None if it would not end in time."""
         if self._bounds.runs is not None and self._long_begun >= self._bounds.runs:
             return None
         room_s = search_s - self.clusters.wait_s()
         for offset in range(self._next_offset, self._next_offset + SKIPS_MAX):
-            spec = self._holds(offset, room_s) or self._sweep(offset, room_s)
-            is_inserted = spec is not None
-            spec = spec or self._usual_run(offset)
+            run = self._holds(offset, room_s) or self._sweep(offset, room_s) or self._usual_run(offset)
             names = [*self.space.workloads, *self._untried]
-            if not is_inserted and overlooked(names, self._begun, spec.workload) is not None:
-                ready = overlooked(self.space.workloads, self._begun, spec.workload)
+            if run.recipe not in INSERTED and overlooked(names, self._begun, run.spec.workload) is not None:
+                ready = overlooked(self.space.workloads, self._begun, run.spec.workload)
                 if ready is None:
                     return self._remaining_trials(search_s)
-                spec = self._run_of(ready, offset)
-                is_inserted = True
-            if not self.clusters.is_saturated and (loaded := self._load_run(spec.workload, offset)):
-                return self._begin(loaded, offset, room_s, is_inserted=True)
-            if self._risky.allow(spec):
-                return self._begin(spec, offset, room_s, is_inserted=is_inserted)
+                run = self._run_of(ready, offset)
+            if not self.clusters.is_saturated and (loaded := self._load_run(run.spec.workload, offset)):
+                return self._begin(loaded, offset, room_s)
+            if self._risky.allow(run.spec):
+                return self._begin(run, offset, room_s)
         return None
 
-    def _usual_run(self, offset: int) -> RunSpec:
+    def _usual_run(self, offset: int) -> Generated:
         # Workloads that are found later must not change the order of the first runs.
         position = offset - self._inserted
         space = self._first_space if position < len(OPENING) else self.space
-        spec = drawn(space, self._seed + offset, self._stated, position)
+        run = long_run(space, self._seed + offset, position)
         is_heavy = self._chooses_load and position % load.HEAVY_ONE_IN == load.HEAVY_ONE_IN - 1
-        return load.heavy(space, spec, self._stated) if is_heavy else spec
+        return Generated(run.recipe, load.heavy(space, run.spec)) if is_heavy else run
 
-    def _load_run(self, wanted: str, offset: int) -> RunSpec | None:
+    def _load_run(self, wanted: str, offset: int) -> Generated | None:
         """Return the load run that is due before a run of the workload ``wanted``, if there is one."""
         names = self.space.workloads
         due = self._load_runs.due(wanted, isolating(names), telling(names))
-        return None if due is None else load.load_run(self.space, self._seed + offset, self._stated, *due)
+        return Generated(load.LOAD, load.load_run(self.space, self._seed + offset, *due)) if due else None
 
-    def _run_of(self, workload: str, offset: int) -> RunSpec:
+    def _run_of(self, workload: str, offset: int) -> Generated:
         """Return a run of a workload that the usual order has overlooked."""
         space = replace(self.space, workloads=[workload])
         position = self._inserted + offset - self._next_offset
-        return drawn(space, self._seed + offset, self._stated, position)
+        return Generated(OVERLOOKED, drawn(space, self._seed + offset, position))
 
-    def _sweep(self, offset: int, room_s: float) -> RunSpec | None:
+    def _sweep(self, offset: int, room_s: float) -> Generated | None:
         """Return a run that sweeps over crash points, if one is due. It is shortened to end in time."""
+        number = self._recipes[sweeps.SWEEP]
         barred = self._risky.barred()
-        if "step" in barred or not sweeps.is_due(self.space, self._runs_with_faults(), self._sweeps):
+        if "step" in barred or not sweeps.is_due(self.space, self._runs_with_faults(), number):
             return None
         power = "power-loss" not in barred | self._risky.unproven
-        spec = sweeps.sweep_run(self.space, self._seed + offset, self._stated, self._sweeps, power=power)
+        spec = sweeps.sweep_run(self.space, self._seed + offset, number, power=power)
         spare_s = room_s - self.expected_s(spec) - 1
-        if spare_s >= 0:
-            return spec
-        is_worthwhile = "time_limit" not in self._stated and spec.time_limit + spare_s >= sweeps.LAST_S
-        return replace(spec, time_limit=round(spec.time_limit + spare_s)) if is_worthwhile else None
+        if spare_s < 0:
+            if "time_limit" in self.space.stated or spec.time_limit + spare_s < sweeps.LAST_S:
+                return None
+            spec = replace(spec, time_limit=round(spec.time_limit + spare_s))
+        return Generated(sweeps.SWEEP, spec)
 
     def _runs_with_faults(self) -> int:
-        return self._begun.total() + self._sweeps + self._hold_sweeps
+        return self._begun.total() + self._recipes[sweeps.SWEEP] + self._recipes[sweeps.HOLD_SWEEP]
 
-    def _holds(self, offset: int, room_s: float) -> RunSpec | None:
+    def _holds(self, offset: int, room_s: float) -> Generated | None:
         """Return a run that holds threads at points, if one is due and would end in time.
 
         Like a load run, it saturates the machine, so there is only one of them at a time, beside the lighter runs.
         """
-        others = math.ceil((self._runs_with_faults() - self._hold_sweeps) / self.clusters.limit)
-        is_due = sweeps.are_holds_due(self.space, others + self._hold_sweeps, self._hold_sweeps)
+        number = self._recipes[sweeps.HOLD_SWEEP]
+        others = math.ceil((self._runs_with_faults() - number) / self.clusters.limit)
+        is_due = sweeps.are_holds_due(self.space, others + number, number)
         if not is_due or self.clusters.is_saturated or "step" in self._risky.barred():
             return None
-        spec = sweeps.holds_run(self.space, self._seed + offset, self._stated, self._hold_sweeps)
-        return spec if self.expected_s(spec) <= room_s else None
+        spec = sweeps.holds_run(self.space, self._seed + offset, number)
+        return Generated(sweeps.HOLD_SWEEP, spec) if self.expected_s(spec) <= room_s else None
 
-    def _begin(self, spec: RunSpec, offset: int, room_s: float, *, is_inserted: bool) -> Planned | None:
+    def _begin(self, run: Generated, offset: int, room_s: float) -> Planned | None:
         """Plan and count a run, unless it would take longer than ``room_s``."""
-        if self.expected_s(spec) > room_s:
+        if self.expected_s(run.spec) > room_s:
             return None
-        run = self._planned(self._completed(spec, room_s))
-        self._long_begun += 1
-        self._count(run, offset, is_inserted=is_inserted)
-        return run
+        planned = self._planned(self._completed(run.recipe, run.spec, room_s))
+        self._count(planned, offset)
+        return planned
 
-    def _count(self, run: Planned, offset: int, *, is_inserted: bool) -> None:
+    def _count(self, run: Planned, offset: int) -> None:
         spec = run.spec
-        is_hold_sweep = sweeps.HOLDS in spec.nemesis
-        self._begun[spec.workload] += not (load.is_load_run(spec) or sweeps.is_sweep(spec) or is_hold_sweep)
+        self._begun[spec.workload] += run.recipe != load.LOAD and not sweeps.is_sweep(spec)
         self._turns[spec.workload] += 1
-        self._load_runs.count(spec, self.expected_s(spec), self.clusters.limit)
-        self._sweeps += sweeps.is_sweep(spec)
-        self._hold_sweeps += is_hold_sweep
-        self._inserted += is_inserted
+        self._recipes[run.recipe] += 1
+        self._load_runs.count(run, self.expected_s(spec), self.clusters.limit)
         self._next_offset = offset + 1
         self._risky.begin(run)
 
-    def _completed(self, spec: RunSpec, room_s: float) -> RunSpec:
+    def _completed(self, recipe: str, spec: RunSpec, room_s: float) -> Generated:
         """Choose a new run's keys and maintenance, and give it the time that the system needs."""
         spec = load.contended(spec, self._seed, self._turns[spec.workload])
         if not any(
             map(is_upgrade, spec.disturbances())
         ):  # else load runs and sweeps would test the old version
             spec = replace(spec, upgrade_from=None)
-        spec = self._maintenance.added_to(spec, self.space)
+        spec = self._maintenance.added_to(spec, recipe, self.space)
         if not self._risky.slow.isdisjoint(families(spec)):
             spec = replace(spec, options={"init_timeout_s": SECOND_START_S, **spec.options})
-        return self._long_enough(spec, 0.0 if load.is_load_run(spec) else room_s)
+        return Generated(recipe, self._long_enough(spec, 0.0 if recipe == load.LOAD else room_s))
 
     def _remaining_trials(self, search_s: float) -> Batch | None:
         """Return the job that tries the pending workloads, or None if it is under way."""
@@ -282,11 +277,10 @@ class RealScheduler(Scheduler):
 
         Extend its request timeout too, if the system was slow in the trials.
         """
-        if "op_timeout" not in self._stated:
-            spec = replace(spec, op_timeout=max(spec.op_timeout, self._trials.patience_s))
+        spec = self.space.unless_stated(spec, op_timeout=max(spec.op_timeout, self._trials.patience_s))
         expiry = self._expiries.get(spec.workload, Expiry())
         spec = with_granted_ttl(spec, expiry)
-        if "time_limit" in self._stated:
+        if "time_limit" in self.space.stated:
             return spec
         room_s = round(spec.time_limit + within_s - self.expected_s(spec), 3)
         return replace(spec, time_limit=max(spec.time_limit, min(needed_s(spec, expiry), room_s)))
@@ -295,13 +289,15 @@ class RealScheduler(Scheduler):
         guess_s = self._trials.start_s + max(spec.quiet, spec.recovery_s or 0.0)
         return spec.time_limit + median(self._overheads_s or [guess_s])
 
-    def attempt_ended(self, job: Job, result: object) -> None:
-        super().attempt_ended(job, result)
-        if not (isinstance(result, Failure) and result.at_start):
-            self._risky.started(job.planned)
+    def attempt_ended(self, job: Job, result: object, *, shared: bool) -> str:
+        super().attempt_ended(job, result, shared=shared)
+        if isinstance(result, Failure) and result.at_start:
+            return self._excuse(job, result, shared)
+        self._risky.started(job.planned)
         if isinstance(result, Entry) and not job.spec.simulated:  # a known failure may be simulated
             self._overheads_s.append(max(0.0, result.elapsed_s - job.spec.time_limit))
             self._learn_expiry(job)
+        return ""
 
     def _set_recovery_s(self, recovery_s: float) -> None:
         super()._set_recovery_s(recovery_s)
@@ -315,10 +311,10 @@ class RealScheduler(Scheduler):
             now = before.updated(read(Path(job.folder) / "history.jsonl"))
             self._expiries[spec.workload] = now
             wanted_s = TOO_SHORT * max(spec.time_limit, needed_s(spec, before))
-            if "time_limit" not in self._stated and needed_s(spec, now) > wanted_s:
+            if "time_limit" not in self.space.stated and needed_s(spec, now) > wanted_s:
                 self._begun[spec.workload] = 0
 
-    def excuse(self, job: Job, failure: Failure, shared: bool) -> str:
+    def _excuse(self, job: Job, failure: Failure, shared: bool) -> str:
         family = self._risky.drop(job.planned, failure, shared=shared)
         if family is None:
             return ""
@@ -337,7 +333,7 @@ class RealScheduler(Scheduler):
         self._trials.latency_s = result.latency_s
         self._expiries = result.expiries | self._expiries
         for line in trial_lines(replace(result, pending=[])):
-            self._progress.note(line)
+            self.progress.note(line)
         self._follow(result.leads)
 
     def coverage(self, runs: list[Entry]) -> Tried:

@@ -1,24 +1,37 @@
-"""The limits of a hunt, and the interface of the schedulers that choose its runs."""
+"""The limits of a hunt, and what its schedulers share: they supply the campaign runner with work until a limit.
+
+The hunt discards unfinished runs once it is 2% over its time limit, except for its first run on a real cluster. It
+reserves time for shrinking only if two runs would fit in that time.
+"""
 
 from __future__ import annotations
 
+import time
 from abc import ABC, abstractmethod
-from collections.abc import Iterable
+from collections import deque
+from collections.abc import Callable, Collection, Iterable
 from pathlib import Path
 
 import msgspec
 from msgspec.structs import replace
 
 from harness.campaigns.campaign import Planned
-from harness.campaigns.hunt_coverage import ShortRuns, Tried
+from harness.campaigns.gate import Gate
+from harness.campaigns.hunt_coverage import SHORT, ShortRuns, Tried
 from harness.campaigns.jobs import Batch, Failure, Job
 from harness.campaigns.journal_entry import Entry
+from harness.campaigns.known_failures import families, settings
 from harness.campaigns.leads import Lead
 from harness.campaigns.side_by_side import SideBySide
-from harness.hunting.display import HuntProgress
+from harness.campaigns.work_source import Summary, WorkSource
+from harness.hunting.display import HuntProgress, lines
+from harness.hunting.preparation import OVERTIME_S, Prepared
+from harness.hunting.recipe import Generated
 from harness.hunting.retries import GROUP, Retries, is_only_late
-from harness.hunting.space import SearchSpace
 from harness.planning.spec import RunSpec
+
+GRACE = 0.02
+"""runs on real clusters are cut off when the hunt is overdue by this share of its time"""
 
 
 class Bounds(msgspec.Struct, frozen=True):
@@ -37,71 +50,112 @@ class Bounds(msgspec.Struct, frozen=True):
     clusters: int | None = 1
 
 
-class Scheduler(ABC):
-    """Chooses the runs of a hunt, and learns from their results. The ``Hunter`` executes them and keeps the time.
+class Goal(msgspec.Struct, frozen=True):
+    """What a hunt looks for. With the version ``base``, short runs are directed at what has changed since then."""
 
-    Long runs have consecutive seeds, starting at ``seed``. ``stated`` names the fields that the user fixed, which are
-    not randomized. Before them, the failures that the preparation saw (``space.leads``) are repeated.
+    base: str | None = None
+    is_wanted: Callable[[RunSpec, str], bool] = lambda _spec, _sign: True
+    """whether a run that fails with this anomaly is such a failure"""
+    stops: Callable[[Job | Batch, object], bool] = lambda _job, _result: False
+    """is given the result of every run and every batch of short runs, and says whether to generate no more"""
+
+
+ANY_FAILURE = Goal()
+
+
+class Scheduler(WorkSource, ABC):
+    """Chooses the runs of a hunt, learns from their results, and keeps the time.
+
+    Long runs have consecutive seeds, starting at ``seed``. Before them, the failures that the preparation saw
+    (``space.leads``) are repeated.
     """
 
     first: Planned
     """the first long run"""
     clusters: SideBySide
-    """decides how many real clusters run at once"""
 
     def __init__(
-        self, space: SearchSpace, seed: int, stated: Iterable[str], bounds: Bounds, progress: HuntProgress
+        self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress, goal: Goal = ANY_FAILURE
     ) -> None:
-        self._leads = space.leads
-        self.space = replace(space, leads=[])  # workers need none of their evidence
+        self._prepared = prepared
+        self.space = replace(prepared.space, leads=[])  # workers need none of their evidence
+        self.real_base = None if self.space.base.simulated else self.space.base
+        self.seeds = (seed,)
         self.retries = Retries()
         self.short = ShortRuns()
         """the totals of the short runs, which only the simulator has"""
-        self.begins_with_first = bounds.runs != 0 and not self._leads
-        """whether the hunt executes ``first`` before it asks for work"""
+        self.begins_with_first = bounds.runs != 0 and not prepared.space.leads
+        """whether the hunt executes ``first`` however little time it has"""
         self.directory = Path()
         """the directory of the hunt, once it has started"""
         self.long_ended = 0
         self.has_failed = False
         """whether a run has had a failure that the hunt looks for"""
+        self._goal = goal
+        self._is_stopped = False
         self._seed = seed
-        self._stated = frozenset(stated)
         self._bounds = bounds
-        self._progress = progress
+        self.progress = progress
         self._long_begun = 0
         self._planned_runs = 0
+        self._until = time.monotonic() + bounds.seconds
+        self._has_attempted = False
+        self._owed: deque[Planned] = deque()
+        """the runs that are executed even if the hunt has reached a limit"""
 
-    def next_work(self, search_s: float) -> Planned | Batch | None:
-        """Return the next run or batch, or None if there is none now. ``search_s`` is the time left for new runs."""
-        if self.retries.is_measuring:
+    @property
+    def runs(self) -> int:
+        """How many long and short runs have ended."""
+        return self.long_ended + self.short.runs
+
+    def next(self, doubtful: Collection[tuple[Job, Entry]]) -> Planned | Batch | None:
+        if self._owed:
+            return self._owed.popleft()
+        search_s = self._search_s(doubtful)
+        if self.is_over() or (self._bounds.first and doubtful) or search_s < 0 or self.retries.is_measuring:
             return None
-        if retry := self.retries.take(self._planned_runs):
-            return self._planned(self._long_enough(retry, search_s), GROUP)
-        return self._new_work(search_s)
+        return self._retry(search_s) or self.new_work(search_s)
+
+    def _search_s(self, doubtful: Iterable[tuple[Job, Entry]]) -> float:
+        """Return the time left for new runs. Confirming a timing anomaly and shrinking a failure need some too."""
+        reserved_s = max((self.repeating_s(job.spec, entry) for job, entry in doubtful), default=0.0)
+        # Shrinking gets nowhere without time for a few runs.
+        shrink_s = self.shrinking_s() if self._bounds.shrink_s else 0.0
+        if self.has_failed and shrink_s > 2 * self.expected_s(self.first.spec):
+            reserved_s += shrink_s
+        return self._until - time.monotonic() - reserved_s
+
+    def _retry(self, search_s: float) -> Planned | None:
+        if spec := self.retries.take(self._planned_runs):
+            return self._planned(Generated(GROUP, self._long_enough(spec, search_s)), GROUP)
+        return None
 
     @abstractmethod
-    def _new_work(self, search_s: float) -> Planned | Batch | None:
-        """Generate the next run or batch, as for ``next_work``."""
-
-    @abstractmethod
-    def batch_ended(self, batch: Batch, result: object) -> None:
-        """Take the result of a batch from ``next_work``."""
+    def new_work(self, search_s: float) -> Planned | Batch | None:
+        """Return the next run or batch, or None if there is none now. ``search_s`` is the time left for new runs."""
 
     @abstractmethod
     def coverage(self, runs: list[Entry]) -> Tried:
         """Count how often each workload and fault has been tested by ``runs`` and the short runs."""
 
     def start(self, directory: Path) -> None:
-        """Note that the hunt is about to execute its first run, and keeps its files in ``directory``."""
         self.directory = directory
-        self._follow(self._leads)
+        self._follow(self._prepared.space.leads)
 
     def _follow(self, leads: Iterable[Lead]) -> None:
         for line in self.retries.add(leads, self.directory):
-            self._progress.note(line)
+            self.progress.note(line)
 
-    def accept(self, job: Job, entry: Entry) -> bool:
-        """Take the final result of a run, and return whether it counts. If not, the run is discarded.
+    def run_ended(self, job: Job, entry: Entry) -> bool:
+        if not self._counts(job, entry):
+            return False
+        if entry.number >= 0 and entry.group != SHORT:
+            self._long_run_ended(job.spec, entry)
+        self._is_stopped |= self._goal.stops(job, entry)
+        return True
+
+    def _counts(self, job: Job, entry: Entry) -> bool:
+        """Settle the lead that a run has retried, if any, and return whether the run counts.
 
         A run that repeats a failure of the preparation does not count if the cluster was only slower than the run
         assumed. Later runs get the time that it needed.
@@ -112,7 +166,7 @@ class Scheduler(ABC):
             return True
         recovery_s = max(late_s, self.space.base.recovery_s or 0.0)
         self._set_recovery_s(recovery_s)
-        self._progress.note(
+        self.progress.note(
             f"this time the cluster served again after {late_s:.1f} s; recovery time: {recovery_s:.1f} s"
         )
         return not is_only_late(entry)
@@ -120,29 +174,23 @@ class Scheduler(ABC):
     def _set_recovery_s(self, recovery_s: float) -> None:
         self.space = replace(self.space, base=replace(self.space.base, recovery_s=recovery_s))
 
-    def next_repeat(self) -> Planned | None:
-        """Return a failed run that must be repeated with files, even if the hunt has reached a limit."""
-        return None
-
-    def long_run_ended(self, entry: Entry) -> None:
-        """Take the result of a long run that counts for the verdict."""
-        del entry
+    def _long_run_ended(self, spec: RunSpec, entry: Entry) -> None:
         self.long_ended += 1
+        self.has_failed |= entry.verdict == "invalid" and self._goal.is_wanted(spec, entry.sign)
 
-    def attempt_ended(self, job: Job, result: object) -> None:
-        """Take the result of any attempt at a run, including one that will be repeated or discarded."""
+    def attempt_ended(self, job: Job, result: object, *, shared: bool) -> str:
+        self._has_attempted = True
         if isinstance(result, Failure):
             self.retries.abandon(job.planned.number)
+        return super().attempt_ended(job, result, shared=shared)
 
-    def excuse(self, job: Job, failure: Failure, shared: bool) -> str:
-        """Return why a cluster's failure to start does not count, or "" if it does."""
-        del job, failure, shared
-        return ""
+    def is_over(self) -> bool:
+        return self._is_stopped or (self._bounds.first and self.has_failed)
 
-    def expected_s(self, spec: RunSpec) -> float:
-        """Estimate the real time that must be left for a run to begin."""
-        del spec
-        return 0.0
+    def within_s(self) -> float:
+        left_s = self._until + GRACE * self._bounds.seconds - time.monotonic()
+        is_first = self.real_base is not None and not self._has_attempted
+        return max(0.0, left_s) + OVERTIME_S if is_first else left_s
 
     def repeating_s(self, spec: RunSpec, failed: Entry) -> float:
         """Estimate the real time that the repetition of a failed run takes."""
@@ -153,27 +201,40 @@ class Scheduler(ABC):
         """Return the time that shrinking should get for the failures so far."""
         return self._bounds.shrink_s
 
-    def simulated_jobs(self) -> int:
-        """Return the greatest number of simulated jobs that the hunt can have."""
-        return 0
+    def covers(self, failure: RunSpec) -> bool:
+        judged = {setting for setting in settings(failure) if setting.startswith("checker.")}
+        return (
+            failure.workload in self.space.workloads
+            and families(failure) <= self.space.faults.keys()
+            # Only checker options must match; other settings are randomized.
+            and judged <= set(settings(self.space.base))
+        )
 
-    def finish(self) -> None:  # noqa: B027 (only the simulator needs it)
-        """Do the analysis that is too slow to repeat after every run."""
+    def summary(self, runs: list[Entry], *, is_final: bool) -> Summary:
+        """A hunt passes if no run is invalid, and at most half are unknown."""
+        tried = self.coverage(runs)
+        tried.skipped = self._prepared.skipped
+        tried.unconfirmed = self.retries.unconfirmed()
+        overview = lines(runs, tried, together=True) if is_final else []
+        return Summary(Gate(unknown=self.runs // 2), tried, tuple(overview))
 
     def _long_enough(self, spec: RunSpec, within_s: float) -> RunSpec:
         """Extend a run as far as the system needs and ``within_s`` allows."""
         del within_s
         return spec
 
-    def _first_run(self, spec: RunSpec) -> Planned:
+    def _first_run(self, run: Generated) -> Planned:
         """Plan the first long run. If the hunt does not begin with it, it is generated again when it is due."""
         if not self.begins_with_first:
-            return Planned(0, 1, "", "valid", spec)
-        self._long_begun = 1
-        return self._planned(spec)
+            return Planned(0, 1, "", "valid", run.spec)
+        self._owed.append(self._planned(run))
+        return self._owed[0]
 
-    def _planned(self, spec: RunSpec, group: str = "") -> Planned:
-        """Give a run the next number, and a cell of its own."""
+    def _planned(self, run: Generated, group: str = "") -> Planned:
+        """Give a run the next number, and a cell of its own. One without a ``group`` is a new long run."""
         number = self._planned_runs
         self._planned_runs += 1
-        return Planned(number, number + 1, group, "valid", spec)
+        if not group:
+            self._long_begun += 1
+            self.seeds = (self._seed, run.spec.seed)
+        return Planned(number, number + 1, group, "valid", run.spec, recipe=run.recipe)

@@ -6,7 +6,7 @@ service that an earlier fault has left stuck. So a service never restarts after 
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -99,10 +99,11 @@ def _intervals(name: str) -> int:
     return INTERVALS.get(name.partition(":")[0], USUAL_INTERVALS)
 
 
-def _interval_s(base: RunSpec, names: Sequence[str], stated: Container[str]) -> float:
+def _interval_s(space: SearchSpace, names: Sequence[str]) -> float:
     """Return the usual length of a fault. It follows the recovery time, unless the run would get too long."""
+    base = space.base
     interval_s = base.recovery_s or base.interval or INTERVAL_S
-    if "time_limit" not in stated:
+    if "time_limit" not in space.stated:
         return interval_s
     return min(interval_s, base.time_limit / sum(_intervals(name) + CALM_INTERVALS for name in names))
 
@@ -115,11 +116,9 @@ def _faults_of(spec: RunSpec, name: str, interval_s: float) -> list[Fault]:
     return faults[:1] if name.partition(":")[0] in ONCE and not is_timed else faults
 
 
-def service_run(
-    space: SearchSpace, names: Sequence[str], seed: int, stated: Container[str] = ()
-) -> ServiceRun:
-    """Return a run with these faults, one after another. Fields named in ``stated`` keep their values."""
-    interval_s = _interval_s(space.base, names, stated)
+def service_run(space: SearchSpace, names: Sequence[str], seed: int) -> ServiceRun:
+    """Return a run with these faults, one after another."""
+    interval_s = _interval_s(space, names)
     spec = replace(space.base, seed=seed, workload=space.workloads[0], interval=interval_s)
     if not any(map(is_upgrade, names)):  # else the run would test the old version
         spec.upgrade_from = None
@@ -138,7 +137,7 @@ def service_run(
             end_ms = max(end_ms, faults[-1].end_ms)
         start_ms = end_ms + round(CALM_INTERVALS * interval_ms)
     needed_s = (end_ms + interval_ms) / 1000
-    spec.time_limit = max(needed_s, spec.time_limit) if "time_limit" in stated else needed_s
-    if "rate" not in stated:
+    spec.time_limit = max(needed_s, spec.time_limit) if "time_limit" in space.stated else needed_s
+    if "rate" not in space.stated:
         spec.rate = min(spec.rate, round(CALLS_MAX / spec.time_limit, 3))
     return ServiceRun(replace(spec, faults=faults), origins)

@@ -11,7 +11,6 @@ from collections.abc import Container, Iterable, Sequence
 from msgspec.structs import replace
 
 from harness.hunting.space import SearchSpace, runnable
-from harness.planning.system_registry import under_test
 from harness.planning.upgrades import is_upgrade
 from nemeses import upgrade
 from nemeses.aiming import kind_of
@@ -116,7 +115,7 @@ def aimed(space: SearchSpace, connections: Iterable[Sequence[str]]) -> SearchSpa
     """Return ``space`` with the faults for its services and these (client, server) pairs, the likeliest first."""
     base = space.base
     pairs = [(client, server) for client, server in connections]
-    ordered = under_test(base).ordered_starts
+    ordered = space.system.ordered_starts
     topology = Topology(base.groups, pairs, ordered)
     outage = f"{max(OUTAGE_S, round(OUTAGE_RECOVERIES * (base.recovery_s or 0.0)))}s"
     first = [*([upgrade.NAME] if base.upgrade_from else []), *_likeliest(topology, outage)]

@@ -4,21 +4,23 @@ from __future__ import annotations
 
 import math
 from collections import Counter, deque
-from collections.abc import Callable, Iterable
 from functools import partial
+from pathlib import Path
 
 from harness.campaigns.campaign import Planned
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Tried
 from harness.campaigns.jobs import Batch
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.side_by_side import SideBySide
+from harness.campaigns.work_source import Summary
 from harness.hunting import code_coverage, execute_short_runs
 from harness.hunting.display import HuntProgress
 from harness.hunting.frontier import Frontier
-from harness.hunting.generate_long_run import drawn
-from harness.hunting.retries import GROUP
-from harness.hunting.scheduler import Bounds, Scheduler
-from harness.hunting.space import SearchSpace, tried
+from harness.hunting.generate_long_run import long_run
+from harness.hunting.preparation import Prepared
+from harness.hunting.recipe import Generated
+from harness.hunting.scheduler import ANY_FAILURE, Bounds, Goal, Scheduler
+from harness.hunting.space import tried
 from harness.planning.spec import RunSpec
 from nemeses.aiming import aim
 
@@ -42,27 +44,15 @@ UNLIMITED_JOBS = 1 << 30
 
 
 class SimulatedScheduler(Scheduler):
-    """Chooses the long and short runs of a simulated hunt.
-
-    ``is_wanted(spec, sign)`` says whether the hunt looks for a failure. With the version ``base``, the short runs are
-    directed at what has changed since then.
-    """
+    """Chooses the long and short runs of a simulated hunt."""
 
     def __init__(
-        self,
-        space: SearchSpace,
-        seed: int,
-        stated: Iterable[str],
-        bounds: Bounds,
-        progress: HuntProgress,
-        is_wanted: Callable[[RunSpec, str], bool],
-        base: str | None,
+        self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress, goal: Goal = ANY_FAILURE
     ) -> None:
-        super().__init__(space, seed, stated, bounds, progress)
-        self._is_wanted = is_wanted
-        self._base = base
+        super().__init__(prepared, seed, bounds, progress, goal)
+        space = self.space
         self.differing = 0
-        """how many short runs had a step at which ``base`` would have acted differently"""
+        """how many short runs had a step at which the goal's ``base`` would have acted differently"""
         self._long_s = 0.0
         self._short_s = 0.0
         self._short_max = bounds.short_runs
@@ -77,30 +67,24 @@ class SimulatedScheduler(Scheduler):
         self._continued: dict[str, range] = {}
         """the name of a batch in progress -> the seeds of its series after it"""
         self._batches = 0
-        self._repeats: deque[RunSpec] = deque()
-        """the failed short runs that wait to be repeated with files"""
         self._kept: Counter[tuple[str, bool]] = Counter()
         self._arcs: code_coverage.Arcs = {}
         self._measured = 0
         self._code: CodeCoverage | None = None
-        self.first = self._first_run(drawn(space, seed, self._stated))
+        self.first = self._first_run(long_run(space, seed))
         self.clusters = SideBySide(1)
+        self.simulated_jobs = bounds.runs + (self._short_max or 0) // BATCH if bounds.runs else UNLIMITED_JOBS
 
-    def simulated_jobs(self) -> int:
-        if not self._bounds.runs:
-            return UNLIMITED_JOBS
-        return self._bounds.runs + (self._short_max or 0) // BATCH
-
-    def next_repeat(self) -> Planned | None:
+    def start(self, directory: Path) -> None:
+        super().start(directory)
         # A hunt makes one run however little time it has. With leads, that is the retry of the first.
-        if self._planned_runs == 0 and (retry := self.retries.take(0)):
-            return self._planned(retry, GROUP)
-        return self._planned(self._repeats.popleft(), SHORT) if self._repeats else None
+        if retry := self._retry(0.0):
+            self._owed.append(retry)
 
-    def _new_work(self, search_s: float) -> Planned | Batch | None:
+    def new_work(self, search_s: float) -> Planned | Batch | None:
         del search_s  # a simulated job takes too little time to matter
         if self._long_is_due():
-            return self._long_run()
+            return self._planned(long_run(self.space, self._seed + self._long_begun))
         return self._batch() if self._has_short_runs_left() else None
 
     def _has_short_runs_left(self) -> bool:
@@ -115,11 +99,6 @@ class SimulatedScheduler(Scheduler):
         spent_s = self._long_begun * self._long_s / self.long_ended if self.long_ended else math.inf
         return spent_s * (1 - LONG_SHARE) < self._short_s * LONG_SHARE
 
-    def _long_run(self) -> Planned:
-        number = self._long_begun
-        self._long_begun += 1
-        return self._planned(drawn(self.space, self._seed + number, self._stated, number))
-
     def _batch(self) -> Batch:
         """Return the next batch of a series that waits, or the first of a new one."""
         seeds, frontier = self._series.popleft() if self._series else (self._new_series(), None)
@@ -129,12 +108,11 @@ class SimulatedScheduler(Scheduler):
         work = partial(
             execute_short_runs.batch,
             self.space,
-            self._stated,
             seeds[:BATCH],
             frontier,
             first=self._bounds.first and not self._kept,  # after an unwanted failure, more will come
-            measure=self._base is None and self._batches % MEASURED == 1,
-            base=self._base,
+            measure=self._goal.base is None and self._batches % MEASURED == 1,
+            base=self._goal.base,
         )
         return Batch(name, work, self.space.base)
 
@@ -148,8 +126,8 @@ class SimulatedScheduler(Scheduler):
         self._short_begun += length
         return range(first, first + length)
 
-    def long_run_ended(self, entry: Entry) -> None:
-        super().long_run_ended(entry)
+    def _long_run_ended(self, spec: RunSpec, entry: Entry) -> None:
+        super()._long_run_ended(spec, entry)
         self._long_s += entry.elapsed_s
 
     def batch_ended(self, batch: Batch, result: object) -> None:
@@ -160,23 +138,25 @@ class SimulatedScheduler(Scheduler):
         self.differing += result.differing
         for name, arcs in result.arcs.items():
             self._arcs.setdefault(name, set()).update(arcs)
-        for spec, sign in result.failed:
-            self._short_run_failed(spec, sign)
-        self._progress.counted(self.short)
+        for run, sign in result.failed:
+            self._short_run_failed(run, sign)
+        self._is_stopped |= self._goal.stops(batch, result)
+        self.progress.counted(self.short)
         if seeds := self._continued.pop(batch.name):
             self._series.append((seeds, result.frontier))
 
-    def _short_run_failed(self, spec: RunSpec, sign: str) -> None:
-        is_wanted = self._is_wanted(spec, sign)
+    def _short_run_failed(self, run: Generated, sign: str) -> None:
+        is_wanted = self._goal.is_wanted(run.spec, sign)
         self.has_failed |= is_wanted
         self._kept[sign, is_wanted] += 1
         if self._kept[sign, is_wanted] <= (1 if self._bounds.first else KEPT):
-            self._repeats.append(spec)
+            self._owed.append(self._planned(run, SHORT))
 
-    def finish(self) -> None:
-        if self._arcs:
+    def summary(self, runs: list[Entry], *, is_final: bool) -> Summary:
+        if is_final and self._arcs:  # the analysis is too slow to repeat after every run
             sources = code_coverage.sources(self.space.base)
             self._code = code_coverage.analysed(sources, self._arcs, self._measured)
+        return super().summary(runs, is_final=is_final)
 
     def coverage(self, runs: list[Entry]) -> Tried:
         found = tried(self.space, runs, self.short)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Container, Iterable, Sequence
+from functools import cached_property
 from textwrap import shorten
 
 import msgspec
@@ -51,7 +52,7 @@ UNFIT_MAX = 8
 POINTS_TEXT_MAX = 300
 
 
-class SearchSpace(msgspec.Struct, frozen=True):
+class SearchSpace(msgspec.Struct, frozen=True, dict=True):
     """The search space of ``splitbrain hunt``.
 
     ``base`` holds the settings shared by all runs. ``faults`` maps each fault family to its variants. ``may_lose``
@@ -76,6 +77,17 @@ class SearchSpace(msgspec.Struct, frozen=True):
     """fault type or variant -> why it does not apply to the system"""
     leads: list[Lead] = []
     """the failures that trials and the calibration saw"""
+    stated: frozenset[str] = frozenset()
+    """the fields of ``base`` that the user has fixed, which keep their values in all runs"""
+
+    @cached_property
+    def system(self) -> SystemUnderTest:
+        """The system of all runs. It is not sent to workers, which resolve it themselves."""
+        return under_test(self.base)
+
+    def unless_stated(self, spec: RunSpec, **fields: object) -> RunSpec:
+        """Return ``spec`` with those of these fields that the user has not fixed."""
+        return replace(spec, **{name: value for name, value in fields.items() if name not in self.stated})
 
     def allows(self, fault: Fault) -> bool:
         """Return whether ``nemesis`` includes a fault. A rollback needs an upgrade, so these are always included."""
@@ -147,7 +159,7 @@ def _declares_no_drift(system: SystemUnderTest, faults: dict[str, list[str]]) ->
 
 def drifts_as_byzantine(space: SearchSpace) -> bool:
     """Return whether short runs add drift although the system declares none, on nodes that may be Byzantine."""
-    system = under_test(space.base)
+    system = space.system
     is_allowed = space.base.simulated and (not space.nemesis or "clock" in space.nemesis)
     return is_allowed and _declares_no_drift(system, space.faults) and system.may_lie(NODES_MAX) > 0
 
@@ -161,9 +173,8 @@ def _limited(space: SearchSpace, nemesis: list[str]) -> SearchSpace:
         family, shape = kind_of(name)
         given = name.partition(":")[0]
         usual = [f"{given}:{s.name}" for s in family.shapes if s.weight]
-        if (
-            given != "disk" or under_test(one).adapter is None
-        ):  # else it also means those that a hunt leaves out
+        # For a third-party system, `disk` also means the variants that a hunt leaves out.
+        if given != "disk" or space.system.adapter is None:
             usual = space.faults.get(given) or usual
         named = [f"{given}:{shape.name}"] if shape else usual
         faults[given] = list(dict.fromkeys([*faults.get(given, ()), *named]))
@@ -321,7 +332,7 @@ def calibrated(
     for line in in_words(found):
         say(line)
     found_s = planned_s(found)
-    if found_s is None and under_test(space.base).recovery_s is None:
+    if found_s is None and space.system.recovery_s is None:
         found_s = NO_FAILOVER_S
         say(f"the recovery time could not be measured; assuming {found_s:g} s (override with --recovery-s)")
     fails_over = found.failover_s is not None and not found.waited_s

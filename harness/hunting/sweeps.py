@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
 from pathlib import Path
-from typing import Any
 
 from msgspec.structs import replace
 
@@ -18,7 +16,6 @@ from harness.planning.plan import looked_up
 from harness.planning.random_settings import varied
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
 from harness.running.point_tally import PointTally, tally_file
 from nemeses import crash_points
 from nemeses.crash_points import PointPort
@@ -26,6 +23,8 @@ from workloads import drivers
 
 KILLS, POWER_LOSSES = crash_points.SWEEPS
 _, HOLDS = crash_points.HOLDS
+SWEEP, HOLD_SWEEP = "sweep", "holds"
+"""the recipes of the two kinds of sweep"""
 HOLDS_S = 25.0
 HOLDS_ONE_IN = 4
 HOLDS_DELAY = 1
@@ -52,10 +51,11 @@ def is_due(space: SearchSpace, runs: int, sweeps: int) -> bool:
 
 
 def is_sweep(spec: RunSpec) -> bool:
-    return without_maintenance(spec.nemesis) in ([KILLS], [POWER_LOSSES])
+    """Return whether a run is a sweep of either kind. With ``--nemesis``, one of any recipe can be."""
+    return HOLDS in spec.nemesis or without_maintenance(spec.nemesis) in ([KILLS], [POWER_LOSSES])
 
 
-def sweep_run(space: SearchSpace, seed: int, stated: Container[str], number: int, *, power: bool) -> RunSpec:
+def sweep_run(space: SearchSpace, seed: int, number: int, *, power: bool) -> RunSpec:
     """Generate the sweep with this ``number``, from 0. ``power``: whether the system starts on a FUSE mount.
 
     Three sweeps in four, and the first ones, use the workload that best sees lost writes. Every other one lasts twice
@@ -65,17 +65,18 @@ def sweep_run(space: SearchSpace, seed: int, stated: Container[str], number: int
     cuts_power = power and number % ONE_IN == ONE_IN - 1 and POWER_LOSSES in space.faults["step"]
     workload = draws.choice(space.workloads) if number % 4 == 3 else telling(space.workloads)[0]
     base = replace(space.base, seed=seed, workload=workload, nemesis=[POWER_LOSSES if cuts_power else KILLS])
-    spec = varied(base, stated)
+    spec = varied(base, space.stated)
     shortest_s, longest_s = TIME_LIMIT_S
     usual_s = max(shortest_s, round(RECOVERIES * (spec.recovery_s or 0.0)))
-    own: dict[str, Any] = {
-        "nodes": LIVE_NODES,
-        "time_limit": min(longest_s, usual_s * (1 + number % 2)),
-        **({} if workload == drivers.NAME else {"rate": draws.choice(RATES), "concurrency": CLIENTS}),
-        "op_timeout": max(OP_TIMEOUT_S_MIN, spec.op_timeout),
-    }
     # The random latency is left out, because the harness would have to carry every packet.
-    spec = replace(spec, options=base.options, **{name: own[name] for name in own if name not in stated})
+    spec = space.unless_stated(
+        replace(spec, options=base.options),
+        nodes=LIVE_NODES,
+        time_limit=min(longest_s, usual_s * (1 + number % 2)),
+        op_timeout=max(OP_TIMEOUT_S_MIN, spec.op_timeout),
+    )
+    if workload != drivers.NAME:
+        spec = space.unless_stated(spec, rate=draws.choice(RATES), concurrency=CLIENTS)
     return spec if number % DEQUEUES_ONE_IN == DEQUEUES_ONE_IN - 1 else enqueuing(spec)
 
 
@@ -87,22 +88,22 @@ def are_holds_due(space: SearchSpace, runs: int, sweeps: int) -> bool:
     return sweeps * HOLDS_ONE_IN < runs - delay
 
 
-def holds_run(space: SearchSpace, seed: int, stated: Container[str], number: int) -> RunSpec:
+def holds_run(space: SearchSpace, seed: int, number: int) -> RunSpec:
     """Generate the sweep of holds with this ``number``, from 0. Races need load, so it is like a load run.
 
     The workloads for lost writes, isolation and stale reads take turns.
     """
     first, *others = telling(space.workloads)
     rotation = list(dict.fromkeys((first, *isolating(space.workloads)[:1], *others)))
-    spec = load.load_run(space, seed, stated, rotation[number % len(rotation)], HOLDS_S)
-    if not load.is_possible(space, stated):
+    spec = load.load_run(space, seed, rotation[number % len(rotation)], HOLDS_S)
+    if not load.is_possible(space):
         spec = replace(spec, rate=space.base.rate, concurrency=space.base.concurrency)
     return replace(spec, nemesis=[HOLDS])
 
 
 def obstacle(space: SearchSpace) -> str:
     """Return why a hunt of a third-party system cannot sweep over crash points, or "" if nothing prevents it."""
-    if under_test(space.base).adapter is None or space.nemesis:
+    if space.system.adapter is None or space.nemesis:
         return ""
     planned = looked_up(replace(space.base, workload=space.workloads[0]))
     return planned.environment.support(planned).missing(planned, [PointPort])

@@ -42,12 +42,12 @@ def space(unaimed, request):
 
 def scheduler_of(space, seconds):
     progress = HuntProgress(space, Console(file=io.StringIO()), seconds)
-    return ApplicationScheduler(space, 1, (), Bounds(seconds), progress, Prepared(space))
+    return ApplicationScheduler(Prepared(space), 1, Bounds(seconds), progress)
 
 
 def end(scheduler, run, directory):
     job = Job(run, str(directory / "run"), "run", "all")
-    scheduler.accept(job, replace(blank(job), verdict="valid", elapsed_s=run.spec.time_limit + 25))
+    scheduler.run_ended(job, replace(blank(job), verdict="valid", elapsed_s=run.spec.time_limit + 25))
 
 
 def test_the_first_pass_has_every_type_and_a_long_outage_of_each_dependency_within_ten_minutes(space):
@@ -89,8 +89,8 @@ def test_faults_scale_with_the_recovery_time_and_fit_a_stated_time_limit(unaimed
     slow = replace(unaimed, base=replace(unaimed.base, recovery_s=15.0))
     usual, longer = (service_run(one, ["pause:db"], 1).spec.faults[0] for one in (unaimed, slow))
     assert longer.stop_ms - longer.start_ms == pytest.approx(5 * (usual.stop_ms - usual.start_ms), abs=5)
-    brief = replace(unaimed, base=replace(unaimed.base, time_limit=6.0))
-    spec, origins = service_run(brief, ["kill:worker", "pause:db"], 1, ["time_limit"])
+    brief = replace(unaimed, base=replace(unaimed.base, time_limit=6.0), stated={"time_limit"})
+    spec, origins = service_run(brief, ["kill:worker", "pause:db"], 1)
     assert (spec.time_limit, set(origins)) == (6, {"kill:worker", "pause:db"})
 
 
@@ -118,12 +118,12 @@ def test_a_named_type_stands_for_its_usual_faults(unaimed):
 def test_an_unfinished_first_pass_says_how_long_it_needs(space, tmp_path):
     scheduler = scheduler_of(space, 100)
     end(scheduler, scheduler.first, tmp_path)
-    assert scheduler.next_work(5) is None
+    assert scheduler.new_work(5) is None
     unfinished = scheduler.coverage([]).first_pass
     assert 0 < unfinished.tried < unfinished.faults == space.first_pass
     assert 2 < unfinished.needed_minutes <= 10
     for _ in grouped(space, space.turns[: space.first_pass])[1:]:
-        end(scheduler, scheduler.next_work(600), tmp_path)
+        end(scheduler, scheduler.new_work(600), tmp_path)
     assert scheduler.coverage([]).first_pass is None
 
 

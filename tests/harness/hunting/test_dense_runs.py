@@ -4,6 +4,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from checkers.faults import faults
 from harness.campaigns.hunt_coverage import POINT_FAULTS, ShortRuns
@@ -29,8 +30,8 @@ def space_of(name, bug=None):
 
 def test_rare_and_frequent_messages_are_hit_alike():
     space = space_of("primary_backup")
-    runs = [dense_run(space, seed, (), RATES) for seed in range(300)]
-    assert runs[:5] == [dense_run(space, seed, (), RATES) for seed in range(5)]
+    runs = [dense_run(space, seed, RATES) for seed in range(300)]
+    assert runs[:5] == [dense_run(space, seed, RATES) for seed in range(5)]
     traps = [fault for run in runs for fault in run.faults if "times" in fault.parameters]
     points = {(f.parameters.get("how", f.shape), f.parameters.get("message")) for f in traps}
     assert points >= {(name, tag) for name in POINT_FAULTS for tag in RATES}
@@ -41,7 +42,7 @@ def test_rare_and_frequent_messages_are_hit_alike():
 
 def test_tendermint_clients_on_a_slow_network_wait_for_the_heights_before_their_own():
     space, slow = search_space(RunSpec(system="bft")), 0
-    for run in (dense_run(space, seed, (), RATES) for seed in range(600)):
+    for run in (dense_run(space, seed, RATES) for seed in range(600)):
         config, delay_ms = run.options["config"], run.options["latency"]["mean_us"] / 1000
         rounds = (2 * delay_ms - config["propose_ms"]) / config["growth_ms"]
         if rounds > 4:
@@ -58,7 +59,7 @@ def test_tendermint_clients_on_a_slow_network_wait_for_the_heights_before_their_
 def test_dense_runs_are_valid_specifications(system, nodes):
     space = search_space(RunSpec(system=system, nodes=max(nodes, SYSTEMS[system].nodes_min)))
     for seed in range(12):
-        checked(dense_run(space, seed, {"nodes"}, RATES))
+        checked(dense_run(replace(space, stated={"nodes"}), seed, RATES))
 
 
 @pytest.mark.parametrize(
@@ -118,9 +119,9 @@ def test_the_summary_names_the_points_and_messages_that_were_not_tried():
 
 
 def test_a_batch_counts_its_messages_and_points():
-    made = batch(space_of("two_phase_commit"), frozenset(), range(12))
+    made = batch(space_of("two_phase_commit"), range(12))
     assert made.failed == []
-    assert made.totals.dense > 5
+    assert made.totals.recipes["dense"].runs > 5
     assert made.totals.messages["vote"] > 0
     assert {point.partition(" ")[0] for point in made.totals.points} <= set(POINT_FAULTS)
     assert len(made.totals.points) > 5
@@ -131,4 +132,4 @@ def test_a_batch_counts_its_messages_and_points():
     ("name", "bug"), [("chain", "lease-from-arrival"), ("primary_backup", "lease-from-receipt")]
 )
 def test_a_defect_that_needs_a_pause_at_one_message_is_found(name, bug):
-    assert batch(space_of(name, bug), frozenset(), range(1500), first=True).failed
+    assert batch(space_of(name, bug), range(1500), first=True).failed

@@ -23,7 +23,6 @@ from harness.running.run import Recording
 from nodes.raft.core import Raft
 from nodes.systems import RAFT
 
-NOTHING = frozenset()
 SPACE = msgspec.structs.replace(search_space(RunSpec()), workloads=["register"])
 
 
@@ -63,14 +62,14 @@ def test_the_frontier_is_bounded():
 
 
 def test_a_series_does_not_depend_on_how_it_is_divided_into_batches():
-    whole = batch(SPACE, NOTHING, range(16))
-    sent = pickle.loads(pickle.dumps(batch(SPACE, NOTHING, range(7)).frontier))
-    rest = batch(SPACE, NOTHING, range(7, 16), sent)
+    whole = batch(SPACE, range(16))
+    sent = pickle.loads(pickle.dumps(batch(SPACE, range(7)).frontier))
+    rest = batch(SPACE, range(7, 16), sent)
     assert [table.entries for table in rest.frontier.tables] == [t.entries for t in whole.frontier.tables]
 
 
 def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_that():
-    frontier, draws, struck = batch(SPACE, NOTHING, range(10)).frontier, Streams(1).stream("test"), []
+    frontier, draws, struck = batch(SPACE, range(10)).frontier, Streams(1).stream("test"), []
     while len(struck) < 10:
         start = frontier.choose(draws)
         parent, derived = start.spec(), derived_run(SPACE, start, draws)
@@ -87,7 +86,7 @@ def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_tha
 
 
 def test_some_derived_runs_crash_a_healthy_majority_during_stalled_syncs():
-    frontier, draws = batch(SPACE, NOTHING, range(5)).frontier, Streams(1).stream("test")
+    frontier, draws = batch(SPACE, range(5)).frontier, Streams(1).stream("test")
     runs = [derived_run(SPACE, frontier.choose(draws), draws) for _ in range(1500)]
     kinds = [[(f.family, f.shape) for f in run.faults if f.family != "request"] for run in runs]
     stall = ("step", "stall")
@@ -137,5 +136,5 @@ def test_a_node_is_damaged_if_another_member_has_a_copy(nodes, spares, damaged):
 def test_a_series_finds_a_cluster_that_stalls_around_a_node_without_snapshots(monkeypatch):
     monkeypatch.setattr(Raft, "_must_share_log", lambda *_: False)
     space = search_space(RunSpec(options={"config": {"log_entries_max": 2}}))
-    [(_, sign)] = batch(space, NOTHING, range(1500), Frontier(), first=True).failed
+    [(_, sign)] = batch(space, range(1500), Frontier(), first=True).failed
     assert sign == "progress:quorum-unavailable"

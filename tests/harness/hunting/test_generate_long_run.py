@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from checkers.replicas.growth import ENTRIES_SLACK, INTERVALS
 from harness.hunting.generate_long_run import WRITES, drawn
@@ -65,7 +66,7 @@ def test_faults_on_the_leader_of_a_real_cluster_outlast_its_failover(recovery_s:
     base = RunSpec(env="process", recovery_s=recovery_s)
     space = SearchSpace(base, ["register"], {"kill": ["kill:leader"]})
     for seed in range(10):
-        spec = drawn(space, seed, {"recovery_s"})
+        spec = drawn(replace(space, stated={"recovery_s"}), seed)
         first = make_plan(spec).schedule.faults[0]
         assert first.stop_ms - first.start_ms >= 1000 * min(2 * recovery_s, recovery_s + 20)
         assert 200 * recovery_s <= first.start_ms < first.stop_ms <= 1000 * spec.time_limit
@@ -79,4 +80,4 @@ def test_a_crash_of_a_whole_real_cluster_leaves_time_for_the_restart() -> None:
 
 def test_a_stated_rate_holds_for_all_long_runs() -> None:
     space = search_space(RunSpec(system="gossip", rate=7.0))
-    assert {drawn(space, seed, {"rate"}).rate for seed in range(60)} == {7.0}
+    assert {drawn(replace(space, stated={"rate"}), seed).rate for seed in range(60)} == {7.0}

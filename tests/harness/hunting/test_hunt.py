@@ -8,6 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 import splitbrain
 from harness.campaigns.runner import read_state
@@ -74,8 +75,8 @@ def test_what_is_hunted_follows_from_what_the_system_says_of_itself() -> None:
 
 def test_a_seed_draws_one_run_and_what_was_stated_stays() -> None:
     space = search_space(RunSpec(nodes=5, options={"config": {"heartbeat_ms": 7}}))
-    runs = [drawn(space, seed, {"nodes"}) for seed in range(200)]
-    assert runs == [drawn(space, seed, {"nodes"}) for seed in range(200)]
+    runs = [drawn(replace(space, stated={"nodes"}), seed) for seed in range(200)]
+    assert runs == [drawn(replace(space, stated={"nodes"}), seed) for seed in range(200)]
     assert {run.nodes for run in runs} == {5}
     assert {run.options["config"]["heartbeat_ms"] for run in runs} == {7}
     assert len({run.options["config"]["election_ms_min"] for run in runs}) > 5, (
@@ -124,7 +125,7 @@ def test_time_outs_on_real_machines_outlast_their_disks() -> None:
 def test_of_a_stated_size_only_what_fits_it_is_drawn(nodes: int) -> None:
     space = search_space(RunSpec(nodes=nodes))
     for seed in range(100):
-        checked(drawn(space, seed, {"nodes"}))
+        checked(drawn(replace(space, stated={"nodes"}), seed))
     assert ("partition" in space.faults) == (nodes > 1)
 
 
@@ -137,11 +138,11 @@ def test_a_system_that_nothing_can_be_asked_of_is_refused(call: Call) -> None:
 
 
 def test_an_interrupted_hunt_says_so(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    def interrupt(_: object) -> None:
+    def interrupt(*_: object) -> None:
         raise KeyboardInterrupt
 
     install(monkeypatch, lambda _: "valid")
-    monkeypatch.setattr("harness.hunting.hunter.Hunter.more", interrupt)
+    monkeypatch.setattr("harness.hunting.simulated_scheduler.SimulatedScheduler.new_work", interrupt)
     called = call("hunt", "--seed", "1", "--jobs", "1")
     assert mentions(called.out, "interrupted", "1 run", "no failures")
     state = read_state(newest("hunt-raft"))

@@ -1,6 +1,7 @@
 """Situations that a hunt must generate, and that must then really occur."""
 
 import pytest
+from msgspec.structs import replace
 
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import short_run
@@ -56,7 +57,7 @@ def test_a_system_that_replaces_nobody_loses_no_more_nodes_than_may_fail():
     space = search_space(RunSpec(nodes=3))
     assert not any(
         generated(
-            lambda *a: short_run(*a, {"nodes"}), space, lambda s: sum(f.permanent for f in s.faults) > 1
+            short_run, replace(space, stated={"nodes"}), lambda s: sum(f.permanent for f in s.faults) > 1
         )
     )
 

@@ -17,6 +17,7 @@ from harness.errors import UsageError
 from harness.hunting import preparation, trials
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.preparation import Prepared, prepare
+from harness.hunting.recipe import Generated
 from harness.hunting.space import SearchSpace, calibrated, search_space
 from harness.hunting.trials import Trials
 from harness.live.cut_off import CutOffError
@@ -81,7 +82,7 @@ def hunted(
 
 
 def test_the_most_telling_runs_come_first() -> None:
-    runs = [drawn(SPACE, number, (), number) for number in range(6)]
+    runs = [drawn(SPACE, number, number) for number in range(6)]
     assert [(run.workload, *run.disturbances()) for run in runs] == [
         ("g-set", "partition:isolated-leader"),
         ("register", "partition:isolated-leader"),
@@ -100,7 +101,7 @@ def test_the_most_telling_runs_come_first() -> None:
 )
 def test_only_a_system_that_fails_over_loses_a_node_for_good(found: Recovery, sizes: set[int]) -> None:
     space = calibrated(search_space(BASE), found, lambda _: None)
-    runs = [drawn(space, seed, (), 99) for seed in range(30)]
+    runs = [drawn(space, seed, 99) for seed in range(30)]
     assert {run.nodes for run in runs if run.heal == "quorum"} == sizes
 
 
@@ -152,7 +153,7 @@ def test_a_client_names_its_workloads(call: Call) -> None:
 
 def test_without_a_leader_the_first_faults_hit_a_random_node() -> None:
     space = search_space(BASE)
-    runs = [drawn(space, number, (), number) for number in range(30)]
+    runs = [drawn(space, number, number) for number in range(30)]
     assert ["kill:one"] in [run.nemesis for run in runs[:4]]
     assert not {fault.target for run in runs for fault in make_plan(run).schedule.faults} & set(LEADERS)
 
@@ -222,7 +223,9 @@ def test_the_first_failure_stops_the_other_clusters(call: Call, monkeypatch: pyt
         fields = {"nodes": 1, "workload": "g-set", "quiet": 0, "rate": 20}
         return msgspec.structs.replace(space.base, seed=seed, time_limit=1 if seed == 2 else 3000, **fields)
 
-    monkeypatch.setattr("harness.hunting.real_scheduler.drawn", by_seed)
+    monkeypatch.setattr(
+        "harness.hunting.real_scheduler.long_run", lambda *a: Generated("faults", by_seed(*a))
+    )
     code, out = hunted(call, monkeypatch, "--first", "--clusters", "2", "--minutes", "100", "--rate", "20")
     assert code == 1, out
     assert [folder.name[-2:] for folder in Path("store/hunt-db/latest/runs").iterdir()] == ["-2"]

@@ -13,6 +13,7 @@ from harness.hunting import code_coverage
 from harness.hunting.execute_short_runs import batch
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import short_run
+from harness.hunting.recipe import Generated
 from harness.hunting.space import measured, search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
@@ -23,8 +24,6 @@ from nodes.systems import RAFT, SYSTEMS
 from tests.command_line import Call
 from tests.harness.plugins.variants import made
 from tests.sample_size import sized
-
-NOTHING = frozenset()
 
 
 def newest(name: str) -> Path:
@@ -45,7 +44,7 @@ def register(monkeypatch, **fields) -> None:
 )
 def test_the_reference_systems_pass_and_leave_no_files(system, runs, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    result = batch(search_space(RunSpec(system=system)), NOTHING, range(runs))
+    result = batch(search_space(RunSpec(system=system)), range(runs))
     assert result.failed == []
     assert result.totals.runs == runs
     assert result.totals.valid > 0.7 * runs
@@ -98,7 +97,7 @@ def test_a_description_without_settings_gets_runs_that_it_can_pass(monkeypatch):
     )
     faults = (fault for seed in range(20) for fault in short_run(space, seed).faults)
     assert any((fault.family, fault.shape, fault.start_ms) == ("disk", "slow", 0) for fault in faults)
-    result = batch(space, NOTHING, range(20))
+    result = batch(space, range(20))
     assert (result.failed, result.totals.valid > 12) == ([], True)
 
 
@@ -110,8 +109,8 @@ def few_terms(cores):
 def test_a_failed_short_run_is_printed_once_and_replays_and_shrinks(call: Call, monkeypatch):
     register(monkeypatch, invariants=(few_terms,))
     monkeypatch.setattr(
-        "harness.hunting.simulated_scheduler.drawn",
-        lambda space, *_: msgspec.structs.replace(space.base, time_limit=1.0),
+        "harness.hunting.simulated_scheduler.long_run",
+        lambda space, *_: Generated("faults", msgspec.structs.replace(space.base, time_limit=1.0)),
     )
     called = call(
         "hunt", "--system", "mine", "--runs", "1", "--short-runs", "20", "--seed", "1", "--jobs", "1"
@@ -141,7 +140,7 @@ def test_coverage_names_what_no_run_executed(monkeypatch):
     register(monkeypatch, build=made(Picky))
     space = search_space(RunSpec(system="mine"))
     monkeypatch.setattr("harness.hunting.execute_short_runs.drawn", short_run)
-    result = batch(space, NOTHING, range(3), measure=True)
+    result = batch(space, range(3), measure=True)
     code = code_coverage.analysed(code_coverage.sources(space.base), result.arcs, result.measured)
     [place] = [place for place in code.unreached if place.function == "Picky.handle"]
     lines = Path(__file__).read_text().splitlines()

@@ -6,9 +6,12 @@ import pytest
 
 from checkers.liveness.quorums import allowance_s
 from harness.diagnosis.severity import signs
-from harness.hunting.generate_strained_run import strained_run
+from harness.hunting.generate_short_run import usual_short_run
+from harness.hunting.recipe import Draft, generate
+from harness.hunting.short_recipes import RECIPES
 from harness.hunting.space import never_generated, search_space, tried
 from harness.planning.plan import make_plan
+from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording, execute
 from harness.shrinking.inspection import activities
@@ -16,9 +19,14 @@ from nodes.bft.transfers import LARGE_BYTES, SLOWDOWN_MAX, Transfers
 from tests.sample_size import sized
 
 
+def strained_run(space, seed):
+    run = generate(RECIPES, Draft(space, Streams(seed), usual_short_run))
+    return run.spec if run.recipe in ("large-values", "drift") else None
+
+
 def strained(system, is_wanted, count):
     space = search_space(RunSpec(system=system))
-    found = (spec for seed in range(100_000) if (spec := strained_run(space, seed, ())) and is_wanted(spec))
+    found = (spec for seed in range(100_000) if (spec := strained_run(space, seed)) and is_wanted(spec))
     return [next(found) for _ in range(count)]
 
 
@@ -51,7 +59,7 @@ def test_the_allowance_outlasts_tendermints_wait_for_a_large_batch_that_never_co
 
 
 def test_no_link_is_slower_than_tendermints_timeouts_allow_for():
-    slowest = strained_run(search_space(RunSpec(system="bft")), 4278905890, ())
+    slowest = strained_run(search_space(RunSpec(system="bft")), 4278905890)
     for spec in (slowest, *strained("bft", is_heavy, 300)):
         size, bytes_s = spec.options["value_bytes"], spec.options["link_bytes_s"]
         allowed_ms = size // LARGE_BYTES * SLOWDOWN_MAX * spec.options["config"]["status_ms"]
@@ -94,7 +102,7 @@ def test_the_board_serves_while_clocks_drift_and_the_hunt_counts_that():
 
 def test_other_systems_get_neither_kind_of_run():
     space = search_space(RunSpec(system="gossip"))
-    assert not any(strained_run(space, seed, ()) for seed in range(300))
+    assert not any(strained_run(space, seed) for seed in range(300))
 
 
 def test_the_messages_of_a_run_on_slow_links_can_be_replayed(tmp_path):

@@ -35,17 +35,20 @@ def test_sweeps_begin_early_unless_the_system_recovers_slowly() -> None:
 
 def test_the_first_sweeps_see_lost_writes_and_keep_what_the_user_stated() -> None:
     space = replace(SPACE, base=replace(BASE, nodes=1, rate=7.0))
-    runs = [sweeps.sweep_run(space, 1, {"nodes", "rate"}, number, power=True) for number in range(3)]
+    runs = [
+        sweeps.sweep_run(replace(space, stated={"nodes", "rate"}), 1, number, power=True)
+        for number in range(3)
+    ]
     assert {(run.workload, run.nodes, run.rate) for run in runs} == {("txn-list-append", 1, 7.0)}
     assert [run.nemesis for run in runs] == [[sweeps.KILLS], [sweeps.KILLS], [sweeps.POWER_LOSSES]]
-    assert sweeps.sweep_run(space, 1, (), 2, power=False).nemesis == [sweeps.KILLS]
+    assert sweeps.sweep_run(space, 1, 2, power=False).nemesis == [sweeps.KILLS]
 
 
 def test_most_runs_of_a_queue_dequeue_only_at_the_end_unless_the_user_says_otherwise() -> None:
     def shares(base: RunSpec) -> list[int | None]:
         space = SearchSpace(base, ["queue"], {"kill": ["kill:all"], **SPACE.faults})
-        runs = [sweeps.sweep_run(space, 1, (), number, power=True) for number in range(4)]
-        runs += [drawn(space, 1, (), number) for number in range(4)]
+        runs = [sweeps.sweep_run(space, 1, number, power=True) for number in range(4)]
+        runs += [drawn(space, 1, number) for number in range(4)]
         return [run.options.get("workload", {}).get("dequeue_percent") for run in runs]
 
     assert shares(BASE) == [0, 0, 0, None] * 2

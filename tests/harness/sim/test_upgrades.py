@@ -15,6 +15,7 @@ from harness.hunting.execute_short_runs import batch
 from harness.hunting.generate_dense_run import dense_run
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import short_run
+from harness.hunting.generate_upgrades import upgrading
 from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
@@ -258,7 +259,8 @@ def copy(tmp_path_factory) -> str:
 def test_every_run_of_a_hunt_has_an_upgrade(copy, nemesis):
     space = search_space(RunSpec(upgrade_from=copy), ["register"], nemesis)
     for seed in range(5):
-        for spec in (drawn(space, seed), short_run(space, seed), dense_run(space, seed, (), {"append": 5.0})):
+        dense = upgrading(space, dense_run(space, seed, {"append": 5.0}))
+        for spec in (drawn(space, seed), short_run(space, seed), dense):
             allowed = [fault for fault in make_plan(spec).schedule.faults if space.allows(fault)]
             assert any(f.family == "upgrade" and upgrade.destination(f) == "new" for f in allowed)
 
@@ -280,5 +282,5 @@ def test_byzantine_nodes_cause_no_alarm(copy):
 @pytest.mark.nightly
 @pytest.mark.parametrize("system", ["raft", "gossip", "bft", "fleet", "notes", "hybrid", "fleet-bft"])
 def test_a_protocol_upgrades_to_itself(copy, system):
-    made = batch(search_space(RunSpec(system=system, upgrade_from=copy)), frozenset(), range(40))
+    made = batch(search_space(RunSpec(system=system, upgrade_from=copy)), range(40))
     assert made.failed == []

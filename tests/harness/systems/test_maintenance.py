@@ -80,11 +80,11 @@ def test_a_hunt_adds_maintenance_to_some_runs_of_each_kind(tmp_path: Path) -> No
     space = search_space(spec_of(tmp_path, None), ["g-set"])
     turns = MaintenanceTurns()
     kinds = (
-        (load.load_run(space, 1, (), "g-set", 4), load.is_load_run),
-        (spec_of(tmp_path, None, nemesis=[sweeps.KILLS]), sweeps.is_sweep),
-        (spec_of(tmp_path, None, nemesis=["kill"]), lambda spec: "kill" in spec.nemesis),
+        (load.load_run(space, 1, "g-set", 4), load.LOAD),
+        (spec_of(tmp_path, None, nemesis=[sweeps.KILLS]), sweeps.SWEEP),
+        (spec_of(tmp_path, None, nemesis=["kill"]), "faults"),
     )
-    for spec, is_of_kind in kinds:
-        runs = [turns.added_to(spec, space) for _ in range(4)]
+    for spec, recipe in kinds:
+        runs = [turns.added_to(spec, recipe, space) for _ in range(4)]
         assert {"maintenance" in run.nemesis for run in runs} == {True, False}
-        assert all(map(is_of_kind, runs))
+        assert all(set(spec.nemesis) <= set(run.nemesis) for run in runs)

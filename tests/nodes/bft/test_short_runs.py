@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import islice
 
 import pytest
+from msgspec.structs import replace
 
 from harness.diagnosis.severity import signs
 from harness.hunting.execute_short_runs import batch
@@ -23,10 +24,10 @@ FIRST = {"votes-counted-twice": 25, "unproved-valid-round": 198}
 
 def improvised(bug=None, first=0, **stated):
     """Execute those short runs that have the fault ``byzantine:improvise``, and yield their results."""
-    space = search_space(RunSpec(system="bft", bug=bug, **stated))
+    space = replace(search_space(RunSpec(system="bft", bug=bug, **stated)), stated=frozenset(stated))
     for seed in seeds(SEEDS_MAX, first):
-        if any(fault.shape == "improvise" for fault in short_run(space, seed, stated).faults):
-            yield batch(space, frozenset(stated), range(seed, seed + 1))
+        if any(fault.shape == "improvise" for fault in short_run(space, seed).faults):
+            yield batch(space, range(seed, seed + 1))
 
 
 def anomalies(spec):
@@ -56,7 +57,7 @@ def test_honest_nodes_agree_never_look_guilty_and_make_progress(nodes, runs):
 def test_short_runs_catch_a_weakened_rule(bug):
     expected = {f"{checker}:{anomaly}" for checker, anomaly in BUGS[bug].caught_by}
     runs = improvised(bug, FIRST.get(bug, 0))
-    assert any(expected & anomalies(spec) for made in runs for spec, _ in made.failed)
+    assert any(expected & anomalies(run.spec) for made in runs for run, _ in made.failed)
 
 
 def test_short_runs_catch_a_request_that_is_accepted_twice_in_one_batch(monkeypatch):

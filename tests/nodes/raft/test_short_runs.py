@@ -100,7 +100,7 @@ def test_raft_keeps_its_invariants_while_leaders_and_members_change(past):
     runs, valid, elections, commits, changes = sized(20, 3000), 0, 0, 0, 0
     for seed in range(runs):
         past.forget()
-        made = batch(space, frozenset(), range(seed, seed + 1))
+        made = batch(space, range(seed, seed + 1))
         assert not made.failed
         valid += made.totals.valid
         elections += len(past.leaders)

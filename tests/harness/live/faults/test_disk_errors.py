@@ -111,7 +111,7 @@ def spec_of(tmp_path: Path, on_error: str) -> RunSpec:
 def test_a_hunt_has_disk_errors_and_restarts_but_damages_no_data(tmp_path: Path) -> None:
     space = search_space(spec_of(tmp_path, "raise"), ["g-set"])
     assert {"disk:full", "disk:failed-sync", "restart:all"} <= {fault for _, fault in first_runs(space)}
-    names = {name for number in range(100) for name in drawn(space, number, (), number).nemesis}
+    names = {name for number in range(100) for name in drawn(space, number, number).nemesis}
     assert {name for name in names if name.startswith("disk")} == {"disk:full", "disk:failed-sync"}
 
 

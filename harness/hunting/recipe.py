@@ -1,0 +1,69 @@
+"""A *recipe* generates one kind of run. A hunt goes down a table of them, and takes the first that gives a run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import NamedTuple
+
+from harness.hunting.frontier import Frontier
+from harness.hunting.generate_upgrades import upgrading
+from harness.hunting.space import SearchSpace
+from harness.planning.random_streams import Stream, Streams
+from harness.planning.spec import RunSpec
+
+
+@dataclass
+class Draft:
+    """What the recipes know of the run that is to be generated. ``streams.seed`` is its seed."""
+
+    space: SearchSpace
+    streams: Streams
+    make_usual: Callable[[SearchSpace, Streams], RunSpec]
+    frontier: Frontier = field(default_factory=Frontier)
+    """what the earlier short runs of the series have reached"""
+    new_ms: int | None = None
+    """If further runs may be derived from this one, its recipe sets this to the time from which it is new."""
+
+    @cached_property
+    def usual(self) -> RunSpec:
+        """The seed's run with a random workload, settings and faults, which a recipe may start from."""
+        return self.make_usual(self.space, self.streams)
+
+
+class Recipe(NamedTuple):
+    """One kind of run. If ``build`` returns None, the recipes below it are tried."""
+
+    name: str
+    build: Callable[[Draft, Stream], RunSpec | None]
+    share_ppm: int | Callable[[Draft], int] | None = None
+    """its share of the runs that the recipes above it leave; None: all"""
+    applies: Callable[[Draft], bool] = lambda _: True
+    sets: tuple[str, ...] = ()
+    """the fields of a run that it must set. It is skipped if the user has fixed one of them"""
+    stream: str = ""
+    """the stream for its share and ``build``, if it has none of its own. Another name gives seeds other runs"""
+    gives_leads: bool = False
+    """whether the gate may add faults to its runs, where these meet the change (focus.py)"""
+
+
+class Generated(NamedTuple):
+    """A run, and the name of its recipe."""
+
+    recipe: str
+    spec: RunSpec
+    gives_leads: bool = False
+
+
+def generate(recipes: Iterable[Recipe], draft: Draft) -> Generated:
+    """Generate a run by the first recipe that applies and is chosen. The last must take every run."""
+    for recipe in recipes:
+        if draft.space.stated.intersection(recipe.sets) or not recipe.applies(draft):
+            continue
+        draws = draft.streams.stream(recipe.stream or f"recipe {recipe.name}")
+        share_ppm = recipe.share_ppm(draft) if callable(recipe.share_ppm) else recipe.share_ppm
+        is_chosen = share_ppm is None or draws.chance(share_ppm)
+        if is_chosen and (spec := recipe.build(draft, draws)):
+            return Generated(recipe.name, upgrading(draft.space, spec), recipe.gives_leads)
+    raise AssertionError("no recipe gave a run")

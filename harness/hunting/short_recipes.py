@@ -1,0 +1,35 @@
+"""The table of recipes for short runs. CONTRIBUTING.md shows how to add one."""
+
+from __future__ import annotations
+
+from harness.hunting.focus import focused_ppm, focused_run, has_leads
+from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_run
+from harness.hunting.generate_short_run import FRESH_RECIPES
+from harness.hunting.generate_strained_run import drifting_run, heavy_run, may_be_heavy
+from harness.hunting.mutate_run import derived_run
+from harness.hunting.recipe import Draft, Recipe
+from harness.hunting.space import drifts_as_byzantine
+from harness.planning.random_streams import Stream
+from harness.planning.spec import RunSpec
+
+
+def _dense(draft: Draft, _: Stream) -> RunSpec:
+    return dense_run(draft.space, draft.streams.seed, draft.frontier.rates)
+
+
+def _derived(draft: Draft, draws: Stream) -> RunSpec | None:
+    start = draft.frontier.choose(draws)
+    if start and (spec := derived_run(draft.space, start, draws)):
+        draft.new_ms = start.ms
+        return spec
+    return None
+
+
+RECIPES = (
+    Recipe("large-values", heavy_run, 20_000, may_be_heavy, stream="strained"),
+    Recipe("drift", drifting_run, 60_000, lambda draft: drifts_as_byzantine(draft.space), stream="strained"),
+    Recipe("focused", focused_run, focused_ppm, has_leads, stream="derive"),
+    Recipe("dense", _dense, dense_ppm, stream=DENSE_STREAM, gives_leads=True),
+    Recipe("derived", _derived, 700_000, stream="derive", gives_leads=True),
+    *FRESH_RECIPES,
+)
