@@ -318,9 +318,9 @@ _may_replace = _if_timed(lambda space: replaces(space) and not space.nemesis)
 _may_be_slow = _if_timed(lambda space: space.system.timeouts_grow and "latency" not in space.base.options)
 
 RECIPES = (
-    Recipe("flood", _flooded, 40_000, _serves_any_rate, PACE, stream="hunt"),
+    Recipe("flood", _flooded, 40_000, _serves_any_rate, (*PACE, "op_timeout"), stream="hunt"),
     Recipe("write-flood", _flooded_with_writes, 70_000, _replicates_later, PACE, stream="hunt"),
     Recipe("replacement", _replaced, 120_000, _may_replace, PACE, stream="hunt"),
-    Recipe("slow-network", _on_slow_network, 166_667, _may_be_slow, PACE, stream="hunt"),
+    Recipe("slow-network", _on_slow_network, 166_667, _may_be_slow, (*PACE, "op_timeout"), stream="hunt"),
     Recipe("faults", _with_faults, stream="hunt"),
 )

@@ -65,5 +65,7 @@ def generate(recipes: Iterable[Recipe], draft: Draft) -> Generated:
         share_ppm = recipe.share_ppm(draft) if callable(recipe.share_ppm) else recipe.share_ppm
         is_chosen = share_ppm is None or draws.chance(share_ppm)
         if is_chosen and (spec := recipe.build(draft, draws)):
+            if "op_timeout" in draft.space.stated:
+                spec.op_timeout = draft.space.base.op_timeout
             return Generated(recipe.name, upgrading(draft.space, spec), recipe.gives_leads)
     raise AssertionError("no recipe gave a run")

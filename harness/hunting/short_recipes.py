@@ -26,7 +26,7 @@ def _derived(draft: Draft, draws: Stream) -> RunSpec | None:
 
 
 RECIPES = (
-    Recipe("large-values", heavy_run, 20_000, may_be_heavy, stream="strained"),
+    Recipe("large-values", heavy_run, 20_000, may_be_heavy, sets=("op_timeout",), stream="strained"),
     Recipe("drift", drifting_run, 60_000, lambda draft: drifts_as_byzantine(draft.space), stream="strained"),
     Recipe("focused", focused_run, focused_ppm, has_leads, stream="derive"),
     Recipe("dense", _dense, dense_ppm, stream=DENSE_STREAM, gives_leads=True),
