@@ -19,7 +19,7 @@ from harness.campaigns.journal_entry import Bite, Entry, convergence_s, outage_f
 from harness.campaigns.limits import Limits, SpentError, repeating, within
 from harness.campaigns.workload_totals import Scope
 from harness.diagnosis.run_summary import starvation, warned, why
-from harness.diagnosis.severity import signs
+from harness.diagnosis.severity import signs, timing_signs
 from harness.errors import UsageError
 from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
@@ -111,6 +111,7 @@ def make(job: Job, folder: Path) -> Entry:
     entry.anomalies = sorted({f"{r.checker}:{a.type}" for r in counted for a in r.anomalies})
     if entry.verdict == "invalid":
         entry.sign = next(iter(signs(outcome.results)), "")
+        entry.timing = timing_signs(outcome.results)
         entry.caught_by = [sign for sign in entry.anomalies if not entry.wanted or sign in entry.wanted]
         entry.caught = bool(entry.caught_by) or not entry.wanted
     elif entry.verdict == "unknown":

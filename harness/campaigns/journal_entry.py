@@ -71,6 +71,8 @@ class Entry(msgspec.Struct, kw_only=True):
     reason: str = ""
     """the code of the warning that a valid run has in ``why``"""
     anomalies: list[str] = []
+    timing: list[str] = []
+    """those ``anomalies`` that a slow machine can cause, as their checkers declared"""
     sign: str = ""
     """the worst anomaly, as ``checker:type``; failures with the same sign count as one kind"""
     undecided: str = ""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import time
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from statistics import fmean
 
 from checkers.runs.assertions import anomaly_type
@@ -63,19 +63,21 @@ def is_doubtful(entry: Entry, spec: RunSpec) -> bool:
         return False
     if spec.drivers and under_test(spec).is_application and not is_overloaded(entry.use):
         return False
-    return all(
-        is_timing(sign, spec.eventually if is_overloaded(entry.use) else ()) for sign in entry.anomalies
-    )
+    eventually = spec.eventually if is_overloaded(entry.use) else ()
+    return all(is_timing(sign, eventually, entry.timing) for sign in entry.anomalies)
 
 
 def is_overloaded(use: Use) -> bool:
     return use.contention > BUSY
 
 
-def is_timing(sign: str, eventually: Iterable[str]) -> bool:
-    """Return whether a slow machine can cause this anomaly. A failure of these checks counts as one."""
+def is_timing(sign: str, eventually: Iterable[str], recorded: Container[str] = ()) -> bool:
+    """Return whether a slow machine can cause this anomaly. A failure of these checks counts as one.
+
+    ``recorded`` has the run's ``timing_signs``, without which only the built-in checkers' are known.
+    """
     late = {f"assertions:{anomaly_type(name_of(check))}" for check in eventually}
-    return sign in late or declared.of_signature(sign).is_timing
+    return sign in late or sign in recorded or declared.of_signature(sign).is_timing
 
 
 class SideBySide:

@@ -23,7 +23,6 @@ from checkers.history import read
 from harness.campaigns.campaign import Planned
 from harness.campaigns.jobs import Failure, Job, results
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.side_by_side import is_timing
 from harness.campaigns.worker_pool import LocalPool
 from harness.errors import one_line
 from harness.gating.answers import Inquiry
@@ -178,7 +177,7 @@ def _attempt(job: Job, result: Entry | Failure) -> Attempt:
         found.doubt = result.message
     elif result.verdict != "valid":
         found.doubt = result.brief
-        is_wrong = result.verdict == "invalid" and not all(is_timing(sign, ()) for sign in result.anomalies)
+        is_wrong = result.verdict == "invalid" and not set(result.timing).issuperset(result.anomalies)
         if is_wrong and not found.symptoms:
             found.symptoms[BEHAVIOR] = result.brief
     elif not _wrote_in_every_stage(directory, job.spec):

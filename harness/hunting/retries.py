@@ -102,7 +102,9 @@ class Retries:
 
 def is_only_late(entry: Entry) -> bool:
     """Return whether deadlines that were too short may explain all that is wrong with a run."""
-    return entry.verdict != "valid" and all(is_timing(sign, ()) for sign in entry.anomalies if entry.sign)
+    return entry.verdict != "valid" and all(
+        is_timing(sign, (), entry.timing) for sign in entry.anomalies if entry.sign
+    )
 
 
 def _recovery_s(spec: RunSpec, folder: Path) -> float | None:

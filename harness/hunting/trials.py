@@ -24,7 +24,7 @@ from checkers.result import UNREADABLE, Result, merge
 from harness.campaigns.leads import Lead, last_logs
 from harness.campaigns.side_by_side import is_timing
 from harness.diagnosis.run_summary import why
-from harness.diagnosis.severity import signs
+from harness.diagnosis.severity import signs, timing_signs
 from harness.errors import HarnessError, UsageError, one_line
 from harness.hunting.run_length import Expiry
 from harness.hunting.space import LIVE_NODES
@@ -201,7 +201,8 @@ def _lead(base: RunSpec, workload: str, history: list[Op], results: list[Result]
         spec=retry,
         history=history,
         results=results,
-        is_proof=is_first and not all(is_timing(sign, retry.eventually) for sign in signs(results)),
+        is_proof=is_first
+        and not all(is_timing(sign, retry.eventually, timing_signs(results)) for sign in signs(results)),
         had_old_data=not is_first,
     )
 

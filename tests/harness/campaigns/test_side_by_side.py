@@ -12,6 +12,7 @@ import msgspec
 import pytest
 
 from checkers.result import Verdict
+from harness.campaigns.journal_entry import Entry
 from harness.campaigns.runner import State, read_state
 from harness.campaigns.side_by_side import SideBySide, is_doubtful
 from harness.live.errors import StartError
@@ -266,3 +267,29 @@ def test_a_node_that_fails_to_restart_does_not_slow_the_campaign(
     code, out, _ = run(call, CAMPAIGN + "clusters: 4\n")
     assert code == 254
     assert "while others were running" not in out
+
+
+OWN_CHECKER = """
+from splitbrain.checkers import *
+__splitbrain__ = dict(anomalies=Anomalies(AnomalyType("slow", "a response was late", {})))
+def check(operations):
+    yield "slow", operations[:1], "late"
+"""
+
+
+@pytest.mark.parametrize(
+    ("declaration", "doubted"),
+    [("Severity.LIVENESS", True), ("timing=True", True), ("Severity.LIVENESS, timing=False", False)],
+)
+def test_a_users_checker_declares_what_starvation_explains(call, tmp_path, declaration, doubted):
+    checker = tmp_path / "latency.py"
+    checker.write_text(OWN_CHECKER.format(declaration))
+    campaign = tmp_path / "campaign.yaml"
+    campaign.write_text(
+        f"name: own\ndefaults: {{nodes: 1, time_limit: 0.2, checkers: [{checker}]}}\nseeds: 1"
+    )
+    assert call("run", str(campaign), "--no-shrink", "--jobs", "1").code == 1
+    run = msgspec.json.decode(next(tmp_path.rglob("runs.jsonl")).read_bytes().splitlines()[-1], type=Entry)
+    run.use = Use(9, 1, 1, 0.9)
+    assert run.anomalies == ["latency:slow"]
+    assert is_doubtful(run, RunSpec()) is doubted
