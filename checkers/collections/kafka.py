@@ -9,7 +9,9 @@ real time.
 Operations: ``send``, ``poll`` and ``txn`` (see kafka_log.py); ``assign`` and ``subscribe``, which take a list of
 keys; ``commit``, which takes a map from key to offset; and ``committed``, which returns such a map.
 
-- Messages must be unique per key. Offsets may have gaps, because transactions use up offsets.
+- Messages should be unique per key. One that was sent n times may have n offsets, but the verdict is then at best
+  unknown, because its copies cannot be told apart.
+- Offsets may have gaps, because transactions use up offsets.
 - If an operation has an unknown outcome and one of its messages is polled, all its sends with known offsets count as
   successful.
 - After ``subscribe``, keys may be rebalanced at any time, so polls are compared only within an operation.
@@ -47,10 +49,8 @@ from checkers.txn.isolation import of_transactions
 
 VERBS = {SEND: "sent", POLL: "polled"}
 UNSEEN = "unseen"
-UNSEEN_HINT = (
-    "If delivery takes longer, raise the option `agree_s`. If the log need not deliver them, set the checker "
-    "option `allow: [int-send-skip, unseen]`"
-)
+UNSEEN_HINT = "If the log need not deliver them, set the checker option `allow: [int-send-skip, unseen]`"
+WAIT_HINT = "If delivery takes longer, run the test again with a greater `agree_s`. "
 MESSAGE_FUNCTIONS = frozenset({"send", "poll", "txn"})
 
 
@@ -171,7 +171,7 @@ class Kafka(Running):
             self._precedence.began(op, position)
             for message in messages(op):
                 if message.kind == SEND:
-                    self._log(message.key).sends[identity(message.value)] = Send(message.value, op)
+                    self._log(message.key).add(Send(message.value, op))
         else:
             self._commits.began(op)
 
@@ -210,6 +210,8 @@ class Kafka(Running):
                 seen = log.polls.get(identity(message.value))
                 if op.type == "fail" and seen is not None:
                     self._report_aborted_read(log, send, seen)
+            elif op.type == "fail":
+                log.repeats[identity(message.value)] -= 1
 
     def _defer_indeterminate_sends(self, invoke: Op, op: Op) -> None:
         """Remember the sends of an operation with an unknown outcome, if their offsets are known.
@@ -252,7 +254,7 @@ class Kafka(Running):
                 self._counts["sends"] += 1
                 continue
             self._counts["messages_polled"] += 1
-            if (message.key, name) in sending:
+            if (message.key, name) in sending and log.only_send(name):
                 self._report(
                     "precommitted-read",
                     [by],
@@ -290,7 +292,7 @@ class Kafka(Running):
             here[name] = by
         places = log.offsets.setdefault(name, {})
         if message.offset not in places:
-            if places:
+            if len(places) > log.repeats.get(name, 0):
                 offset, first = next(iter(places.items()))
                 text = (
                     f"message {_value(message.value)} of key {log.key} was at offset {offset} according to "
@@ -316,10 +318,12 @@ class Kafka(Running):
             )
         elif send.type == "fail":
             self._report_aborted_read(log, send, by)
-        else:
+        elif log.only_send(name):
             self._confirm_sends(send.invoke)
 
     def _report_aborted_read(self, log: Log, send: Send, seen: Witness) -> None:
+        if log.only_send(identity(send.value)) is None:
+            return
         done = send.done
         assert done is not None
         text = (
@@ -434,7 +438,7 @@ class Kafka(Running):
             text = (
                 f"key {log.key}: the log acknowledged {plural(len(sends), 'message')} "
                 f"({listing([_value(send.value) for send in sends])}), the first to {who(done)} at "
-                f"{moment(done)}, but {fate}. {UNSEEN_HINT}"
+                f"{moment(done)}, but {fate}. {WAIT_HINT if self._delivery.has_phases else ''}{UNSEEN_HINT}"
             )
             tell(UNSEEN, [Witness(sends[0].invoke, done), *polls], text)
 
@@ -468,7 +472,7 @@ class Kafka(Running):
             "tolerated": dict(sorted(tolerated.items())),
             "cycles": cycles,
         }
-        unknown = ""
+        unknown = next(filter(None, map(_ambiguity, self._logs.values())), "")
         if not self._counts["messages_polled"]:
             unknown = "no message was polled"
         result = conclude(self.name, self.anomalies, found, coverage, unknown)
@@ -493,6 +497,18 @@ class Kafka(Running):
         )
 
 
+def _ambiguity(log: Log) -> str:
+    """Say why the messages of a log cannot be told apart; empty if they can."""
+    for name, repeats in log.repeats.items():
+        send = log.sends[name]
+        if repeats and (len(log.offsets.get(name, ())) > 1 or (send.type != "ok" and name not in log.polls)):
+            return (
+                f"message {_value(send.value)} of key {log.key} was sent more than once, so a lost copy could go "
+                "unnoticed; the messages of each key must be unique"
+            )
+    return ""
+
+
 def _unseen(log: Log) -> list[Send]:
     """Return the acknowledged sends whose messages no poll has returned."""
     return [send for name, send in log.sends.items() if send.type == "ok" and name not in log.polls]
@@ -504,7 +520,9 @@ def _describe_undelivered(lacking: Undelivered) -> str:
 
 
 def _offset(log: Log, message: Message) -> int | None:
-    return message.offset if message.offset is not None else log.offset(message.value)
+    if message.offset is None and log.only_send(identity(message.value)):
+        return log.offset(message.value)
+    return message.offset
 
 
 def _value_at(log: Log, offset: int) -> Any:

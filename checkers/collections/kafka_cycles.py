@@ -137,7 +137,7 @@ class Precedence:
     def _edges(self, logs: Mapping[str, Log]) -> Edges:
         edges = Edges([], [], [], [])
         for number, key, name in self._polls:
-            send = logs[key].sends.get(name)
+            send = logs[key].only_send(name)
             source = -1 if send is None or send.type == "fail" else self._number[send.invoke.index]
             # no edge if the poll ended before the send began: this is reported as unwritten-message
             if source in (-1, number) or 0 <= self._operations[number].end < self._operations[source].begin:
@@ -146,7 +146,7 @@ class Precedence:
         for log in logs.values() if self._ww else ():
             before = -1
             for offset in sorted(log.at):
-                sends = (log.sends.get(name) for name in log.at[offset])
+                sends = (log.only_send(name) for name in log.at[offset])
                 sent_by = [
                     self._number[s.invoke.index] for s in sends if s and (s.type == "ok" or s.confirmed)
                 ]

@@ -39,6 +39,11 @@ class Delivery:
         self._has_crashes = False
         self._has_assignments = False
 
+    @property
+    def has_phases(self) -> bool:
+        """Whether the history is that of a run."""
+        return self._phase is not None
+
     def begin_phase(self, name: str) -> None:
         """Forget the empty polls so far, which may have been stale."""
         self._phase = name

@@ -127,6 +127,19 @@ class Log(msgspec.Struct, eq=False):
     """value -> the poll that returned it first"""
     polled_to: tuple[int, Witness] | None = None
     """the greatest offset polled, and the first poll that returned it"""
+    repeats: dict[Hashable, int] = {}
+    """value -> how many of its sends, other than the one in ``sends``, may have succeeded"""
+
+    def add(self, send: Send) -> None:
+        """Record a send that has begun."""
+        name = identity(send.value)
+        if name in self.sends and self.sends[name].type != "fail":
+            self.repeats[name] = self.repeats.get(name, 0) + 1
+        self.sends[name] = send
+
+    def only_send(self, name: Hashable) -> Send | None:
+        """Return the send from which a message must have come, or None if there is not exactly one."""
+        return None if self.repeats.get(name) else self.sends.get(name)
 
     def offset(self, value: Any) -> int | None:
         """Return the lowest known offset of a value."""

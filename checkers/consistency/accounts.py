@@ -173,7 +173,7 @@ class ExpectedBalances:
                 )
                 text = (
                     f"the final reads disagree: {', but '.join(shown)}{blame}. If replicas need longer to catch up, "
-                    f"increase the option `agree_s`{hint}"
+                    f"run the test again with a greater `agree_s`{hint}"
                 )
                 found.keep("divergence", (op.index for r in (one, other) for op in (r.invoke, r.op)), text)
                 return

@@ -188,7 +188,7 @@ class LongFork(Running):
                 text = (
                     f"key {canonical(key).decode()} was written by {who(done)} at {moment(done)}, but the final "
                     f"read by {who(op)} at {moment(op)} found it unwritten. If replicas take longer to catch up, "
-                    "raise the option `agree_s`"
+                    "run the test again with a greater `agree_s`"
                 )
                 found.keep("lost-write", (asked.index, done.index, invoke.index, op.index), text)
         return found

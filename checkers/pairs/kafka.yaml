@@ -103,7 +103,7 @@
   change: {7: [2, ok, committed, null, {}]}
 - anomaly: unexpected-commit
   ops: *commits
-  change: {7: [2, ok, committed, null, {k: 2}]}
+  change: {7: [2, ok, committed, null, {k: 3}]}
 - anomaly: G0
   options: {ww_deps: true}
   ops: &twice
