@@ -43,6 +43,7 @@ from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch, online_checkers
 from harness.running.outages import outages_s
+from harness.running.rejected_cas import with_rejected_cas
 from harness.running.request_needs import RequestNeeds
 from harness.running.resource_use import Meter, mark_of
 from harness.running.self_checks.audit import Tally, raise_on, uncovered, unseen
@@ -227,6 +228,7 @@ class Recording:
             raise_on(uncovered(results[:1], input_of(name).history))
         raise_on(self._guard.discrepancy(results))
         if self._folder is not None:
+            results = [with_rejected_cas(result, input_of(result.checker)) for result in results]
             results += own_histories(planned.spec, self._folder) + antithesis.check_run(self._folder)
             results += dropped_output(self._world.get("garbage", {}), self._folder)
         results = with_assumptions(results, self._options.get("assumed", ()))
