@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from checkers.history import Op
-from workloads.generators import PENDING, Context, Emission, Gen, each_thread, invocation
+from workloads.generators import PENDING, Context, Emission, Gen, concat, each_thread, invocation, one
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import field, ok
@@ -48,7 +48,7 @@ class Logs(msgspec.Struct, frozen=True):
         if kind < self.poll_percent + self.commit_percent and self.polled[key] >= 0:
             return invocation(ctx, "commit", None, {str(key): self.polled[key]}), self
         if kind < self.poll_percent + 2 * self.commit_percent:
-            return invocation(ctx, "committed", None, [str(k) for k in range(len(self.polled))]), self
+            return invocation(ctx, "committed", None, _names(len(self.polled))), self
         op = invocation(ctx, "send", None, [["send", str(key), self.next_message]])
         return op, msgspec.structs.replace(self, next_message=self.next_message + 1)
 
@@ -88,7 +88,11 @@ def _highest_offsets(polled: tuple[int, ...], op: Op) -> tuple[int, ...]:
 
 
 def _poll(keys: int) -> list[list[Any]]:
-    return [["poll", [str(key) for key in range(keys)]]]
+    return [["poll", _names(keys)]]
+
+
+def _names(keys: int) -> list[str]:
+    return [str(key) for key in range(keys)]
 
 
 class KafkaClient:
@@ -127,16 +131,21 @@ def generator(options: dict[str, Any]) -> Gen:
 
 
 def final(options: dict[str, Any]) -> Gen:
-    """Poll to the end of the logs on every thread."""
-    return each_thread(Drain((-1,) * resolve("kafka", OPTIONS, options)["keys"], POLLS_MAX))
+    """Poll to the end of the logs on every thread, and then read the committed offsets."""
+    o = resolve("kafka", OPTIONS, options)
+    drain = Drain((-1,) * o["keys"], POLLS_MAX)
+    if not o["commit_percent"]:
+        return each_thread(drain)
+    return each_thread(concat(drain, one("committed", None, _names(o["keys"]))))
 
 
 WORKLOAD = Workload(
     name="kafka",
-    doc="Logs with committed offsets. Finds lost, duplicated and reordered messages, and reused offsets.",
+    doc="Logs with committed offsets. Finds lost, duplicated and reordered messages, reused offsets and lost "
+    "commits.",
     protocol='`send` (key, msg) returns `offset`. `poll` (offsets) returns `msgs` as `{"0": [[offset, msg]]}`. '
-    "`list_committed_offsets` (keys) returns the `offsets` that `commit_offsets` (offsets) stored. Keys are "
-    'strings, and `offsets` looks like `{"0": 17}`.',
+    "`list_committed_offsets` (keys) returns the `offsets` that `commit_offsets` (offsets) stored, or always "
+    'those plus one. Keys are strings, and `offsets` looks like `{"0": 17}`.',
     client=KafkaClient,
     generator=generator,
     final=final,

@@ -6,15 +6,22 @@ from functools import partial
 from typing import Any
 
 from checkers.history import Op
-from workloads.generators import Context, Gen, Spec
-from workloads.holding import Holder, fields, holders, on_private_keys, owner
+from workloads.generators import Context, Gen, Spec, each_thread
+from workloads.holding import Holder, fields, on_private_keys, owner
+from workloads.late_holders import PausingHolder
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import field, ok
 
 MS = 1_000_000
 OPTIONS = (
-    Option("keys", 4, 1, 10_000, "number of keys to lease"),
+    Option(
+        "keys",
+        4,
+        1,
+        10_000,
+        "number of keys that clients compete for; unless it is set, at most one for two clients",
+    ),
     Option("ttl_ms", 1000, 1, 3_600_000, "requested lease duration", recoveries=2),
     Option("renew_percent", 30, 0, 100, "percentage of a lease holder's operations that renew the lease"),
     Option(
@@ -43,16 +50,19 @@ def _holder(o: dict[str, int], key_of: Any) -> Holder:
             return "renew", taken.key, lease
         return "use" if kind < o["renew_percent"] + o["use_percent"] else "release", taken.key, lease
 
-    # Some holders pause past their lease's TTL, to test that the system rejects expired leases.
-    return Holder(
-        lambda ctx: ("grant", key_of(ctx), {"ttl_ms": o["ttl_ms"]}), act, "release", 2 * o["ttl_ms"] * MS
-    )
+    return Holder(lambda ctx: ("grant", key_of(ctx), {"ttl_ms": o["ttl_ms"]}), act, "release")
 
 
 def generator(options: dict[str, Any]) -> Gen:
     """Return the generator of the main phase, which never ends."""
     o = resolve("lease", OPTIONS, options)
-    return holders(_holder(o, lambda ctx: ctx.stream.below(o["keys"])))
+
+    def key_of(ctx: Context) -> int:
+        pairs = max(1, len(ctx.processes) // 2)
+        return ctx.stream.below(o["keys"] if "keys" in options else min(o["keys"], pairs))
+
+    late_requests = (*(f for f in ("use", "renew") if o[f"{f}_percent"]), "release")
+    return each_thread(PausingHolder(_holder(o, key_of), o["ttl_ms"] * MS, late_requests, o["keys"]))
 
 
 def final(options: dict[str, Any]) -> Gen:
@@ -65,7 +75,8 @@ WORKLOAD = Workload(
     doc="Leases that expire unless they are renewed. Finds simultaneous holders and the acceptance of expired "
     "leases.",
     protocol="`grant` (key, owner, ttl_ms) returns an id in `lease`, plus `ttl_ms` if a different duration was "
-    "granted. `renew`, `use` and `release` (key, owner, lease) must reject an expired lease.",
+    "granted. `renew`, `use` and `release` (key, owner, lease) must reject an expired lease, though `release` "
+    "may acknowledge one without effect.",
     client=LeaseClient,
     generator=generator,
     final=final,

@@ -14,8 +14,9 @@ from typing import Any
 import msgspec
 
 from checkers.history import Op
-from workloads.generators import Context, Gen, Spec
-from workloads.holding import SECOND, Holder, fields, holders, on_private_keys, owner
+from workloads.generators import Context, Gen, Spec, each_thread
+from workloads.holding import SECOND, Holder, fields, on_private_keys, owner
+from workloads.late_holders import FormerHolder
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import field, ok
@@ -26,6 +27,13 @@ USES = Option(
     0,
     90,
     "percentage of a lock holder's operations that use the fencing token",
+)
+STALE = Option(
+    "stale_percent",
+    80,
+    0,
+    100,
+    "percentage chance that a client that finds a lock taken sends the token that it had released; 0 means never",
 )
 KEY_S = (
     "seconds before switching to new keys (0 means never). If keys never change, a lost response can "
@@ -56,6 +64,7 @@ LOCK = RequestNames(
         Option("keys", 4, 1, 10_000, "number of locks in use at a time"),
         Option("key_s", 3, 0, 86_400, KEY_S),
         USES,
+        STALE,
     ),
     tokens=False,
 )
@@ -69,6 +78,7 @@ ELECTION = RequestNames(
         Option("keys", 1, 1, 10_000, "number of concurrent elections"),
         Option("key_s", 0, 0, 86_400, KEY_S),
         USES,
+        STALE,
     ),
     tokens=True,
 )
@@ -114,7 +124,7 @@ def generator(names: RequestNames, options: dict[str, Any]) -> Gen:
         age = ctx.time // (o["key_s"] * SECOND) if o["key_s"] else 0
         return age * o["keys"] + ctx.stream.below(o["keys"])
 
-    return holders(holder(o["use_percent"], key_of))
+    return each_thread(FormerHolder(holder(o["use_percent"], key_of), o["stale_percent"]))
 
 
 def final(names: RequestNames, options: dict[str, Any]) -> Gen:
@@ -147,7 +157,8 @@ WORKLOADS = (
         {},
         "Locks with fencing tokens. Finds simultaneous holders and the acceptance of stale tokens.",
         "`acquire` (key, owner) fails while the lock is held, and may return an increasing `token`. Only the "
-        "holder may `release` or `use` (key, owner, token) the lock.",
+        "holder may `release` or `use` (key, owner, token) the lock. Former holders try both; their `release` may "
+        "also be acknowledged without effect.",
     ),
     # A partitioned leader may not know that it was replaced. With the option ``leases`` the checker allows such
     # overlapping leaders, and checks only their terms.
@@ -156,6 +167,7 @@ WORKLOADS = (
         {"leases": True},
         "Leader election as a service. Finds reused terms and the acceptance of stale ones.",
         "`campaign` (key, owner) returns an increasing `term`, or fails while there is a leader. `resign` and "
-        "`lead` (key, owner, term) must reject older terms.",
+        "`lead` (key, owner, term) must reject older terms, though `resign` may acknowledge one "
+        "without effect.",
     ),
 )

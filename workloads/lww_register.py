@@ -29,7 +29,7 @@ class LwwClient(register.RegisterClient):
         return ok(op, node, {"timestamp": reply["timestamp"]} if "timestamp" in reply else op.value)
 
 
-def generator(options: dict[str, Any]) -> Gen:
+def generator(options: dict[str, Any]) -> register.Mix:
     """Return the generator of the main phase, which never ends."""
     o = resolve("lww-register", OPTIONS, options)
     n = o["keys"]

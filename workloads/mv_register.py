@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from msgspec.structs import replace
+
 from checkers.history import Op
 from workloads import lww_register
 from workloads.generators import Gen
@@ -13,7 +15,12 @@ from workloads.port import Call, Workload
 from workloads.replies import field, ok
 
 CRDT = "mv-register"
-OPTIONS = lww_register.OPTIONS
+OPS_PER_KEY = 20
+"""Keys are short-lived, because a later write hides a lost one from the final reads."""
+OPTIONS = tuple(
+    replace(option, default=OPS_PER_KEY) if option.name == "ops_per_key" else option
+    for option in lww_register.OPTIONS
+)
 
 
 class MvClient:
@@ -25,6 +32,11 @@ class MvClient:
             return ok(op, node, field(await call(node, body), "value", list[Any]))
         await call(node, {**body, "value": op.value})
         return ok(op, node, op.value)
+
+
+def generator(options: dict[str, Any]) -> Gen:
+    """Return the generator of the main phase, which never ends."""
+    return replace(lww_register.generator(resolve(CRDT, OPTIONS, options)), keeps_empty_keys=True)
 
 
 def final(options: dict[str, Any]) -> Gen:
@@ -40,7 +52,7 @@ WORKLOAD = Workload(
     "concurrent writes in `value`. `mv-register` is not a request, but a protocol must list it to declare its "
     "support.",
     client=MvClient,
-    generator=lww_register.generator,
+    generator=generator,
     final=final,
     reads=frozenset({"read"}),
     checkers=("crdt", "convergence", "stats", "availability", "progress"),

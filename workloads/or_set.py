@@ -5,6 +5,8 @@ element must eventually disappear. Some removed elements are added again.
 
 ``or-sets`` spreads the elements over several named sets, which stay small and are often empty. Its reads tell a set
 that does not exist (None) from an empty one: nodes may answer either, but must all give the same answer in the end.
+Emptying a set also removes the evidence of a lost or repeated update. So every third set is *lasting*: an element is
+removed from it at most once, and some never are.
 """
 
 from __future__ import annotations
@@ -56,6 +58,8 @@ NAMED_OPTIONS = (
 )
 REMEMBERED = 32
 """how many elements of each node, and how many removed ones, the generator remembers to choose from"""
+KEPT_EVERY = 4
+"""In a lasting set, one in this many elements is never removed."""
 
 
 class RemovedElement(msgspec.Struct, frozen=True):
@@ -84,6 +88,15 @@ class Mix(msgspec.Struct, frozen=True):
         """Return the set that an element belongs to."""
         return element % self.sets if self.sets and type(element) is int else None
 
+    def _is_lasting(self, key: int | None) -> bool:
+        return key is not None and key % 3 == 2
+
+    def _is_kept(self, add: Op) -> bool:
+        """Return whether the element of ``add`` is to stay until the final reads."""
+        if not self._is_lasting(add.key):
+            return False
+        return add.value // self.sets % KEPT_EVERY == 0 or any(m.element == add.value for m in self.removed)
+
     def op(self, ctx: Context) -> Emission:
         if not ctx.free:
             return PENDING, self
@@ -100,21 +113,23 @@ class Mix(msgspec.Struct, frozen=True):
             return invocation(ctx, "remove", self._key(element), element, node), self
         gone = [m.element for m in self.removed if m.gone]
         if self.remove_percent <= kind < self.remove_percent + self.again_percent and gone:
-            element = stream.choice(gone)
+            lasting = [element for element in gone if self._is_lasting(self._key(element))]
+            # A repeated remove shows only if the element is back by then.
+            element = lasting[-1] if lasting and stream.below(3) else stream.choice(gone)
             return invocation(ctx, "add", self._key(element), element), self
         element = self.next_element
         following = msgspec.structs.replace(self, next_element=element + 1)
         return invocation(ctx, "add", self._key(element), element), following
 
     def update(self, _ctx: Context, op: Op) -> Gen:
-        if op.type != "ok" or op.node is None:
+        if op.type != "ok" or op.node is None or (op.f == "read" and self._is_lasting(op.key)):
             return self
         known, removed = dict(self.last_seen), self.removed
         before = known.get(op.node, ())
         if op.f == "read":
             now = (*(element for element in before if self._key(element) != op.key), *(op.value or ()))
         elif op.f == "add":
-            now = (*before, op.value)
+            now = before if self._is_kept(op) else (*before, op.value)
         else:
             now = tuple(element for element in before if element != op.value)
         known[op.node] = now[-REMEMBERED:]

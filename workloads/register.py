@@ -1,7 +1,8 @@
 """Registers: reads, writes and compare-and-sets of a few keys (Maelstrom's lin-kv).
 
 Every written value is unique, so a read identifies the write that it saw. A cas (compare-and-set) expects the value
-that was last seen, so a good share of them succeed. At the end clients read every key at every node.
+that was last seen, so a good share of them succeed. If clients never collide, one expects an outdated value. At the
+end clients read every key at every node.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from typing import Any
 import msgspec
 
 from checkers.history import Op
+from checkers.runs.stats import error_code
 from workloads.generators import PENDING, Context, Emission, Gen, invocation
 from workloads.keys import KEY_SKEW, Keys, sweep
 from workloads.options import Option, resolve
@@ -18,6 +20,8 @@ from workloads.port import Call, CallError, Workload
 from workloads.replies import field, ok
 
 KEY_DOES_NOT_EXIST = 20
+UNOPPOSED_MAX = 50
+"""If the first so many compare-and-sets all succeed, clients send outdated ones until one is rejected."""
 OPTIONS = (
     Option("keys", 8, 1, 10_000, "number of keys in use at a time"),
     Option("ops_per_key", 500, 0, 1_000_000, "number of operations before a key is replaced; 0 means never"),
@@ -40,6 +44,10 @@ class Mix(msgspec.Struct, frozen=True):
     fresh: int
     read_percent: int
     cas_percent: int
+    unopposed: int | None = 0
+    """how many compare-and-sets have succeeded; None once one was rejected"""
+    keeps_empty_keys: bool = False
+    """whether a key stays in use until it has a value; the final reads stop at a series of empty keys"""
 
     def op(self, ctx: Context) -> Emission:
         if not ctx.free:
@@ -57,17 +65,30 @@ class Mix(msgspec.Struct, frozen=True):
             op = invocation(ctx, "write", key, fresh)
             fresh += 1
         after, retired = keys.used(i)
-        if retired:
+        if retired and self.keeps_empty_keys and not seen[i]:
+            after = keys
+        elif retired:
             seen = (*seen[:i], None, *seen[i + 1 :])
-        return op, Mix(after, seen, fresh, self.read_percent, self.cas_percent)
+        return op, Mix(
+            after, seen, fresh, self.read_percent, self.cas_percent, self.unopposed, self.keeps_empty_keys
+        )
 
     def update(self, _ctx: Context, op: Op) -> Gen:
+        unopposed = self.unopposed
+        if unopposed is not None and op.f == "cas":
+            if op.type == "fail" and error_code(op.error) != KEY_DOES_NOT_EXIST:
+                return msgspec.structs.replace(self, unopposed=None)
+            if unopposed == UNOPPOSED_MAX:
+                return self  # ``seen`` keeps the value that this one replaced
+            unopposed += 1
         if op.type != "ok" or op.key not in self.keys.keys:
             return self
         i = self.keys.keys.index(op.key)
         value = op.value[1] if op.f == "cas" else op.value
         seen = (*self.seen[:i], value, *self.seen[i + 1 :])
-        return Mix(self.keys, seen, self.fresh, self.read_percent, self.cas_percent)
+        return Mix(
+            self.keys, seen, self.fresh, self.read_percent, self.cas_percent, unopposed, self.keeps_empty_keys
+        )
 
 
 class RegisterClient:

@@ -6,6 +6,9 @@ succeeds or has an unknown outcome. If two such spans overlap, two processes hel
 exclusion is broken. Otherwise the lock can have changed hands between the spans. Any other operation whose value has
 a ``token`` field is *protected* by that token (Kleppmann, How to do distributed locking, 2016: storage must refuse a
 token older than one it has seen).
+
+A request whose value has ``stale: true`` carries an old token on purpose. Such a release may be acknowledged, but
+must have no effect.
 """
 
 from __future__ import annotations
@@ -15,12 +18,13 @@ from typing import Any
 
 import msgspec
 
+from checkers.coordination.stale_releases import StaleReleases, is_stale
 from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.models.locks import token_in
 from checkers.result import Result, Tolerated
-from checkers.running import Running, conclude
+from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
 
 
@@ -38,6 +42,7 @@ class _Lock(msgspec.Struct):
       began). If the release fails, the process held the lock throughout, so those acquires violate mutual exclusion.
     - ``greatest``: the completed acquire with the highest fencing token.
     - ``accepted``: the successful operation, other than an acquire or release, that presented the highest token.
+    - ``stale_release``: the last acknowledgement of a release with an old token.
     """
 
     holders: dict[int | str, Hold] = {}
@@ -45,6 +50,7 @@ class _Lock(msgspec.Struct):
     given: dict[int, Hold] = {}
     greatest: Hold | None = None
     accepted: Hold | None = None
+    stale_release: Op | None = None
 
 
 class Lock(Running):
@@ -85,12 +91,18 @@ class Lock(Running):
         self._released = 0
         self._protected = 0
         self._overlaps = 0
+        self._stale_sent = 0
+        self._stale_acknowledged = 0
+        self._stale_releases = StaleReleases()
 
     def _lock(self, op: Op) -> _Lock:
         return self._locks.setdefault(identity(op.key), _Lock())
 
     def began(self, op: Op, position: int) -> None:  # noqa: ARG002
         lock = self._lock(op)
+        self._stale_sent += is_stale(op)
+        if self._leases and self._stale_sent:
+            self._stale_releases.began(op)
         if op.f == "acquire":
             self._started[op.process] = lock.greatest
         elif op.f == "release":
@@ -103,12 +115,17 @@ class Lock(Running):
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:  # noqa: ARG002
         lock, process = self._lock(invoke), op.process
         before = self._started.pop(process, None)
+        if self._leases and self._stale_sent:
+            self._stale_releases.ended(invoke, op)
         if invoke.f == "release":
             held = lock.releasing.pop(process, None)
             if op.type == "fail" and held is not None:
                 lock.holders[process] = held[0]
                 for other in held[1]:
                     self._report_overlap(other, held[0])
+            elif op.type == "ok" and held is None and is_stale(invoke):
+                self._stale_acknowledged += 1
+                lock.stale_release = op
             elif op.type == "ok":
                 self._released += 1
                 if held is None:
@@ -127,6 +144,9 @@ class Lock(Running):
             self._overlaps += 1
         else:
             text = f"acquired the lock while {who(other.done)} still held it (since {moment(other.done)})"
+            stale = self._lock(hold.invoke).stale_release
+            if stale is not None and other.done.index < stale.index < hold.done.index:
+                text += f". In between, at {moment(stale)}, {who(stale)} had released it with an old token"
             self._report("two-holders", hold.invoke, hold.done, other, text)
 
     def _add_holder(self, lock: _Lock, hold: Hold, process: int | str) -> None:
@@ -180,6 +200,20 @@ class Lock(Running):
                 ops += [other.invoke.index, other.done.index]
             self.found.keep(kind, ops, f"{lock}{who(done)} at {moment(done)} {what}")
 
+    def _findings(self) -> Findings:
+        """Return the anomalies, with the one that only the whole history shows."""
+        found = self.found.copy()
+        if (ops := self._stale_releases.evidence()) and found.room("stale-token-accepted"):
+            held, invoke, released, taken = ops
+            found.keep(
+                "stale-token-accepted",
+                [op.index for op in ops],
+                f"lock {canonical(invoke.key).decode()}: {who(released)} at {moment(released)} released it with an "
+                f"old token while {who(held)} held it, and {who(taken)} acquired it at {moment(taken)}. A held lock "
+                f"changed hands after {self._stale_releases.freed} such releases, which expiry does not explain",
+            )
+        return found
+
     def result(self) -> Result:
         coverage = {
             "locks": len(self._locks),
@@ -187,12 +221,18 @@ class Lock(Running):
             "released": self._released,
             "tokens": sum(len(lock.given) for lock in self._locks.values()),
             "protected": self._protected,
+            **({"stale_requests": self._stale_sent} if self._stale_sent else {}),
         }
         unknown = "" if self._acquired or self._protected else "no acquire succeeded"
-        result = conclude(self.name, self.anomalies, self.found, coverage, unknown)
+        result = conclude(self.name, self.anomalies, self._findings(), coverage, unknown)
         result.guarantee = self._guarantee(has_tokens=bool(coverage["tokens"] or self._protected))
         what = "a client acquired a lock that another had not released"
-        return tolerating(result, Tolerated("two-holders", self._overlaps, what, {"leases": False}))
+        ignored = 0 if result.anomalies else self._stale_acknowledged
+        return tolerating(
+            result,
+            Tolerated("two-holders", self._overlaps, what, {"leases": False}),
+            Tolerated("stale-release", ignored, "a release with an old token was acknowledged"),
+        )
 
     def _guarantee(self, *, has_tokens: bool) -> str:
         """Return what was checked, which depends on ``leases`` and on whether the history has fencing tokens."""

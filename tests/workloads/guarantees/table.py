@@ -57,6 +57,11 @@ class Expected(StrEnum):
     FORBIDDEN = "forbidden"
 
 
+def label_of(wrapper: type, target: str = "") -> str:
+    kind = re.sub(r"(?<=.)(?=[A-Z])", "-", wrapper.__name__).lower()
+    return f"{kind}:{target}".rstrip(":")
+
+
 class Cell(Struct, frozen=True):
     """One way to break the service of one row. ``target`` is a request type, or empty."""
 
@@ -67,8 +72,7 @@ class Cell(Struct, frozen=True):
     @property
     def labels(self) -> tuple[str, str]:
         """The names under which a row can list the cell: with its target, and without."""
-        kind = re.sub(r"(?<=.)(?=[A-Z])", "-", self.wrapper.__name__).lower()
-        return f"{kind}:{self.target}".rstrip(":"), kind
+        return label_of(self.wrapper, self.target), label_of(self.wrapper)
 
     @property
     def name(self) -> str:
@@ -116,7 +120,10 @@ class Node:
 
     def handle(self, event: Event, now: Now) -> list[Effect]:
         if isinstance(event, Start):
-            return [Trace("started", {})]
+            return [
+                Trace("started", {}),
+                Trace("member", {"member": self._name, "state": "alive", "incarnation": 0}),
+            ]
         if not isinstance(event, Request):
             return []
         if self._wrapper.is_endless():
