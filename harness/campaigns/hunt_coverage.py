@@ -28,12 +28,6 @@ class Reason(msgspec.Struct):
     why: str
 
 
-class RecipeTotals(msgspec.Struct):
-    runs: int = 0
-    failed: int = 0
-    cpu_s: float = 0.0
-
-
 class ShortRuns(msgspec.Struct, kw_only=True):
     """Totals of short runs. They have no journal entries, except for the first failures of each kind.
 
@@ -53,7 +47,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     shapes: dict[str, int] = {}
     messages: dict[str, int] = {}
     points: dict[str, int] = {}
-    recipes: dict[str, RecipeTotals] = {}
+    recipes: dict[str, int] = {}
     by_workload: dict[str, WorkloadTotals] = {}
 
     @property
@@ -93,22 +87,14 @@ class ShortRuns(msgspec.Struct, kw_only=True):
         first = self.unknowns.setdefault(checker, Reason(0, reason.seed, reason.why))
         first.runs += reason.runs
 
-    def count_recipe(self, name: str, more: RecipeTotals) -> None:
-        totals = self.recipes.setdefault(name, RecipeTotals())
-        totals.runs += more.runs
-        totals.failed += more.failed
-        totals.cpu_s += more.cpu_s
-
     def add(self, other: ShortRuns) -> None:
         for name in ("valid", "telling", "operations", "leader_changes", "cpu_s"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
-        for name in ("failures", "workloads", "shapes", "messages", "points"):
+        for name in ("failures", "workloads", "shapes", "messages", "points", "recipes"):
             add_counts(getattr(self, name), getattr(other, name))
         add_totals(self.by_workload, other.by_workload)
         for checker, reason in other.unknowns.items():
             self.count_unknown(checker, reason)
-        for name, totals in other.recipes.items():
-            self.count_recipe(name, totals)
 
 
 class Unreached(msgspec.Struct):

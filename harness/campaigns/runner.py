@@ -132,19 +132,14 @@ class _Lane:
             self.waiting.clear()
 
 
-def _lanes(planned: Iterable[Planned]) -> dict[tuple[bool, int], _Lane]:
+def _lanes(planned: Iterable[Planned]) -> list[_Lane]:
     """Split the runs into ordered queues: one per expected failure, one for simulated runs, one for the rest."""
     lanes: dict[tuple[bool, int], _Lane] = {}
     for run in planned:
-        lane = lanes.setdefault(
-            _lane_of(run), _Lane(live=not run.spec.simulated, exclusive=run.expect == "invalid")
-        )
+        new = _Lane(live=not run.spec.simulated, exclusive=run.expect == "invalid")
+        lane = lanes.setdefault((new.live, run.cell if new.exclusive else 0), new)
         lane.waiting.append(run)
-    return lanes
-
-
-def _lane_of(run: Planned) -> tuple[bool, int]:
-    return not run.spec.simulated, run.cell if run.expect == "invalid" else 0
+    return list(lanes.values())
 
 
 class CampaignRunner:
@@ -182,10 +177,9 @@ class CampaignRunner:
         self._is_partial = len({run.group for run in planned}) < len(
             {group.name for group in campaign.runs or ()}
         )
-        everything = [*tries(known), *self.baseline_runs, *planned]
         self._recoveries = Recoveries()
-        self._lanes = _lanes(everything)
-        self._lane_by_number = {run.number: self._lanes[_lane_of(run)] for run in everything}
+        self._lanes = _lanes([*tries(known), *self.baseline_runs, *planned])
+        self._lane_by_number = {run.number: lane for lane in self._lanes for run in lane.waiting}
         self.clusters = self._work.clusters or SideBySide(campaign.clusters)
         self._restarts: deque[Planned] = deque()
         """runs whose cluster failed to start alongside others, waiting for a retry"""
@@ -212,7 +206,7 @@ class CampaignRunner:
             self.started = utc_now()
             header = Header(self.campaign.name, self.digest, self.started)
             (self.folder / JOURNAL_FILE).write_bytes(msgspec.json.encode(header) + b"\n")
-        for lane in self._lanes.values():
+        for lane in self._lanes:
             lane.waiting = deque(r for r in lane.waiting if r.number not in self.entries)
         for entry in self.entries.values():
             lane = self._lane_by_number[entry.number]
@@ -274,7 +268,7 @@ class CampaignRunner:
 
     def _next_beside(self, remote: Place | None) -> Job | Batch | None:
         """Return the next job for a real cluster in a worker, or None if there is no room or it must run alone."""
-        lane = next((lane for lane in self._lanes.values() if lane.live and lane.is_ready), None)
+        lane = next((lane for lane in self._lanes if lane.live and lane.is_ready), None)
         spec = (
             self._restarts[0].spec
             if self._restarts
@@ -420,11 +414,11 @@ class CampaignRunner:
 
     def simulated(self) -> int:
         """Return how many simulated jobs are left for workers."""
-        queued = sum(len(lane.waiting) for lane in self._lanes.values() if not lane.live)
+        queued = sum(len(lane.waiting) for lane in self._lanes if not lane.live)
         return queued if self.planned else self._work.simulated_jobs
 
     def _next(self, *, live: bool) -> Job | Batch | None:
-        runs = (lane.take() for lane in self._lanes.values() if live or not lane.live)
+        runs = (lane.take() for lane in self._lanes if live or not lane.live)
         run = next((run for run in runs if run is not None), None) or self._another()
         return self._job(run) if isinstance(run, Planned) else run
 
@@ -484,7 +478,7 @@ class CampaignRunner:
         self.progress.finished(entry, self._remaining())
 
     def _remaining(self) -> int:
-        return sum(len(lane.waiting) + lane.busy for lane in self._lanes.values())
+        return sum(len(lane.waiting) + lane.busy for lane in self._lanes)
 
     def _runs(self) -> list[Entry]:
         return [self.entries[n] for n in sorted(self.entries) if n >= 0]

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.planning.plan import is_valid
+from harness.planning.promises import is_claimed
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test, with_groups
 from workloads import registry as workloads
@@ -63,8 +64,7 @@ def setups(spec: RunSpec, base: str) -> list[Setup]:
     def served(names: Iterable[str]) -> Iterator[RunSpec]:
         for name in names:
             one = _with_workload(replace(spec, nodes=sizes[0]), name)
-            is_promised = set(new.unpromised).isdisjoint(workloads.get(name).checkers)
-            if is_promised and is_valid(one) and is_valid(replace(one, version=base)):
+            if is_claimed(new, name) and is_valid(one) and is_valid(replace(one, version=base)):
                 yield one
 
     usual = [name for name in [new.defaults.get("workload")] if name]

@@ -13,7 +13,6 @@
 | `generate_short_run` | the same for a short run |
 | `generate_dense_run` | the same for a short run whose faults fire many times |
 | `generate_strained_run` | the same for a short run with large values on slow links, or with drifting clocks |
-| `generate_upgrades` | adds upgrades and rollbacks to these runs |
 | `maintenance` | adds maintenance to some runs on real clusters |
 | `situations` | finds the situations that a short run passed through |
 | `frontier` | remembers them, and chooses the one from which the search continues |

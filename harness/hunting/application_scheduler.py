@@ -15,7 +15,7 @@ from harness.campaigns.campaign import Planned
 from harness.campaigns.hunt_coverage import FirstPass, Tried
 from harness.campaigns.jobs import Job
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.side_by_side import RECENT, SideBySide, most_clusters
+from harness.campaigns.side_by_side import RECENT
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparation import Prepared
 from harness.hunting.recipe import Generated
@@ -54,22 +54,17 @@ class ApplicationScheduler(Scheduler):
         """the time that recent runs without a failure spent outside their main phases"""
         self._failed_s = 0.0
         """how long the first failed run took"""
-        self._drawn = 0
         run = service_run(space, self._waiting[0], seed)
         self.first = self._first_run(Generated(RECIPE, run.spec))
-        if self.begins_with_first:
+        if self._long_begun:
             self._names[self.first.number] = self._waiting.pop(0), run.names
-            self._drawn = 1
-        self.clusters = SideBySide(
-            bounds.clusters, prepared.use, most_clusters(space.base), self._start_s, run.spec.nodes
-        )
 
     def new_work(self, search_s: float) -> Planned | None:
         """Return the first waiting run that would end in time, or else a random one that would."""
         if self._bounds.runs is not None and self._long_begun >= self._bounds.runs:
             return None
         room_s = search_s - self.clusters.wait_s()
-        seed = self._seed + self._drawn
+        seed = self._seed + self._long_begun
         for names in [*self._waiting] or self._mixtures(seed):
             run = service_run(self.space, names, seed)
             if self.expected_s(run.spec) <= room_s:
@@ -77,7 +72,6 @@ class ApplicationScheduler(Scheduler):
                     self._waiting.remove(names)
                 planned = self._planned(Generated(RECIPE, run.spec))
                 self._names[planned.number] = names, run.names
-                self._drawn += 1
                 return planned
         return None
 
@@ -112,7 +106,7 @@ class ApplicationScheduler(Scheduler):
                 self._overheads_s.append(max(0.0, entry.elapsed_s - job.spec.time_limit))
         return super().run_ended(job, entry)
 
-    def coverage(self, runs: list[Entry]) -> Tried:
+    def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:  # noqa: ARG002
         found = tried(self.space, runs)
         if self._unfinished and not self.has_failed:
             total = self.space.first_pass

@@ -11,8 +11,7 @@ from pathlib import Path
 from coverage import Coverage
 
 from harness.campaigns.hunt_coverage import CodeCoverage, Unreached
-from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
+from harness.hunting.space import SearchSpace
 
 Arcs = dict[str, set[tuple[int, int]]]
 """file, relative to the root of its package -> the (from, to) pairs of lines that were executed"""
@@ -21,11 +20,11 @@ SHARED = "nodes"
 """the package of the hosts and the log, which belongs to no protocol"""
 
 
-def sources(spec: RunSpec) -> dict[str, Path]:
+def sources(space: SearchSpace) -> dict[str, Path]:
     """Return the files, by relative name, of the packages that define the protocol's core and its base classes."""
     if Coverage.current() is not None:  # a second measurement would suspend the first, such as pytest's --cov
         return {}
-    system = under_test(spec)
+    spec, system = space.base, space.system
     core = system.core(spec.member_names()[0], spec.member_names(), (), None, spec.options.get("config", {}))
     # A module that holds only invariants is no part of the protocol.
     checks = {make.__module__ for make in system.step_invariants} - {k.__module__ for k in type(core).__mro__}

@@ -12,7 +12,7 @@ import msgspec
 from checkers.faults import PHASE, faults
 from checkers.history import Op
 from checkers.result import Result
-from harness.campaigns.hunt_coverage import Reason, RecipeTotals, ShortRuns, add_counts
+from harness.campaigns.hunt_coverage import Reason, ShortRuns, add_counts
 from harness.campaigns.limits import Limits, SpentError, within
 from harness.campaigns.workload_totals import Scope, WorkloadTotals, add_totals
 from harness.diagnosis.severity import signs
@@ -75,7 +75,7 @@ def batch(
     """
     made = Made(ShortRuns(), frontier or Frontier())
     began, started = time.process_time(), time.monotonic()
-    files = code_coverage.sources(space.base) if measure else {}
+    files = code_coverage.sources(space) if measure else {}
     with seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
         for seed in seeds:
             _execute(Draft(space, Streams(seed), usual_short_run, made.frontier), made, base)
@@ -94,7 +94,6 @@ def batch(
 
 def _execute(draft: Draft, made: Made, base: str | None) -> None:
     """Generate and execute one run, and add it to ``made``."""
-    began = time.process_time()
     run = generate(RECIPES, draft)
     run.spec.faults = [fault for fault in run.spec.faults if draft.space.allows(fault)]
     draws = draft.streams.stream("derive")
@@ -105,7 +104,7 @@ def _execute(draft: Draft, made: Made, base: str | None) -> None:
         sign = BROKEN
     if sign is not None:
         made.failed.append((run, sign))
-    made.totals.count_recipe(run.recipe, RecipeTotals(1, int(sign is not None), time.process_time() - began))
+    add_counts(made.totals.recipes, {run.recipe: 1})
 
 
 def _explored(

@@ -102,13 +102,9 @@ def _promise(lead: Lead) -> int:
     return lead.runs * (DIFFERENCE_RUNS // STATEMENT_RUNS if lead.differs else 1)
 
 
-def has_leads(draft: Draft) -> bool:
-    return bool(draft.frontier.leads)
-
-
 def focused_ppm(draft: Draft) -> int:
     """Return the share of the runs that follow leads, which is greater if one of them is a difference."""
-    return 600_000 if any(lead.differs for lead in draft.frontier.leads) else 250_000
+    return max((600_000 if lead.differs else 250_000 for lead in draft.frontier.leads), default=0)
 
 
 def focused_run(draft: Draft, draws: Stream) -> RunSpec | None:

@@ -10,8 +10,7 @@ from msgspec.structs import replace
 
 from checkers.replicas.growth import ENTRIES_SLACK, INTERVALS
 from harness.hunting.first_runs import choices, first_runs
-from harness.hunting.generate_upgrades import upgrading
-from harness.hunting.recipe import Draft, Generated, Recipe, generate
+from harness.hunting.recipe import Draft, Generated, Recipe, generate, upgrading
 from harness.hunting.space import LIVE_NODES, SearchSpace, runnable
 from harness.planning.maintenance import without_maintenance
 from harness.planning.random_settings import RECOVERIES, varied
@@ -81,7 +80,7 @@ def _usual_run(space: SearchSpace, streams: Streams, number: int, opening: list[
         for name in without_maintenance(list(space.faults))
         if name not in nemeses.SIMULATED
     }
-    asked = [name for name in OPERATOR if name in space.faults.get(name.partition(":")[0], ())]
+    asked = [name for name in OPERATOR if space.has(name)]
     spec = replace(
         space.base,
         seed=streams.seed,

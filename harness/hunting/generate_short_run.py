@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from harness.hunting.generate_long_run import SLOWER, client_timeout_s, deaths, replaces
 from harness.hunting.recipe import Draft, Recipe, generate
 from harness.hunting.space import SearchSpace
+from harness.planning.promises import is_weak
 from harness.planning.random_settings import tuned_config
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import MS, RunSpec
@@ -116,7 +117,7 @@ def usual_short_run(space: SearchSpace, streams: Streams) -> RunSpec:
         if any(f.shape == LOST_SNAPSHOTS for f in faults)
         else OPERATIONS_LAGGING * (lagging + 2 * dying)
     )
-    counts = OPERATIONS_CONCURRENT if "linearizability" in system.unpromised else OPERATIONS
+    counts = OPERATIONS_CONCURRENT if is_weak(system) else OPERATIONS
     operations = max(weighted(draws, counts), least) / max(NODES_MIN, nodes)
     return replace(
         spec,
@@ -143,7 +144,7 @@ def _may_have_long_tail(draft: Draft) -> bool:
         system.has_leader
         and not spec.spares
         and spec.nodes >= NODES_MIN
-        and all(name in draft.space.faults.get(name.partition(":")[0], ()) for name in LONG_TAIL)
+        and all(map(draft.space.has, LONG_TAIL))
         and system.snapshot_entries is not None
         and system.snapshot_entries(spec.options["config"]) <= SNAPSHOT_ENTRIES_MAX
     )
@@ -236,8 +237,7 @@ def short_settings(
         options["malformed"] = 12
     config = tuned_config(spec, system, draws, trip_us, sync_us, small=small)
     # Linearizability holds if it holds for each key. Weaker or sharded systems can go wrong between keys.
-    is_weak = "linearizability" in system.unpromised or bool(system.groups)
-    count = draws.between(1, 3) if is_weak else 1
+    count = draws.between(1, 3) if is_weak(system) or system.groups else 1
     keys = {o.name: count for o in workloads.get(spec.workload).options if o.name in KEY_OPTIONS}
     options["retries"] &= keeps_sessions(system, config)
     options |= {**spec.options, "config": config, "workload": keys | spec.options.get("workload", {})}
@@ -302,7 +302,7 @@ class ShortSchedule:
         self._recovery_ms = recovery_ms
         self._limit_ms = limit_ms
         self._shapes = _shapes(tuple(name for names in space.faults.values() for name in names), nodes)
-        self._loses_disks = LOST_DISK in space.faults.get("disk", ()) and nodes >= NODES_MIN
+        self._loses_disks = space.has(LOST_DISK) and nodes >= NODES_MIN
         self._loses_snapshots = (
             f"disk:{LOST_SNAPSHOTS}" in system.tolerates
             and "disk" in self._shapes
@@ -310,8 +310,8 @@ class ShortSchedule:
             and system.snapshot_entries is not None
             and system.snapshot_entries(config) <= SNAPSHOT_ENTRIES_MAX
         )
-        self._leaves = LEAVE in space.faults.get("kill", ())
-        self._slows_disks = SLOW_DISK in space.faults.get("disk", ()) and system.tuned is no_tuning
+        self._leaves = space.has(LEAVE)
+        self._slows_disks = space.has(SLOW_DISK) and system.tuned is no_tuning
         self._liars = tuple(sorted(draws.shuffle(self._nodes)[: system.may_lie(nodes)]))
 
     def drawn(self, *, spares: int, lagging: bool) -> list[Fault]:

@@ -110,7 +110,7 @@ class LoadRuns:
     ISOLATION_SHARE = 0.4
 
     def __init__(self, most: float) -> None:
-        self._left = most
+        self._most = most
         self._begun: list[str] = []
         """the workload of each load run so far"""
         self._load_s = 0.0
@@ -121,7 +121,7 @@ class LoadRuns:
 
         ``isolating`` are the workloads that test isolation, the best first, and ``telling`` the best for each goal.
         """
-        if self._left < 1:
+        if len(self._begun) >= self._most:
             return None
         if isolating and isolating[0] not in self._begun:
             return isolating[0], LATER_S
@@ -138,6 +138,5 @@ class LoadRuns:
         if run.recipe != LOAD:
             self._other_s += expected_s / clusters
             return
-        self._left -= 1
         self._begun.append(run.spec.workload)
         self._load_s += expected_s

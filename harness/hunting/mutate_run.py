@@ -315,7 +315,7 @@ class _At:
     def operator(self) -> list[Fault]:
         """Send an operator's request, some of them while slow disks keep clients' writes pending."""
         draws, faults = self._draws, self._space.faults
-        names = [name for name in OPERATOR if name in faults.get(name.partition(":")[0], ())]
+        names = [name for name in OPERATOR if self._space.has(name)]
         # Adding spares would change the run from its start.
         if self.spec.spares and draws.below(3):
             names = faults.get(MEMBERSHIP, names)

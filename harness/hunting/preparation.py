@@ -31,7 +31,7 @@ from harness.live.leftovers import scratch_prefix
 from harness.planning.plan import Plan, make_plan
 from harness.planning.promises import with_fresh_reads
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test, with_groups
+from harness.planning.system_registry import with_groups
 from harness.running.resource_use import Meter, Use
 from harness.running.run import Recording
 from nemeses import registry as nemeses
@@ -160,17 +160,17 @@ def _rejected(space: SearchSpace, leads: dict[str, Lead]) -> dict[str, str]:
     The protocol's default workload is kept, and so are all if it rejects all. The hunt then reports the error.
     """
     usual = space.system.defaults.get("workload")
-    sound = replace(space.base, bug=None)
+    sound = replace(space, base=replace(space.base, bug=None))
     rejected = {
         name: why for name in space.workloads if name != usual and (why := _rejection(sound, name, leads))
     }
     return rejected if len(rejected) < len(space.workloads) else {}
 
 
-def _rejection(base: RunSpec, workload: str, leads: dict[str, Lead]) -> str:
+def _rejection(space: SearchSpace, workload: str, leads: dict[str, Lead]) -> str:
     """Return how the protocol rejects the workload in a trial; "" if it does not, or if a node crashes."""
     try:
-        history, results = _trial(base, workload, leads)
+        history, results = _trial(space, workload, leads)
     except UsageError as e:
         return one_line(str(e))
     refused = [op for op in history if error_code(op.error) in BAD_REQUESTS]
@@ -194,30 +194,31 @@ def _inconclusive(space: SearchSpace, leads: dict[str, Lead]) -> dict[str, str]:
     return {
         name: f"only one node serves reads, so the {COMPARISON} checker has nothing to compare"
         for name in comparing
-        if sent.issuperset(workloads.get(name).requests) and _one_node_serves(space.base, name, leads)
+        if sent.issuperset(workloads.get(name).requests) and _one_node_serves(space, name, leads)
     }
 
 
-def _one_node_serves(base: RunSpec, workload: str, leads: dict[str, Lead]) -> bool:
+def _one_node_serves(space: SearchSpace, workload: str, leads: dict[str, Lead]) -> bool:
     """Return whether just one of several nodes serves the final reads of a brief, fault-free run."""
     with suppress(UsageError):
-        _, results = _trial(base, workload, leads)
+        _, results = _trial(space, workload, leads)
         alone = any(r.checker == COMPARISON and r.coverage.get("nodes") == 1 for r in results)
-        return alone and base.nodes > 1 and merge(results) != "invalid"
+        return alone and space.base.nodes > 1 and merge(results) != "invalid"
     return False
 
 
-def _trial(base: RunSpec, workload: str, leads: dict[str, Lead]) -> tuple[Sequence[Op], list[Result]]:
+def _trial(space: SearchSpace, workload: str, leads: dict[str, Lead]) -> tuple[Sequence[Op], list[Result]]:
     """Return the history and results of a brief, fault-free run. Raises UsageError if its setup is rejected.
 
     If the run is invalid, it is noted in ``leads`` under its workload.
     """
+    base = space.base
     spec = replace(
         base,
         upgrade_from=None,
         workload=workload,
         nemesis=[],
-        nodes=base.nodes if base.groups else min(base.nodes, max(LIVE_NODES, under_test(base).nodes_min)),
+        nodes=base.nodes if base.groups else min(base.nodes, max(LIVE_NODES, space.system.nodes_min)),
         time_limit=1.0,
         rate=100.0,
     )

@@ -22,7 +22,7 @@ from harness.campaigns.hunt_coverage import Tried
 from harness.campaigns.jobs import Batch, Failure, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import families
-from harness.campaigns.side_by_side import RECENT, SideBySide, most_clusters
+from harness.campaigns.side_by_side import RECENT
 from harness.hunting import load, sweeps
 from harness.hunting.display import HuntProgress
 from harness.hunting.first_runs import OPENING, isolating, overlooked, telling
@@ -108,12 +108,10 @@ class RealScheduler(Scheduler):
 
     def __init__(self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress) -> None:
         super().__init__(prepared, seed, bounds, progress)
-        space = self.space
-        self._first_space = self.space
         self._trials = prepared.trials
         self._untried = list(prepared.trials.pending)
         self._expiries = dict(prepared.trials.expiries)
-        self._risky = _RiskyFaults(() if space.system.has_wal else AT_START)
+        self._risky = _RiskyFaults(() if self.space.system.has_wal else AT_START)
         self._next_offset = 0
         """how far the next run's seed is from the first, unless its faults are not available"""
         self._recipes: Counter[str] = Counter()
@@ -125,20 +123,13 @@ class RealScheduler(Scheduler):
         self._turns: Counter[str] = Counter()
         """the number of runs of any kind of each workload"""
         self._maintenance = MaintenanceTurns()
-        self._chooses_load = load.is_possible(space)
+        self._chooses_load = load.is_possible(self.space)
         self._load_runs = load.LoadRuns(self._most_load_runs())
         run = self._usual_run(0)
         if bounds.seconds > 2 * self.expected_s(run.spec):
             run = self._load_run(run.spec.workload, 0) or run
         self.first = self._first_run(self._completed(run.recipe, self._shortened(run.spec), bounds.seconds))
-        self.clusters = SideBySide(
-            bounds.clusters,
-            prepared.use,
-            most_clusters(space.base),
-            self._trials.start_s,
-            self.first.spec.nodes,
-        )
-        if self.begins_with_first:
+        if self._long_begun:
             self._count(self.first, 0)
 
     @property
@@ -185,7 +176,8 @@ class RealScheduler(Scheduler):
     def _usual_run(self, offset: int) -> Generated:
         # Workloads that are found later must not change the order of the first runs.
         position = offset - self._inserted
-        space = self._first_space if position < len(OPENING) else self.space
+        known = self._prepared.space if position < len(OPENING) else self.space
+        space = replace(self.space, workloads=known.workloads)
         run = long_run(space, self._seed + offset, position)
         is_heavy = self._chooses_load and position % load.HEAVY_ONE_IN == load.HEAVY_ONE_IN - 1
         return Generated(run.recipe, load.heavy(space, run.spec)) if is_heavy else run
@@ -299,10 +291,6 @@ class RealScheduler(Scheduler):
             self._learn_expiry(job)
         return ""
 
-    def _set_recovery_s(self, recovery_s: float) -> None:
-        super()._set_recovery_s(recovery_s)
-        self._first_space = replace(self._first_space, base=self.space.base)
-
     def _learn_expiry(self, job: Job) -> None:
         """Note how long a run's locks and leases lasted. If the run was too short for them, it does not count."""
         spec = job.spec
@@ -336,7 +324,7 @@ class RealScheduler(Scheduler):
             self.progress.note(line)
         self._follow(result.leads)
 
-    def coverage(self, runs: list[Entry]) -> Tried:
+    def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:  # noqa: ARG002
         space = replace(self.space, workloads=[*self.space.workloads, *self._untried])
         found = tried(space, runs, self.short)
         found.dropped = dict(self._risky.dropped)

@@ -7,11 +7,15 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from harness.hunting.frontier import Frontier
-from harness.hunting.generate_upgrades import upgrading
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
+from harness.planning.upgrades import is_upgrade, upgrade_faults
+from nemeses import upgrade
+from nemeses.aiming import aim
 
 
 @dataclass
@@ -63,9 +67,21 @@ def generate(recipes: Iterable[Recipe], draft: Draft) -> Generated:
             continue
         draws = draft.streams.stream(recipe.stream or f"recipe {recipe.name}")
         share_ppm = recipe.share_ppm(draft) if callable(recipe.share_ppm) else recipe.share_ppm
-        is_chosen = share_ppm is None or draws.chance(share_ppm)
+        is_chosen = share_ppm is None or (share_ppm > 0 and draws.chance(share_ppm))
         if is_chosen and (spec := recipe.build(draft, draws)):
             if "op_timeout" in draft.space.stated:
                 spec.op_timeout = draft.space.base.op_timeout
             return Generated(recipe.name, upgrading(draft.space, spec), recipe.gives_leads)
     raise AssertionError("no recipe gave a run")
+
+
+def upgrading(space: SearchSpace, spec: RunSpec) -> RunSpec:
+    """Return the run with an upgrade: among its types of faults, or in its list of faults if it has one."""
+    if spec.upgrade_from is None or any(map(is_upgrade, spec.disturbances())):
+        return spec
+    names = [*filter(is_upgrade, space.nemesis)] or [upgrade.NAME]
+    if not (spec.faults or spec.short_ns):
+        return replace(spec, nemesis=[*spec.nemesis, *names])
+    aims = [aim(name, space.places) for name in names]
+    added = upgrade_faults(spec, aims, int(spec.time_limit * 1000), Streams(spec.seed))
+    return replace(spec, faults=sorted([*spec.faults, *added], key=lambda fault: fault.start_ms))

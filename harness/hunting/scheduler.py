@@ -22,7 +22,7 @@ from harness.campaigns.jobs import Batch, Failure, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import families, settings
 from harness.campaigns.leads import Lead
-from harness.campaigns.side_by_side import SideBySide
+from harness.campaigns.side_by_side import SideBySide, most_clusters
 from harness.campaigns.work_source import Summary, WorkSource
 from harness.hunting.display import HuntProgress, lines
 from harness.hunting.preparation import OVERTIME_S, Prepared
@@ -84,8 +84,6 @@ class Scheduler(WorkSource, ABC):
         self.retries = Retries()
         self.short = ShortRuns()
         """the totals of the short runs, which only the simulator has"""
-        self.begins_with_first = bounds.runs != 0 and not prepared.space.leads
-        """whether the hunt executes ``first`` however little time it has"""
         self.directory = Path()
         """the directory of the hunt, once it has started"""
         self.long_ended = 0
@@ -97,6 +95,7 @@ class Scheduler(WorkSource, ABC):
         self._bounds = bounds
         self.progress = progress
         self._long_begun = 0
+        self._long_s = 0.0
         self._planned_runs = 0
         self._until = time.monotonic() + bounds.seconds
         self._has_attempted = False
@@ -135,7 +134,7 @@ class Scheduler(WorkSource, ABC):
         """Return the next run or batch, or None if there is none now. ``search_s`` is the time left for new runs."""
 
     @abstractmethod
-    def coverage(self, runs: list[Entry]) -> Tried:
+    def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:
         """Count how often each workload and fault has been tested by ``runs`` and the short runs."""
 
     def start(self, directory: Path) -> None:
@@ -150,7 +149,9 @@ class Scheduler(WorkSource, ABC):
         if not self._counts(job, entry):
             return False
         if entry.number >= 0 and entry.group != SHORT:
-            self._long_run_ended(job.spec, entry)
+            self.long_ended += 1
+            self._long_s += entry.elapsed_s
+            self.has_failed |= entry.verdict == "invalid" and self._goal.is_wanted(job.spec, entry.sign)
         self._is_stopped |= self._goal.stops(job, entry)
         return True
 
@@ -165,18 +166,11 @@ class Scheduler(WorkSource, ABC):
         if late_s is None:
             return True
         recovery_s = max(late_s, self.space.base.recovery_s or 0.0)
-        self._set_recovery_s(recovery_s)
+        self.space = replace(self.space, base=replace(self.space.base, recovery_s=recovery_s))
         self.progress.note(
             f"this time the cluster served again after {late_s:.1f} s; recovery time: {recovery_s:.1f} s"
         )
         return not is_only_late(entry)
-
-    def _set_recovery_s(self, recovery_s: float) -> None:
-        self.space = replace(self.space, base=replace(self.space.base, recovery_s=recovery_s))
-
-    def _long_run_ended(self, spec: RunSpec, entry: Entry) -> None:
-        self.long_ended += 1
-        self.has_failed |= entry.verdict == "invalid" and self._goal.is_wanted(spec, entry.sign)
 
     def attempt_ended(self, job: Job, result: object, *, shared: bool) -> str:
         self._has_attempted = True
@@ -212,7 +206,7 @@ class Scheduler(WorkSource, ABC):
 
     def summary(self, runs: list[Entry], *, is_final: bool) -> Summary:
         """A hunt passes if no run is invalid, and at most half are unknown."""
-        tried = self.coverage(runs)
+        tried = self.coverage(runs, is_final=is_final)
         tried.skipped = self._prepared.skipped
         tried.unconfirmed = self.retries.unconfirmed()
         overview = lines(runs, tried, together=True) if is_final else []
@@ -224,8 +218,14 @@ class Scheduler(WorkSource, ABC):
         return spec
 
     def _first_run(self, run: Generated) -> Planned:
-        """Plan the first long run. If the hunt does not begin with it, it is generated again when it is due."""
-        if not self.begins_with_first:
+        """Plan the first long run. If the hunt does not begin with it, it is generated again when it is due.
+
+        Its size also decides how many clusters fit side by side.
+        """
+        most = most_clusters(self.real_base) if self.real_base else 1
+        use, start_s = self._prepared.use, self._prepared.trials.start_s
+        self.clusters = SideBySide(self._bounds.clusters, use, most, start_s, run.spec.nodes)
+        if self._bounds.runs == 0 or self._prepared.space.leads:
             return Planned(0, 1, "", "valid", run.spec)
         self._owed.append(self._planned(run))
         return self._owed[0]

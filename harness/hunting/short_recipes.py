@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.hunting.focus import focused_ppm, focused_run, has_leads
+from harness.hunting.focus import focused_ppm, focused_run
 from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_run
 from harness.hunting.generate_short_run import FRESH_RECIPES
 from harness.hunting.generate_strained_run import drifting_run, heavy_run, may_be_heavy
@@ -28,7 +28,7 @@ def _derived(draft: Draft, draws: Stream) -> RunSpec | None:
 RECIPES = (
     Recipe("large-values", heavy_run, 20_000, may_be_heavy, sets=("op_timeout",), stream="strained"),
     Recipe("drift", drifting_run, 60_000, lambda draft: drifts_as_byzantine(draft.space), stream="strained"),
-    Recipe("focused", focused_run, focused_ppm, has_leads, stream="derive"),
+    Recipe("focused", focused_run, focused_ppm, stream="derive"),
     Recipe("dense", _dense, dense_ppm, stream=DENSE_STREAM, gives_leads=True),
     Recipe("derived", _derived, 700_000, stream="derive", gives_leads=True),
     *FRESH_RECIPES,

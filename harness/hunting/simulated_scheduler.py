@@ -8,11 +8,9 @@ from functools import partial
 from pathlib import Path
 
 from harness.campaigns.campaign import Planned
-from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Tried
+from harness.campaigns.hunt_coverage import SHORT, Tried
 from harness.campaigns.jobs import Batch
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.side_by_side import SideBySide
-from harness.campaigns.work_source import Summary
 from harness.hunting import code_coverage, execute_short_runs
 from harness.hunting.display import HuntProgress
 from harness.hunting.frontier import Frontier
@@ -21,7 +19,6 @@ from harness.hunting.preparation import Prepared
 from harness.hunting.recipe import Generated
 from harness.hunting.scheduler import ANY_FAILURE, Bounds, Goal, Scheduler
 from harness.hunting.space import tried
-from harness.planning.spec import RunSpec
 from nemeses.aiming import aim
 
 BATCH = 50
@@ -53,7 +50,6 @@ class SimulatedScheduler(Scheduler):
         space = self.space
         self.differing = 0
         """how many short runs had a step at which the goal's ``base`` would have acted differently"""
-        self._long_s = 0.0
         self._short_s = 0.0
         self._short_max = bounds.short_runs
         if space.nemesis and all(aim(name, space.places).length_ms for name in space.nemesis):
@@ -70,9 +66,7 @@ class SimulatedScheduler(Scheduler):
         self._kept: Counter[tuple[str, bool]] = Counter()
         self._arcs: code_coverage.Arcs = {}
         self._measured = 0
-        self._code: CodeCoverage | None = None
         self.first = self._first_run(long_run(space, seed))
-        self.clusters = SideBySide(1)
         self.simulated_jobs = bounds.runs + (self._short_max or 0) // BATCH if bounds.runs else UNLIMITED_JOBS
 
     def start(self, directory: Path) -> None:
@@ -126,10 +120,6 @@ class SimulatedScheduler(Scheduler):
         self._short_begun += length
         return range(first, first + length)
 
-    def _long_run_ended(self, spec: RunSpec, entry: Entry) -> None:
-        super()._long_run_ended(spec, entry)
-        self._long_s += entry.elapsed_s
-
     def batch_ended(self, batch: Batch, result: object) -> None:
         assert isinstance(result, execute_short_runs.Made)
         self.short.add(result.totals)
@@ -152,13 +142,8 @@ class SimulatedScheduler(Scheduler):
         if self._kept[sign, is_wanted] <= (1 if self._bounds.first else KEPT):
             self._owed.append(self._planned(run, SHORT))
 
-    def summary(self, runs: list[Entry], *, is_final: bool) -> Summary:
-        if is_final and self._arcs:  # the analysis is too slow to repeat after every run
-            sources = code_coverage.sources(self.space.base)
-            self._code = code_coverage.analysed(sources, self._arcs, self._measured)
-        return super().summary(runs, is_final=is_final)
-
-    def coverage(self, runs: list[Entry]) -> Tried:
+    def coverage(self, runs: list[Entry], *, is_final: bool) -> Tried:
         found = tried(self.space, runs, self.short)
-        found.code = self._code
+        if is_final and self._arcs:  # the analysis is too slow to repeat after every run
+            found.code = code_coverage.analysed(code_coverage.sources(self.space), self._arcs, self._measured)
         return found

@@ -27,6 +27,7 @@ from harness.campaigns.workload_totals import add_totals
 from harness.errors import UsageError
 from harness.planning.maintenance import is_maintenance
 from harness.planning.plan import checked, is_valid, looked_up
+from harness.planning.promises import is_claimed
 from harness.planning.random_settings import NODES_MAX
 from harness.planning.spec import RunSpec
 from harness.planning.subject import MEMBERSHIP
@@ -89,6 +90,10 @@ class SearchSpace(msgspec.Struct, frozen=True, dict=True):
         """Return ``spec`` with those of these fields that the user has not fixed."""
         return replace(spec, **{name: value for name, value in fields.items() if name not in self.stated})
 
+    def has(self, variant: str) -> bool:
+        """Return whether runs may have a fault variant, such as ``kill:leader``."""
+        return variant in self.faults.get(variant.partition(":")[0], ())
+
     def allows(self, fault: Fault) -> bool:
         """Return whether ``nemesis`` includes a fault. A rollback needs an upgrade, so these are always included."""
         if is_upgrade(fault.family):
@@ -105,20 +110,16 @@ class SearchSpace(msgspec.Struct, frozen=True, dict=True):
         Each of the two groups has at most one variant per fault family, and is sorted by severity.
         """
         families = sorted((nemeses.get(name) for name in self.faults), key=lambda family: family.words.rank)
-        gravest = []
+        gravest: list[str] = []
         for way in ("all", "leader"):
             for family in families:
                 hit = [
-                    s.name
+                    f"{family.name}:{s.name}"
                     for s in family.shapes
                     if s.targets == ((way, 1),) and s.nodes_min <= LIVE_NODES
                     if not s.third_party
                 ]
-                gravest += [
-                    name
-                    for shape in hit[:1]
-                    if (name := f"{family.name}:{shape}") in self.faults[family.name]
-                ]
+                gravest += filter(self.has, hit[:1])
         return gravest
 
 
@@ -127,14 +128,13 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
     base = pinned(base)
     system = under_test(base)
     base = with_groups(base, sut=system)
-    unpromised = frozenset(system.unpromised)
     usual = system.defaults.get("workload")
     served = [checked(replace(base, workload=name)).spec.workload for name in workload] or [
         name
         for name in sorted(workloads.names(), key=lambda name: name != usual)
         if name in (usual, *system.workloads)
         or not workloads.get(name).sees  # a combination is only for the system that asks for it
-        if unpromised.isdisjoint(workloads.get(name).checkers) and runnable(base, workload=name, nemesis=[])
+        if is_claimed(system, name) and runnable(base, workload=name, nemesis=[])
     ]
     if not served or (base.workload == drivers.NAME and not workload):
         checked(base)

@@ -44,7 +44,7 @@ OP_TIMEOUT_S_MIN = 1.0
 
 def is_due(space: SearchSpace, runs: int, sweeps: int) -> bool:
     """Return whether the next run should sweep, after ``runs`` runs of which ``sweeps`` did."""
-    if KILLS not in space.faults.get("step", ()) or space.nemesis:
+    if not space.has(KILLS) or space.nemesis:
         return False
     delay = 0 if (space.base.recovery_s or 0.0) <= QUICK_S else len(OPENING)
     return sweeps * ONE_IN < runs - delay
@@ -82,7 +82,7 @@ def sweep_run(space: SearchSpace, seed: int, number: int, *, power: bool) -> Run
 
 def are_holds_due(space: SearchSpace, runs: int, sweeps: int) -> bool:
     """Return whether the next run should hold threads, after ``runs`` with faults of which ``sweeps`` did."""
-    if HOLDS not in space.faults.get("step", ()) or space.nemesis:
+    if not space.has(HOLDS) or space.nemesis:
         return False
     delay = HOLDS_DELAY if (space.base.recovery_s or 0.0) <= QUICK_S else len(OPENING)
     return sweeps * HOLDS_ONE_IN < runs - delay

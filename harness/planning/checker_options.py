@@ -6,7 +6,7 @@ from typing import Any
 
 from harness.planning.functions import expected_checks
 from harness.planning.plan import Plan
-from harness.planning.promises import EVENTUAL, is_level_stated, promised_options
+from harness.planning.promises import EVENTUAL, is_level_stated, is_weak, promised_options
 from harness.planning.run_options import RETRIES
 from harness.planning.subject import role_options
 from harness.planning.system_registry import adapters
@@ -112,11 +112,11 @@ def _quorum_options(planned: Plan) -> dict[str, Any]:
     is_stated = "may_fail" in sut.stated
     tolerant = is_stated or any(fault.permanent for fault in planned.schedule.faults)
     consistency = sut.promises.consistency
-    is_weak = consistency == EVENTUAL if consistency else "linearizability" in sut.unpromised or not is_stated
+    is_eventual = consistency == EVENTUAL if consistency else is_weak(sut) or not is_stated
     sizes = range(1, len(spec.node_names()) + 1)
     return {
         "may_fail": [0, *(planned.may_fail(n) for n in sizes)] if tolerant else 0,
         "may_lie": sut.may_lie(spec.nodes),
         "half_connected": sut.half_connected,
-        "eventual": is_weak and "convergence" in planned.checkers,
+        "eventual": is_eventual and "convergence" in planned.checkers,
     }

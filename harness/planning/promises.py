@@ -15,6 +15,7 @@ from checkers.txn import isolation
 from harness.errors import UsageError, nearest
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
+from nodes.description import System
 from nodes.promises import Promises
 from workloads import registry as workloads
 from workloads.port import Workload
@@ -139,6 +140,17 @@ def is_level_stated(promises: Promises, chosen: Collection[str]) -> bool:
     return promises.consistency is not None
 
 
+def is_weak(system: System) -> bool:
+    """Return whether a system disclaims linearizability, by its promises or by the older ``unpromised``."""
+    is_disclaimed = "linearizability" in system.unpromised and system.promises.consistency is None
+    return is_disclaimed or not _is_promised(system.promises, "linearizability")
+
+
+def is_claimed(system: System, workload: str) -> bool:
+    """Return whether ``unpromised`` leaves this workload to be chosen without being named."""
+    return GENERAL.issuperset(set(system.unpromised).intersection(workloads.get(workload).checkers))
+
+
 def applicable(sut: SystemUnderTest, workload: Workload) -> tuple[str, ...]:
     """Return the workload's checkers that apply to the system."""
     released = GENERAL.intersection(sut.unpromised)
@@ -164,12 +176,9 @@ def default_workload(sut: SystemUnderTest) -> str:
         return sut.workloads[0]
     if sut.requests == {"add", "read"}:
         return "g-set"
-    is_disclaimed = "linearizability" in sut.unpromised and sut.promises.consistency is None
-    if _is_promised(sut.promises, "linearizability") and not is_disclaimed:
+    if not is_weak(sut):
         return "register"
-    unpromised = set(sut.unpromised) - GENERAL
-    fitting = (name for name in fitting_workloads(sut) if unpromised.isdisjoint(workloads.get(name).checkers))
-    return next(fitting, "register")
+    return next((name for name in fitting_workloads(sut) if is_claimed(sut, name)), "register")
 
 
 def with_fitting_workload(spec: RunSpec, stated: Container[str], sut: SystemUnderTest) -> RunSpec:

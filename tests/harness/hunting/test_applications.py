@@ -119,12 +119,12 @@ def test_an_unfinished_first_pass_says_how_long_it_needs(space, tmp_path):
     scheduler = scheduler_of(space, 100)
     end(scheduler, scheduler.first, tmp_path)
     assert scheduler.new_work(5) is None
-    unfinished = scheduler.coverage([]).first_pass
+    unfinished = scheduler.coverage([], is_final=True).first_pass
     assert 0 < unfinished.tried < unfinished.faults == space.first_pass
     assert 2 < unfinished.needed_minutes <= 10
     for _ in grouped(space, space.turns[: space.first_pass])[1:]:
         end(scheduler, scheduler.new_work(600), tmp_path)
-    assert scheduler.coverage([]).first_pass is None
+    assert scheduler.coverage([], is_final=True).first_pass is None
 
 
 def test_drivers_get_as_long_to_recover_as_checks(unaimed):

@@ -14,7 +14,7 @@ from harness.hunting.execute_short_runs import batch
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import short_run
 from harness.hunting.recipe import Generated
-from harness.hunting.space import measured, search_space
+from harness.hunting.space import SearchSpace, measured, search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording, execute
@@ -141,7 +141,7 @@ def test_coverage_names_what_no_run_executed(monkeypatch):
     space = search_space(RunSpec(system="mine"))
     monkeypatch.setattr("harness.hunting.execute_short_runs.drawn", short_run)
     result = batch(space, range(3), measure=True)
-    code = code_coverage.analysed(code_coverage.sources(space.base), result.arcs, result.measured)
+    code = code_coverage.analysed(code_coverage.sources(space), result.arcs, result.measured)
     [place] = [place for place in code.unreached if place.function == "Picky.handle"]
     lines = Path(__file__).read_text().splitlines()
     assert [lines[n - 1].strip() for n in (*place.branches, *place.lines)] == [
@@ -155,7 +155,7 @@ def test_coverage_names_what_no_run_executed(monkeypatch):
 
 @pytest.mark.parametrize("system", ["raft", "fleet"])
 def test_coverage_leaves_out_the_invariants_of_raft(system):
-    files = code_coverage.sources(RunSpec(system=system))
+    files = code_coverage.sources(SearchSpace(RunSpec(system=system), [], {}))
     assert "nodes/raft/core.py" in files
     assert [name for name in files if name.startswith("nodes/raft/invariants")] == []
 

@@ -6,6 +6,8 @@ from msgspec.structs import replace
 import splitbrain
 from checkers.result import Result
 from harness.errors import UsageError
+from harness.hunting.generate_long_run import drawn
+from harness.hunting.generate_short_run import short_run
 from harness.hunting.space import search_space
 from harness.planning.checker_options import options_of
 from harness.planning.plan import make_plan
@@ -59,6 +61,24 @@ def test_a_hunt_leaves_out_such_workloads():
     )
     assert "register" in usual
     assert "register" not in weak
+
+
+@pytest.mark.parametrize(
+    ("checker", "promises"),
+    [
+        ("linearizability", Promises(consistency="eventual")),
+        ("linearizability", Promises(skip=["linearizability"])),
+        ("progress", Promises(skip=["progress"])),
+    ],
+)
+def test_both_spellings_give_the_same_hunt(monkeypatch, checker, promises):
+    plain = replace(SYSTEMS["gossip"], unpromised=())
+    hunts = []
+    for system in (replace(plain, unpromised=(checker,)), replace(plain, promises=promises)):
+        monkeypatch.setitem(SYSTEMS, "gossip", system)
+        space = search_space(RunSpec(system="gossip"))
+        hunts.append([make(space, seed) for seed in range(30) for make in (short_run, drawn)])
+    assert hunts[0] == hunts[1]
 
 
 @pytest.mark.parametrize(

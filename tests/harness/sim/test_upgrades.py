@@ -15,7 +15,7 @@ from harness.hunting.execute_short_runs import batch
 from harness.hunting.generate_dense_run import dense_run
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import short_run
-from harness.hunting.generate_upgrades import upgrading
+from harness.hunting.recipe import upgrading
 from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
