@@ -88,6 +88,10 @@ class Answer(msgspec.Struct, kw_only=True):
     """measurements; the first row has the headings"""
     report: str = ""
     """the report of the campaign behind the answer"""
+    skipped: bool = False
+    """whether the question was not asked, or nothing was measured; ``summary`` then says why"""
+    weak: list[str] = []
+    """why a pass says little, as phrases for the headline"""
 
     @property
     def verdict(self) -> Verdict:

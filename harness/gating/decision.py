@@ -40,11 +40,13 @@ class Section(msgspec.Struct):
         passes, fails = _WORDS[self.question]
         if self.answer.verdict != "valid":
             return fails if self.answer.verdict == "invalid" else "inconclusive"
+        if self.answer.skipped:
+            return "not checked"
         if any(finding.accepted for finding in self.answer.findings):
             return f"{fails}, but accepted"
         if self.answer.findings:
             return "not all of it" if self.question == TESTED else f"{passes}, with a warning"
-        return passes
+        return f"{passes}, on weak evidence" if self.answer.weak else passes
 
 
 class Decision(msgspec.Struct, kw_only=True):
@@ -73,10 +75,27 @@ class Decision(msgspec.Struct, kw_only=True):
         return [one for one in self.sections if one.answer.verdict == self.verdict != "valid"]
 
     @property
+    def weaknesses(self) -> list[str]:
+        """Why a pass says little. A reason names its protocols, unless it applies to all."""
+        if self.verdict != "valid":
+            return []
+        everyone = {section.protocol for section in self.sections} - {""}
+        protocols: dict[str, set[str]] = {}
+        for section in self.sections:
+            for reason in section.answer.weak:
+                protocols.setdefault(reason, set()).update({section.protocol} - {""} or everyone)
+        return [
+            reason if names == everyone else f"{reason} ({', '.join(sorted(names))})"
+            for reason, names in protocols.items()
+        ]
+
+    @property
     def headline(self) -> str:
-        return (
-            HEADLINES[self.verdict] if self.sections else "The change affects no protocol, so nothing was run"
-        )
+        if not self.sections:
+            return "The change affects no protocol, so nothing was run"
+        if self.weaknesses:
+            return f"{HEADLINES['valid']}, but the pass is weak: {'; '.join(self.weaknesses)}"
+        return HEADLINES[self.verdict]
 
     @property
     def versions(self) -> str:

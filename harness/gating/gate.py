@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from harness.errors import UsageError
-from harness.gating import acceptance, correctness, deployment, performance, untested
+from harness.gating import acceptance, correctness, deployment, performance, skipped, untested
 from harness.gating.answers import Answer, Finding, Inquiry, Place
 from harness.gating.change import HOST, Change
 from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
@@ -47,6 +47,8 @@ class Affected:
     """whether code has changed that runs only in real nodes, or that two versions in a simulation share"""
     is_new: bool = False
     """whether the base lacks the protocol's file"""
+    host_edits: Sequence[Edit] = ()
+    """those in the code that only real nodes run"""
 
     @property
     def name(self) -> str:
@@ -72,8 +74,8 @@ def affected(change: Change, specs: Sequence[RunSpec]) -> Iterator[Affected]:
     for spec in specs:
         source = versions.source_of(spec)
         edits = change.edits(change.files_of(source))
-        host_changed = spec.system in SYSTEMS and any(edit not in edits for edit in host_edits)
-        found = Affected(spec, edits, host_changed, is_new=not change.before(source))
+        only_real = [edit for edit in host_edits if spec.system in SYSTEMS and edit not in edits]
+        found = Affected(spec, edits, bool(only_real), is_new=not change.before(source), host_edits=only_real)
         if found.edits or found.host_changed:
             yield replace(found, host_changed=found.host_changed or found.shares_edits)
 
@@ -107,19 +109,26 @@ class Gate:
             first = len(self._sections)
             self._ask_about(protocol)
             self._sections[first:] = sorted(self._sections[first:], key=lambda one: one.question != CORRECT)
+        if protocols:
+            self._ask_whether_tested(protocols)
+        return self._sections
+
+    def _ask_whether_tested(self, protocols: Sequence[Affected]) -> None:
         if changed := list(dict.fromkeys(edit for protocol in protocols for edit in protocol.edits)):
             answer = untested.answer(changed, self._executed, required=self.require_tested)
-            self._add(Section("", TESTED, answer))
-        return self._sections
+        else:
+            answer = skipped.not_simulated()
+        skipped.add_host_edits(answer, [e for one in protocols for e in one.host_edits if e not in changed])
+        self._add(Section("", TESTED, answer))
 
     def _ask_about(self, protocol: Affected) -> None:
         """Ask first what is decided early, so that the hunt gets all the time that is left."""
         until = time.monotonic() + self.seconds
         statements = untested.statements(protocol.edits)
         with probing(statements) as probes:
-            if not protocol.is_new:
-                self._compare(protocol)
+            self._compare(protocol)
             if not protocol.edits:
+                self._add(Section(protocol.name, CORRECT, skipped.not_simulated()))
                 return
             began = time.monotonic()
             left_s = max(until - began, self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE))
@@ -141,6 +150,10 @@ class Gate:
 
     def _compare(self, protocol: Affected) -> None:
         """Ask the questions about deployment and costs. Only real nodes can show a change to their host."""
+        if protocol.is_new:
+            for question in (DEPLOYABLE, SLOWER):
+                self._add(Section(protocol.name, question, skipped.without_base()))
+            return
         can_deploy = partial(deployment.answer, host_changed=protocol.host_changed)
         self._ask(
             protocol, DEPLOYABLE, self.seconds * (DEPLOYMENT_SHARE if protocol.edits else 1), can_deploy
@@ -148,6 +161,8 @@ class Gate:
         if protocol.edits:
             is_slower = partial(performance.answer, tolerances=self.tolerances)
             self._ask(protocol, SLOWER, self.seconds * PERFORMANCE_SHARE, is_slower)
+        else:
+            self._add(Section(protocol.name, SLOWER, skipped.not_simulated()))
 
     def _ask(
         self, protocol: Affected, question: str, seconds: float, ask: Callable[[Inquiry], Answer]

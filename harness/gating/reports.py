@@ -73,10 +73,15 @@ def _reason(section: Section) -> str:
     return next(stops, f"Still open: {section.answer.undecided}.")
 
 
+def _has_warning(section: Section) -> bool:
+    answer = section.answer
+    return answer.verdict == "valid" and bool(answer.findings or answer.skipped or answer.weak)
+
+
 def _tone(section: Section) -> str:
     """Return the class that gives an answer its colour and sign on the page."""
     answer = section.answer
-    if answer.verdict != "valid" or not answer.findings:
+    if not _has_warning(section):
         return answer.verdict
     return "expected" if any(finding.accepted for finding in answer.findings) else "warning"
 
@@ -120,8 +125,7 @@ def markdown(decision: Decision) -> str:
 
 def _marked(section: Section) -> str:
     """Return the answer after a sign, because "no" is good for one question and bad for the others."""
-    has_warning = section.answer.verdict == "valid" and section.answer.findings
-    return f"{WARNING_MARK if has_warning else MARKS[section.answer.verdict]} {section.word}"
+    return f"{WARNING_MARK if _has_warning(section) else MARKS[section.answer.verdict]} {section.word}"
 
 
 def _code(text: str) -> str:
@@ -167,6 +171,8 @@ def junit(decision: Decision) -> str:
         )
         text = "\n".join(printable(line) for line in console_lines(section))
         if section.answer.verdict == "valid":
+            if section.answer.skipped:
+                SubElement(case, "skipped", message=printable(section.answer.summary))
             SubElement(case, "system-out").text = text
         else:
             stops = (finding.text for finding in section.answer.findings if finding.stops)

@@ -19,6 +19,7 @@ from harness.cli.init_templates import PROTOCOL
 from harness.gating import acceptance, correctness, deployment, performance
 from harness.gating.answers import Answer, Finding, Place
 from harness.gating.change import Change
+from harness.gating.decision import DEPLOYABLE, SLOWER
 from harness.gating.gate import affected
 from harness.gating.origin import is_more_frequent
 from harness.hunting import execute_short_runs
@@ -165,7 +166,9 @@ def test_a_new_protocol_is_hunted_alone(project, monkeypatch):
     project.edit(CORRECT)
     called = project.gate("--minutes=30")
     assert called.code == 0, called
-    assert "Can it be deployed" not in called.out
+    cases = ET.fromstring(project.result("junit.xml")).findall(".//testcase[skipped]")
+    assert {case.get("name") for case in cases} >= {DEPLOYABLE, SLOWER}
+    assert "weak" in project.result("summary.md").splitlines()[0]
 
 
 @pytest.mark.parametrize("how", ["editable", "submodule"])

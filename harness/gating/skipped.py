@@ -1,0 +1,29 @@
+"""Says what the gate could not ask or measure, so that every question keeps its row."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.gating.answers import Answer, Finding, Place
+from harness.gating.edits import Edit
+
+
+def without_base() -> Answer:
+    """Return the answer to a comparison of a protocol that the base lacks."""
+    summary = "The base has no such protocol to compare it with."
+    return Answer(summary=summary, skipped=True, weak=["the base lacks the protocol"])
+
+
+def not_simulated() -> Answer:
+    """Return the answer to a question that needs simulated runs of the changed code, if there can be none."""
+    return Answer(summary="Only real nodes run the changed code, so no simulation can test it.", skipped=True)
+
+
+def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
+    """Add a warning for each of these edits to code that only real nodes run."""
+    for edit in dict.fromkeys(edits):
+        text = f"The change to {edit.function or 'this file'} was not tested under faults: only real nodes run it."
+        places = [Place(edit.file, *span) for span in edit.statements[:1] or [(1, 1)]]
+        answer.findings.append(Finding(text=text, level="warning", places=places))
+    if edits:
+        answer.weak.append("changed code that only real nodes run was not tested")
