@@ -10,7 +10,7 @@ traces of members that are targeted by a ``byzantine`` fault or listed in the op
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from itertools import chain as joined
 from typing import Any
 
@@ -25,10 +25,10 @@ from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import listing
 from checkers.honest_trace import liars
 from checkers.record import TraceEvent
-from checkers.result import Result
+from checkers.result import Result, partly_checked
 
 HEIGHTS_MAX = 10_000
-"""This many latest heights keep all statements; earlier ones only those that first convicted a member."""
+"""This many latest heights keep all statements; earlier ones only if they may show an anomaly or a new liar."""
 CONVERSATIONS_MAX = 3
 """the result quotes the members' statements of at most this many heights"""
 
@@ -66,6 +66,9 @@ class Accountability(HonestChecker):
         self._decided: dict[int, dict[str, dict[str, int]]] = {}  # height -> value -> member -> trace event
         self._accused: list[tuple[TraceEvent, Statement, Statement]] = []
         self._events = 0
+        self._forgotten = -1
+        """the greatest height whose statements were dropped"""
+        self._skipped = ""
         self.handlers |= {"heard": self._hear, "decide": self._decide, "conflict": self._accuse}
 
     # --- input: history and trace events ------------------------------------------------------------------
@@ -73,25 +76,45 @@ class Accountability(HonestChecker):
     def _hear(self, event: TraceEvent) -> None:
         self._events += 1
         stmt = msgspec.convert(event.data, Statement)
-        if stmt.height not in self._heard:
-            self._heard[stmt.height] = {}
+        heard = self._heard.get(stmt.height) or self._kept.get(stmt.height)
+        if heard is None:
+            self._note_if_late(stmt.height)
+            heard = self._heard[stmt.height] = {}
             if len(self._heard) > HEIGHTS_MAX:
                 self._forget()
-        self._heard[stmt.height].setdefault(stmt, {}).setdefault(event.node, event.index)
+        heard.setdefault(stmt, {}).setdefault(event.node, event.index)
+
+    def _note_if_late(self, height: int) -> None:
+        if height <= self._forgotten and height not in self._kept:
+            self._skipped = f"statements and decisions more than {HEIGHTS_MAX:,} heights behind the latest"
 
     def _forget(self) -> None:
-        """Drop the oldest height's statements, unless they hold the first proof of some member's misbehaviour."""
+        """Drop the oldest height's statements, unless they are suspicious or first convict a node."""
         height = next(iter(self._heard))
         heard = self._heard.pop(height)
         guilty = {proof.guilty for proof in convictions(heard)}
-        if guilty <= self._convicted:
+        if guilty <= self._convicted and not self._is_suspicious(height, heard):
             self._decided.pop(height, None)
+            self._forgotten = max(self._forgotten, height)
         else:
             self._kept[height] = heard
             self._convicted |= guilty
 
+    def _is_suspicious(self, height: int, heard: Heard) -> bool:
+        """Return whether a height has a fork, a prevote without its quorum, or a signature that may be forged."""
+        assert self.chain is not None
+        if len(self._decided.get(height, ())) > 1:
+            return True
+        if any(len(voters) < self.chain.quorum for _, voters in _supporters(heard)):
+            return True
+        try:
+            return not all(_is_authentic(self.chain, stmt, by) for stmt, by in heard.items())
+        except NoCryptographyError:
+            return True
+
     def _decide(self, event: TraceEvent) -> None:
         height, value = msgspec.convert((event.data.get("height"), event.data.get("id")), tuple[int, str])
+        self._note_if_late(height)
         self._decided.setdefault(height, {}).setdefault(value, {}).setdefault(event.node, event.index)
 
     def _accuse(self, event: TraceEvent) -> None:
@@ -151,16 +174,13 @@ class Accountability(HonestChecker):
         result = self._verdict(coverage, "")
         if result.verdict == "valid":
             result.why = "; ".join(f"{who} is Byzantine: it {proof}" for who, proof in sorted(guilty.items()))
-        return result
+        return partly_checked(result, self._skipped)
 
     def _authentic(self, chain: Chain, height: int, heard: Heard) -> list[Statement]:
-        """Return the authentic statements in ``heard``, and report the others as forged.
-
-        A statement is authentic if its signature is valid or it appears in its signer's own trace.
-        """
+        """Return the authentic statements in ``heard``, and report the others as forged."""
         sound = []
         for stmt, by in heard.items():
-            if (stmt.by in by and stmt.by in chain.keys) or chain.signed(stmt):
+            if _is_authentic(chain, stmt, by):
                 sound.append(stmt)
                 continue
             member, index = next(iter(by.items()))
@@ -190,16 +210,12 @@ class Accountability(HonestChecker):
         Such a prevote claims that a quorum prevoted the same value in an earlier round, but fewer than ``least``
         members really did.
         """
-        for stmt, by in heard.items():
-            if stmt.kind != "prevote" or stmt.valid_round < 0 or stmt.by not in by:
-                continue
-            before = ("prevote", stmt.valid_round, stmt.value)
-            voters = {other.by for other in heard if (other.kind, other.round, other.value) == before}
+        for stmt, voters in _supporters(heard):
             if len(voters) < least:
                 self._report(
                     "unproved",
                     [],
-                    [by[stmt.by]],
+                    [heard[stmt][stmt.by]],
                     f"{stmt.by} cast {stmt} at height {height} without proof. That value did not receive a "
                     f"quorum of prevotes in round {stmt.valid_round} ({listing(sorted(voters)) or 'nobody'} "
                     "prevoted for it)",
@@ -260,6 +276,19 @@ class Accountability(HonestChecker):
                 for stmt, by in sorted(heard.items(), key=lambda item: min(item[1].values()))
             ],
         }
+
+
+def _is_authentic(chain: Chain, stmt: Statement, heard_by: Mapping[str, int]) -> bool:
+    """Return whether a statement appears in its signer's own trace, or has a valid signature."""
+    return (stmt.by in heard_by and stmt.by in chain.keys) or chain.signed(stmt)
+
+
+def _supporters(heard: Heard) -> Iterator[tuple[Statement, set[str]]]:
+    """Yield each honest prevote that cites an earlier round, with the nodes that prevoted its value in that round."""
+    for stmt, by in heard.items():
+        if stmt.kind == "prevote" and stmt.valid_round >= 0 and stmt.by in by:
+            before = ("prevote", stmt.valid_round, stmt.value)
+            yield stmt, {other.by for other in heard if (other.kind, other.round, other.value) == before}
 
 
 def _evidence(chain: Chain, proof: Conviction) -> Guilty:

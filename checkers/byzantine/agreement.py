@@ -15,7 +15,7 @@ from checkers.byzantine.statement import Statement, short
 from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import canonical, plural, seconds
 from checkers.record import TraceEvent
-from checkers.result import Anomaly, Result
+from checkers.result import Anomaly, Result, partly_checked
 from checkers.stepwise import integer
 
 HEIGHTS_MAX = 100_000
@@ -77,7 +77,9 @@ class BftAgreement(HonestChecker):
         self._signers: set[str] = set()
         """members with at least one verified signature"""
         self._events = self._compared = self._requests = 0
-        self._unverified = ""
+        self._unverified = self._skipped = ""
+        self._forgotten = -1
+        """the greatest height whose decision or proposal is no longer kept"""
         self.handlers |= {"heard": self._hear, "decide": self._decide, "restored": self._restore}
 
     # --- input: history and trace events ------------------------------------------------------------------
@@ -98,7 +100,10 @@ class BftAgreement(HonestChecker):
             return
         self._proposed[proposal.height, proposal.value] = None
         if len(self._proposed) > HEIGHTS_MAX:
-            del self._proposed[next(iter(self._proposed))]
+            oldest = next(iter(self._proposed))
+            del self._proposed[oldest]
+            if oldest[0] not in self._known:
+                self._forgotten = max(self._forgotten, oldest[0])
 
     def _restore(self, event: TraceEvent) -> None:
         """Record the height of a restored snapshot, so that the skipped heights are not reported as a gap."""
@@ -120,9 +125,13 @@ class BftAgreement(HonestChecker):
         self._certify(event, decision)
         known = self._known.get(height)
         if known is None:
+            if height <= self._forgotten:
+                self._skipped = f"decisions more than {HEIGHTS_MAX:,} heights behind the latest"
             self._known[height] = _Known(decision.id, node, decision.round, event.index)
             if len(self._known) > HEIGHTS_MAX:
-                del self._known[next(iter(self._known))]
+                oldest = next(iter(self._known))
+                del self._known[oldest]
+                self._forgotten = max(self._forgotten, oldest)
         elif known.node != node:
             self._compared += 1
         if known is None or known.value != decision.id:
@@ -181,7 +190,7 @@ class BftAgreement(HonestChecker):
         source = decision.height, decision.id
         if source in self._proposed:
             del self._proposed[source]
-        else:
+        elif decision.height > self._forgotten:
             self._orphans[source] = event
         self._requests += len(decision.batch)
         if self._unverified:
@@ -221,7 +230,8 @@ class BftAgreement(HonestChecker):
             unknown = "no honest node decided anything"
         elif not self._compared:
             unknown = "no two honest nodes decided the same height"
-        return self._verdict(coverage, unknown or self._unverified, self._unproposed())
+        result = self._verdict(coverage, unknown or self._unverified, self._unproposed())
+        return partly_checked(result, self._skipped)
 
     def _unproposed(self) -> list[Anomaly]:
         return [

@@ -18,6 +18,7 @@ read may return 0 or 5 but not 3, though 3 is between the bounds.
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Hashable, Mapping
 from typing import Any
 
@@ -26,21 +27,23 @@ import msgspec
 from checkers import options as shared
 from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option, OptionType
 from checkers.faults import FINAL, phase_of
-from checkers.formatting import canonical, identity, moment, plural, who
+from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.lost_disks import EXCUSES
-from checkers.result import Result, Tolerated
+from checkers.result import Result, Tolerated, partly_checked
 from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
 
 SIGNS = {"add": 1, "increment": 1, "inc": 1, "decrement": -1, "dec": -1}
 SPAN_MAX = 1 << 22
-"""The widest range of sums that is tracked exactly, as a bitmap. Beyond it, only a read's bounds are checked."""
+"""The widest range of sums that is tracked as a bitmap."""
+SPARSE_MAX = 4096
+"""The most sums of a wider range that are tracked, as a set. Beyond it, only a read's bounds are checked."""
 OUT_OF_BOUNDS = {
     "counter-overshoot": "a counter was higher than its updates can explain",
     "counter-undershoot": "a counter was lower than its updates can explain",
 }
-BOUNDS_ONLY = "a read was compared only with bounds, because the possible sums were too far apart to list"
+BOUNDS_ONLY = "a read was compared only with bounds, because the possible sums were too many to list"
 INDEX = OptionType("the index of an op", lambda value: type(value) is int and value >= 0)
 
 
@@ -69,29 +72,43 @@ class _Read(msgspec.Struct, eq=False):
 class Sums(msgspec.Struct, frozen=True):
     """The sums of all subsets of some additions. Bit i of ``bits`` stands for the sum ``low + i``.
 
-    ``bits`` is 0 if the range was too wide; then every number in the range counts as possible.
+    ``bits`` is 0 if the range was too wide. Then ``sparse`` has the sums, or is empty if they are too many, and
+    every number in the range counts as possible.
     """
 
     low: int = 0
     high: int = 0
     bits: int = 1
+    sparse: frozenset[int] = frozenset()
 
     def with_(self, delta: int) -> Sums:
         """Return the possible sums after one more addition, which may or may not take effect."""
         low, high = self.low + min(delta, 0), self.high + max(delta, 0)
         if not self.bits or high - low > SPAN_MAX:
-            return Sums(low, high, 0)
+            before = self._listed()
+            sums = before.union(number + delta for number in before)
+            return Sums(low, high, 0, sums if len(sums) <= SPARSE_MAX else frozenset())
         return Sums(
             low, high, self.bits | self.bits << delta if delta >= 0 else self.bits << -delta | self.bits
         )
 
+    def _listed(self) -> frozenset[int]:
+        """Return the sums, or none if they are too many."""
+        if not 0 < self.bits.bit_count() <= SPARSE_MAX:
+            return self.sparse
+        return frozenset(self.low + one.start() for one in re.finditer("1", bin(self.bits)[::-1]))
+
     def has(self, number: int) -> bool:
+        if self.sparse:
+            return number in self.sparse
         if not self.low <= number <= self.high:
             return False
         return not self.bits or bool(self.bits >> (number - self.low) & 1)
 
     def shown(self, offset: int, limit: int = 6) -> str:
         """Format the sums, each increased by ``offset``, as at most ``limit`` ranges: ``3 to 5, 8``."""
+        if self.sparse:
+            return listing([str(number + offset) for number in sorted(self.sparse)], limit)
         if not self.bits:
             low, high = self.low + offset, self.high + offset
             return str(low) if low == high else f"{low} to {high}"
@@ -278,7 +295,7 @@ class PnCounter(Running):
         return self._fits(self._sums(read, without), read.done.value - read.certain)
 
     def _fits(self, sums: Sums, number: int) -> bool:
-        self._bounds_only_checks += not sums.bits
+        self._bounds_only_checks += not (sums.bits or sums.sparse)
         return sums.has(number)
 
     def _check_read(self, read: _Read) -> bool:
@@ -355,6 +372,11 @@ class PnCounter(Running):
             )
         result = conclude(self.name, self.anomalies, found, coverage, "" if judged else none)
         what = "a read did not return the sum of the additions that were acknowledged before it"
+        if inexact:
+            skipped = f"the exact value of reads with more than {SPARSE_MAX:,} possible sums"
+            result = partly_checked(
+                result, skipped, holds="The checked reads are within the bounds of the increments."
+            )
         bounded = Tolerated("bounds-only", inexact, BOUNDS_ONLY)
         return tolerating(result, shared.stale_reads(self._stale, what), bounded)
 

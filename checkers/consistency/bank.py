@@ -26,7 +26,7 @@ from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.options import UNACKNOWLEDGED_CONVERGE, diverged
-from checkers.result import Result, Tolerated
+from checkers.result import Result, Tolerated, partly_checked
 from checkers.running import Running, conclude
 from checkers.scope import tolerating
 
@@ -160,6 +160,9 @@ class Bank(Running):
         what = "a read showed an overdrawn account"
         overdrawn = Tolerated("negative-balance", self._overdrawn, what, {"negative_balances": False})
         is_bounded = coverage.get("final_balances") == "ranges"
+        if is_bounded:
+            skipped = "lost transfers that are smaller than those of unknown outcome together"
+            result = partly_checked(result, skipped, holds="The total of all accounts never changes.")
         bounded = Tolerated("bounds-only", int(is_bounded), BOUNDS_ONLY)
         disagreements = 0 if self._expected is None else self._expected.allowed_divergences
         return tolerating(result, overdrawn, bounded, diverged(disagreements))

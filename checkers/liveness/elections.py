@@ -20,7 +20,7 @@ from checkers.formatting import listing, plural, seconds
 from checkers.liveness.quorums import ENDS, LIVES, Health, allowance_ns
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
-from checkers.result import NOT_CHECKED, Anomaly, Result, Tolerated
+from checkers.result import NOT_CHECKED, Anomaly, Result, Tolerated, partly_checked
 from checkers.scope import tolerating
 from checkers.stepwise import SECOND, FaultAware, integer
 
@@ -140,7 +140,8 @@ class Elections(FaultAware):
         count = sum(changes for changes in counts if changes <= self._changes_max)
         what = "the leader changed although no fault was active"
         unsettled = Tolerated("unsettled", count, what, {"leader_changes_max": 0})
-        return tolerating(self._verdict(coverage, why, found), unsettled)
+        result = self._verdict(coverage, why, found)
+        return tolerating(partly_checked(result, self._health.skipped), unsettled)
 
     @staticmethod
     def _changes(first: int, last: int, terms: list[_Term]) -> list[_Term]:

@@ -34,7 +34,7 @@ from checkers.liveness.service import is_served
 from checkers.liveness.streaks import Streak, Streaks
 from checkers.liveness.timeline import Timeline
 from checkers.record import Record, TraceEvent
-from checkers.result import SHORT_FAULTS, Anomaly, Result, Tolerated
+from checkers.result import SHORT_FAULTS, Anomaly, Result, Tolerated, partly_checked
 from checkers.running import Running
 from checkers.scope import tolerating
 from checkers.stepwise import KEPT_MAX, MS, SECOND, Disturbances, span
@@ -195,6 +195,7 @@ class Progress(Running):
             result = tolerating(
                 self._valid(faults, coverage), *self._unserved(streaks, faults), rule.tolerated()
             )
+        result = partly_checked(result, health.skipped)
         return with_exemptions(result, *rule.exemptions(self._operations, self._end - self._begin))
 
     def _valid(self, faults: Timeline, coverage: dict[str, Any]) -> Result:

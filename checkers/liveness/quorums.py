@@ -95,6 +95,8 @@ class Health:
     def __init__(self, options: Mapping[str, Any], grain: int = SECOND) -> None:
         self.options = options
         self.founders = Nodes(names(options, "nodes"))
+        self.skipped = ""
+        """what was not examined because of ``CANDIDATES_MAX``, for ``partly_checked``"""
         self.assumes_minority = False
         """whether a minority may fail, whatever the option ``may_fail`` says"""
         self._leader = str(options.get("leader", "leader"))
@@ -193,6 +195,10 @@ class Health:
         for fault in partitions:
             parts = {nodes - side for nodes in candidates for side in fault.sides or ()}
             candidates = sorted(parts, key=lambda nodes: (-len(nodes), sorted(nodes)))[:CANDIDATES_MAX]
+            if len(parts) > CANDIDATES_MAX:
+                self.skipped = (
+                    f"all but the {CANDIDATES_MAX} largest groups of nodes that partitions left connected"
+                )
         found = []
         replaced = self._replaced(faults, first)
         for connected in candidates:

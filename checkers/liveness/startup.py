@@ -27,7 +27,7 @@ from checkers.history import Op
 from checkers.liveness.quorums import LIVES, Health
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
-from checkers.result import Anomaly, Result, Tolerated
+from checkers.result import Anomaly, Result, Tolerated, partly_checked
 from checkers.scope import tolerating
 from checkers.stepwise import KEPT_MAX, SECOND, FaultAware, names, span
 
@@ -241,7 +241,8 @@ class Startup(FaultAware):
         found = [*raised, *self._loops()[:KEPT_MAX], *found, *(self._absent(since) if calm else ())]
         hindered = sum(life.state == PANICKED and self._was_hindered(life) for life in self._lives.values())
         excused = Exemption(hindered, len(self._lives), "node", "exited while joining during a fault")
-        return with_exemptions(self._with_exits(self._verdict(coverage, "", found)), excused)
+        result = self._verdict(coverage, "", found)
+        return with_exemptions(self._with_exits(partly_checked(result, self._health.skipped)), excused)
 
     def _with_exits(self, result: Result) -> Result:
         """Add to a valid result the crashes that no fault explains, and that were too few for a crash loop."""

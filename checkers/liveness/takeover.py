@@ -23,7 +23,7 @@ from checkers.liveness.service import Ending, ending_of
 from checkers.liveness.streaks import Failure, Streak
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
-from checkers.result import Anomaly, Result
+from checkers.result import Anomaly, Result, partly_checked
 from checkers.runs.stats import refused
 from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, names, number
 
@@ -135,6 +135,7 @@ class Takeover(Stepwise):
             reason = why and ("no-lease-contention" if taken else "no-takeover")
             is_tested = not why or len(effective) > len(hit)
             result = Result("valid" if is_tested else "unknown", self.name, [], why, coverage, reason=reason)
+        result = partly_checked(result, self._health.skipped)
         return with_exemptions(result, *rule.exemptions(self._ops // 2, self._end))
 
     def _untested(self, hit: list[Fault], taken: list[tuple[int, int]]) -> str:

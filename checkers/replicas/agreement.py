@@ -16,7 +16,7 @@ is reported only for a value whose event names a correct node as its proposer.
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import Callable, Hashable, Mapping
 from typing import Any
 
@@ -27,13 +27,13 @@ from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option
 from checkers.formatting import identity, plural, seconds
 from checkers.history import NEMESIS, MalformedHistoryError, Op
 from checkers.record import TraceEvent
-from checkers.replicas.replica_logs import KINDS, UNKNOWN, Log, Positions
+from checkers.replicas.replica_logs import KINDS, UNKNOWN, Log, Passed, Positions
 from checkers.requests import named, parse
-from checkers.result import Anomaly, Result
+from checkers.result import Anomaly, Result, partly_checked
 from checkers.stepwise import Stepwise, integer, names
 
 REMEMBERED = 100_000
-"""how many values are remembered with the place of their first decision, to find duplicates"""
+"""how many values are remembered with their proposal and the place of their first decision"""
 UNPROPOSED = 1000
 """how many values are remembered before the first ``propose`` event, because the trace may have none"""
 
@@ -104,7 +104,8 @@ class Agreement(Stepwise):
         self._positions = Positions(listed)
         self._bits: dict[str, int] = {}
         self._decided: dict[int, _Decision] = {}
-        # value -> (log index, trace index, node) of its first decision, packed into one integer; oldest first
+        self._earlier: Passed[_Decision] = Passed()
+        # value -> (log index, trace index, node) of its first decision, packed into one integer
         self._places: dict[Hashable, int] = {}
         self._logs: defaultdict[str, Log] = defaultdict(Log)
         self._commits: dict[str, int] = {}
@@ -112,6 +113,8 @@ class Agreement(Stepwise):
         self._delivered: dict[str, int] = {}
         self._diverged: dict[str, _Divergence] = {}
         self._proposed: dict[Hashable, None] = {}
+        self._oldest: deque[Hashable] = deque()  # the keys of ``_places``, oldest first
+        self._has_forgotten = self._has_dropped_unproposed = False
         self._unproposed: dict[Hashable, tuple[Any, TraceEvent]] = {}
         self._invoked: dict[int, int] = {}  # process -> how many operations it invoked
         self._claims: dict[int, tuple[int, Any, TraceEvent]] = {}
@@ -163,8 +166,6 @@ class Agreement(Stepwise):
         self._proposals += 1
         self._unproposed.pop(key, None)
         self._proposed[key] = None
-        if len(self._proposed) > REMEMBERED:
-            del self._proposed[next(iter(self._proposed))]
 
     def _decide(self, node: str, event: TraceEvent) -> None:
         index = integer(event, "index" if "index" in event.data else "height")
@@ -243,6 +244,8 @@ class Agreement(Stepwise):
             return
         self._commits[node] = upto
         log = self._logs[node]
+        if done < self._positions.floor:
+            self._recommit(node, range(done + 1, min(upto, self._positions.floor) + 1), event)
         for index in range(max(done, self._positions.floor) + 1, upto + 1):
             value = log.value(index)
             if value is UNKNOWN:
@@ -251,16 +254,25 @@ class Agreement(Stepwise):
                 self._settle(node, index, value, event)
         self._passed(node, upto)
 
+    def _recommit(self, node: str, indexes: range, event: TraceEvent) -> None:
+        """Compare those of the entries at ``indexes``, which all nodes had passed, that a node has received anew."""
+        log = self._logs[node]
+        for index in indexes if len(indexes) < len(log.entries) else log.entries:
+            if index in indexes and index in log.entries:
+                self._settle(node, index, log.value(index), event)
+
     # --- invariant checks ---------------------------------------------------------------------------------
 
     def _settle(self, node: str, index: int, value: Any, event: TraceEvent) -> None:
         """Record that ``node`` decided ``value`` at ``index``, and report any conflict with an earlier decision."""
         self._events += 1
         self._high = max(self._high, index)
-        if index <= self._positions.floor:
-            return
-        bit, key = self._bit(node), identity(value)
         known = self._decided.get(index)
+        if known is None and index <= self._positions.floor:
+            if self._earlier.skips(index):
+                return
+            known = self._earlier.reports.get(index)
+        bit, key = self._bit(node), identity(value)
         if known is None:
             self._decided[index] = _Decision(value, key, event, bit)
             self._sources(value, key, event)
@@ -300,8 +312,12 @@ class Agreement(Stepwise):
         place = self._places.get(key)
         if place is None:
             self._places[key] = _packed(index, event.index, self._bit(event.node).bit_length())
+            self._oldest.append(key)
             if len(self._places) > REMEMBERED:
-                del self._places[next(iter(self._places))]
+                oldest = self._oldest.popleft()
+                del self._places[oldest]
+                self._proposed.pop(oldest, None)
+                self._has_forgotten = True
             return
         first, told, node = _unpacked(place)
         if first != index:
@@ -335,8 +351,11 @@ class Agreement(Stepwise):
                 self._claims[process] = (number, value, event)
         if value == "" or (self._liars and event.data.get("proposer") in (None, *self._liars)):
             return
-        kept = self._proposals or len(self._unproposed) < UNPROPOSED
-        if kept and key not in self._proposed and event.kind in ("decide", "deliver"):
+        if event.kind not in ("decide", "deliver"):
+            self._proposed.pop(key, None)  # Raft-style logs are not compared with proposals
+        elif not self._proposals and len(self._unproposed) >= UNPROPOSED:
+            self._has_dropped_unproposed = True
+        elif key not in self._proposed:
             self._unproposed.setdefault(key, (value, event))
         self._judged += 1
 
@@ -344,8 +363,7 @@ class Agreement(Stepwise):
         if not self._positions.reached(node, index):
             return
         floor = self._positions.floor
-        for passed in [i for i in self._decided if i <= floor]:
-            del self._decided[passed]
+        self._earlier.take(self._decided, floor)
         for log in self._logs.values():
             log.forget(floor)
 
@@ -372,7 +390,12 @@ class Agreement(Stepwise):
             why = "no correct node decided anything"
         elif not self._compared and not self._alone:
             why = "no two correct nodes decided the same index"
-        return self._verdict(coverage, why, found)
+        skipped = [self._earlier.skipped]
+        if self._has_forgotten:
+            skipped.append(f"duplicates more than {REMEMBERED:,} values apart")
+        if self._has_dropped_unproposed and self._proposals:
+            skipped.append(f"the origin of all but {UNPROPOSED:,} values decided before the first proposal")
+        return partly_checked(self._verdict(coverage, why, found), *skipped)
 
     def _strays(self) -> list[Anomaly]:
         """Return a ``prefix`` anomaly for each node whose delivery sequence diverged from another node's.

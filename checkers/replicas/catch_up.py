@@ -28,7 +28,7 @@ from checkers.liveness.quorums import CONTESTED, KINDS, STEPS, Health, allowance
 from checkers.liveness.startup import OUTSIDE
 from checkers.liveness.timeline import Spans, Timeline
 from checkers.record import TraceEvent
-from checkers.result import Anomaly, Result, not_checked
+from checkers.result import Anomaly, Result, not_checked, partly_checked
 from checkers.stepwise import SECOND, FaultAware, names, number
 
 SETTLE_S = 10.0
@@ -126,7 +126,8 @@ class CatchUp(FaultAware):
         excused = Exemption(
             sum(self._excused.values()) / SECOND, total, "node-second", "a lagging node reported progress"
         )
-        return with_exemptions(self._verdict(coverage, "", [found[node] for node in sorted(found)]), excused)
+        result = self._verdict(coverage, "", [found[node] for node in sorted(found)])
+        return with_exemptions(partly_checked(result, self._health.skipped), excused)
 
     def _never_ready(self, faults: Timeline, end: int) -> Iterator[Anomaly]:
         """Yield an anomaly for each time that a member stayed unready after the start of the main phase."""

@@ -6,8 +6,9 @@ the run. If a node restarts with a log that does not match the reconstructed one
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 from checkers.history import MalformedHistoryError
 from checkers.record import TraceEvent
@@ -18,6 +19,10 @@ UNKNOWN = object()
 
 FORGET_EVERY = 256
 """how many steps pass before the checker looks again for entries to forget"""
+PASSED_MAX = 20_000
+"""how many indexes that all replicas have passed can still be compared with a replay"""
+
+T = TypeVar("T")
 
 
 def entries_of(event: TraceEvent) -> Sequence[Sequence[Any]]:
@@ -130,4 +135,32 @@ class Positions:
         if floor <= self.floor:
             return False
         self.floor = floor
+        return True
+
+
+class Passed(Generic[T]):
+    """What was reported at the latest indexes that all replicas have passed. A restarted node reports them again."""
+
+    def __init__(self) -> None:
+        self.reports: dict[int, T] = {}
+        self.skipped = ""
+        """what could not be compared, for ``partly_checked``"""
+        self._indexes: deque[int] = deque()
+        self._forgotten = float("-inf")
+
+    def take(self, current: dict[int, T], floor: int) -> None:
+        """Move the reports up to the index ``floor`` out of ``current``, and forget the oldest ones."""
+        passed = {index: current.pop(index) for index in sorted(current) if index <= floor}
+        self.reports.update(passed)
+        self._indexes.extend(passed)
+        oldest = [self._indexes.popleft() for _ in range(len(self._indexes) - PASSED_MAX)]
+        for index in oldest:
+            del self.reports[index]
+        self._forgotten = max([self._forgotten, *oldest])
+
+    def skips(self, index: int) -> bool:
+        """Return whether a report at ``index`` comes too late to be compared, and note that."""
+        if index > self._forgotten:
+            return False
+        self.skipped = f"replays of entries more than {PASSED_MAX:,} indexes behind all nodes"
         return True

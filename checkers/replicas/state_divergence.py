@@ -17,9 +17,9 @@ from checkers import options as shared
 from checkers.declarations import Anomalies, AnomalyType
 from checkers.formatting import listing, seconds
 from checkers.record import TraceEvent
-from checkers.replicas.replica_logs import KINDS, UNKNOWN, Log, Positions
+from checkers.replicas.replica_logs import KINDS, UNKNOWN, Log, Passed, Positions
 from checkers.requests import named
-from checkers.result import Result
+from checkers.result import Result, partly_checked
 from checkers.stepwise import Stepwise, integer, names
 
 ENTRIES_MAX = 3
@@ -43,6 +43,7 @@ class StateDivergence(Stepwise):
         self._logs: defaultdict[str, Log] = defaultdict(Log)
         # Log index -> the first event for each distinct state hash.
         self._states: dict[int, list[TraceEvent]] = {}
+        self._earlier: Passed[list[TraceEvent]] = Passed()
         self._agreed: dict[str, int] = {}  # node -> the last index at which its state matched a peer's
         self._accused: set[str] = set()
         self._reporters: set[str] = set()
@@ -63,8 +64,8 @@ class StateDivergence(Stepwise):
     def _apply(self, node: str, index: int, event: TraceEvent) -> None:
         self._events += 1
         self._reporters.add(node)
-        if index > self._positions.floor:
-            variants = self._states.get(index)
+        if index > self._positions.floor or not self._earlier.skips(index):
+            variants = self._states.get(index) or self._earlier.reports.get(index)
             if variants is None:
                 self._states[index] = [event]
             else:
@@ -90,8 +91,7 @@ class StateDivergence(Stepwise):
         self._accused.add(node)
 
     def _forget(self, floor: int) -> None:
-        for index in [i for i in self._states if i <= floor]:
-            del self._states[index]
+        self._earlier.take(self._states, floor)
         for log in self._logs.values():
             log.forget(floor)
 
@@ -155,4 +155,4 @@ class StateDivergence(Stepwise):
             why = "no node reported its state (no `apply` event in the trace has a `state` field)"
         elif not self._compared and not self._alone:
             why = "no two replicas reported their state at the same index"
-        return self._verdict(coverage, why)
+        return partly_checked(self._verdict(coverage, why), self._earlier.skipped)

@@ -89,6 +89,7 @@ def of_a_log(length: int) -> Iterator[TraceEvent]:
 
 def test_of_a_decided_value_little_is_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("checkers.replicas.agreement.REMEMBERED", 500)
+    monkeypatch.setattr("checkers.replicas.replica_logs.PASSED_MAX", 500)
     judge = Agreement({"nodes": ["n0", "n1"]})
     size, marks = sized(2000, 5000), []
     tracemalloc.start()

@@ -53,8 +53,9 @@ def test_of_a_history_with_phases_only_the_final_reads_count() -> None:
 @pytest.mark.parametrize(("amount", "tolerated"), [(10, []), (10**9, ["bounds-only"])])
 def test_a_read_that_was_compared_only_with_bounds_is_mentioned(amount: int, tolerated: list[str]) -> None:
     h = History()
-    h.invoke(1, "add", amount)
-    h.op(1, "info", "add", amount)
+    for power in range(13):
+        h.invoke(1 + power, "add", amount << power)
+        h.op(1 + power, "info", "add", amount << power)
     h.phase("final")
     h.done(0, "read", None, amount)
     result = h.judge(PnCounter())
