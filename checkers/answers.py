@@ -20,7 +20,7 @@ from typing import Any
 
 import numpy as np
 
-from checkers.columns import BOOL, INT, LIST, MAP, NIL, OK, STR, History, Int64
+from checkers.columns import BOOL, INT, LIST, MAP, NIL, OK, OTHER, STR, History, Int64
 from checkers.formats._fields import SEPARATOR
 from checkers.formats._vocabulary import OUTCOMES, PREVIOUS_NAMES, role_of
 from checkers.formatting import canonical, listing
@@ -51,7 +51,6 @@ FENCED = {
 }
 ZEROS = (0, "")
 """what typed languages return for a value that was never written"""
-TYPE_NAMES = {INT: "numbers", STR: "strings"}
 SAMPLE_MAX = 1000
 """how many distinct results of one function are examined"""
 
@@ -275,7 +274,7 @@ def _of_arguments(values: _Values, options: Options) -> Iterator[Unused]:
     history = values.history
     for f in ("read", "acquire"):
         asked = values.asked(f)
-        is_plain = np.isin(history.value.kind[asked], (INT, STR)) & (history.key.kind[asked] == NIL)
+        is_plain = np.isin(history.value.kind[asked], (INT, STR, OTHER)) & (history.key.kind[asked] == NIL)
         arguments = values.distinct(asked, 4) if is_plain.all() else []
         if any(arguments) and (f == "read" or len(arguments) > 1):
             op, shown = history[int(asked[0])], listing([*map(str, arguments)], 3)
@@ -324,7 +323,3 @@ def _of_registers(values: _Values, options: Options) -> Iterator[Unused]:
         readings = [{"fields": {f"{_field_of(history, 'output')}.{name}": "output"}} for name in inner]
         what = "the reads return maps or lists, but none is written"
         yield Unused(what, INVALID, Then.ASK, readings[:8], quiet=True)
-    for ours, theirs in ((INT, STR), (STR, INT)) if "numbers" not in options and len(written) else ():
-        if (written == ours).all() and (read == theirs).any() and np.isin(read, (theirs, NIL)).all():
-            what = f"the written values are all {TYPE_NAMES[ours]}, but the reads return {TYPE_NAMES[theirs]}"
-            yield Unused(what, INVALID, Then.USE, [{"numbers": True}], {"numbers": False})

@@ -8,8 +8,10 @@ from typing import Any
 import numpy as np
 
 from checkers import answers, functions, initial_state, registry
+from checkers.absent_reads import with_absent_reads
 from checkers.columns import NEMESIS, History
 from checkers.formats import Meant
+from checkers.formats._numbers import retyped
 from checkers.models import MODELS, Model
 from checkers.rechecks import Checked
 from checkers.record import Checker
@@ -18,6 +20,8 @@ from checkers.synonyms import synonym
 from checkers.unused import ANY, INVALID, Options, Then, Unused
 
 LINEARIZABILITY = "linearizability"
+READ_REGISTERS = frozenset({"causal", "sessions"})
+"""the other checkers for which a read of nil means that the key is absent"""
 
 
 def meant_by(options: Options) -> Meant:
@@ -65,15 +69,16 @@ def attempt(
     if is_start_open:
         unused += initial_state.stated(history, names, spec if isinstance(spec, Model) else None)
     name = None
+    is_built_in = isinstance(spec, Model) and MODELS.get(spec.name) is spec
+    is_known = all(map(registry.is_built_in, names)) and (is_built_in or LINEARIZABILITY not in names)
     if not history.has_processes and ("lock" in names or (isinstance(spec, Model) and spec.owned)):
         what = "no operation has a process field, so lock holders cannot be identified"
         unused.append(Unused(what, INVALID, Then.ASK))
     try:
-        is_built_in = isinstance(spec, Model) and MODELS.get(spec.name) is spec
-        if all(registry.is_built_in(name) for name in names) and (
-            is_built_in or LINEARIZABILITY not in names
-        ):
+        if is_known:
             name = spec.name if isinstance(spec, Model) else None
+            if name in answers.REGISTERS or READ_REGISTERS.intersection(names):
+                history = with_absent_reads(history, as_text=name == "append-kv")
             unused += answers.unused(history, judges, name, options, guessed=guessed)
         fitted = functions.fitted(history, judges, model, passed)
         results = run(fitted, passed)
@@ -81,9 +86,12 @@ def attempt(
             unused += initial_state.of_registers(history)
         if is_start_open and names[0] in initial_state.TRANSACTIONS and results[0].verdict == "invalid":
             unused += initial_state.of_transactions(fitted, names[0])
-        return Checked(fitted, results, unused, options=options)
+        found = Checked(fitted, results, unused, options=options)
     except ValueError as e:
-        return Checked(history, [], unused, error=e)
+        found = Checked(history, [], unused, error=e)
+    if is_known and found.verdict != "valid" and "numbers" not in options:
+        return found._replace(unused=[*unused, *retyped(found.history)])
+    return found
 
 
 def stated_model(history: History, model: object, *, guessed: bool) -> Iterator[Unused]:

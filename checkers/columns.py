@@ -44,7 +44,7 @@ NIL, BOOL, INT, FLOAT, STR, LIST, MAP, OTHER, LEN = range(9)
 
 NEMESIS = -1
 """The nemesis in the column ``process``. A process with a name has a negative number p there, and its name is
-``names[-1 - p]``. The nemesis is the first of the names.
+``names[-1 - p]``. The nemesis is the first of the names. Numbers below 0 or from ``FAR`` on are names too.
 """
 
 PLAIN = 1 << NIL | 1 << BOOL | 1 << INT | 1 << STR
@@ -304,7 +304,7 @@ class HistoryBuilder:
         try:
             self._taken.take(ops)
         except OverflowError as e:
-            raise MalformedHistoryError("an index, time or process does not fit in 64 bits") from e
+            raise MalformedHistoryError("an index or time does not fit in 64 bits") from e
 
     def history(self) -> History:
         """Return all ops so far as a history."""

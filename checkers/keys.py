@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from checkers.columns import INT, STR, Column, History
+from checkers.columns import INT, OTHER, STR, Column, History
 from checkers.history import MalformedHistoryError
 
 
@@ -17,10 +17,12 @@ def check_keys(history: History, keys: Column, op_of: Callable[[int], Any] = int
     ``op_of`` returns, for an index in ``keys``, the position of the op that has this key.
     """
     texts, numbers = np.flatnonzero(keys.kind == STR), np.flatnonzero(keys.kind == INT)
-    if not len(texts) or not len(numbers):
+    large = np.flatnonzero(keys.kind == OTHER)
+    if not len(texts) or not len(numbers) + len(large):
         return
     found, first = np.unique(keys.word[numbers], return_index=True)
     places = {str(number): numbers[at] for number, at in zip(found.tolist(), first.tolist(), strict=True)}
+    places |= {str(history.others[keys.word[at]]): at for at in large}
     for word, at in zip(*np.unique(keys.word[texts], return_index=True), strict=True):
         text = history.strings[word]
         if text in places:

@@ -141,7 +141,18 @@ def _loaded(path: Path) -> tuple[History, dict[str, Any]]:
     wrong = _wrong(history)
     if wrong:
         raise MalformedHistoryError(f"{path}: not a columnar history: {wrong}")
+    _merge_equal_integers(history)
     return history, meta.origin
+
+
+def _merge_equal_integers(history: History) -> None:
+    """Give equal integers beyond 64 bits one index. Up to 0.6.0, files had an entry for each occurrence."""
+    places: dict[int, int] = {}
+    merged = np.array([places.setdefault(number, len(places)) for number in history.others], np.int64)
+    if len(places) < len(history.others):
+        history.others = list(places)
+        for kind, word in (getattr(history, name) for name in _VALUES):
+            word[kind == OTHER] = merged[word[kind == OTHER]]
 
 
 def _meta(array: npt.NDArray[Any]) -> _Meta:
@@ -168,7 +179,7 @@ def _wrong(history: History) -> str:
         ("type", history.type, 0, 4),
         ("f", history.f, 0, len(history.fs)),
         ("node", history.node, -1, len(history.strings)),
-        ("process", history.process, -len(history.names), 1 << 62),
+        ("process", history.process, -len(history.names), 1 << 63),
     )
     for name, array, low, high in tables:
         if len(array) and not (low <= int(array.min()) and int(array.max()) < high):

@@ -1,7 +1,7 @@
 """Checks a history again with the evidence that a check did not use (checkers/unused.py).
 
 ``settle`` is the only place where unused evidence changes an answer. Checks that can only add a note are limited to
-100,000 history entries and two seconds.
+100,000 history entries and two seconds. A longer valid history gets the note without the check.
 """
 
 from __future__ import annotations
@@ -129,11 +129,12 @@ def _differing(
 
 
 def _remark(attempt: Attempt, options: Options, found: Checked, part: Unused) -> list[str]:
-    if part.readings and len(found.history) <= REMARK_OPS_MAX:
+    is_too_long = len(found.history) > REMARK_OPS_MAX
+    if part.readings and not is_too_long:
         limited = {**options, "budget_s": min(options.get("budget_s", REMARK_BUDGET_S), REMARK_BUDGET_S)}
         if (other := _differing(attempt, limited, found, part.readings)) is not None:
             return [f"{part.what}: with {flags(options, other[0])} the history is {other[1]}"]
-    if part.then is Then.HINT:
+    if part.then is Then.HINT and not (is_too_long and found.verdict == "valid"):
         return []
     return [part.what + (f"; see {flags(options, part.readings[0])}" if part.readings else "")]
 

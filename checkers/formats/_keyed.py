@@ -147,7 +147,7 @@ def _has_keys(
 def _lacks_room_for_keys(history: History, parts: _Parts, bare: Array, pairs: Array) -> bool:
     """Return whether a key would leave nothing to write, or a cas without its ``[from to]``."""
     names = np.array([usual(f) for f in history.fs])[history.f]
-    is_plain_pair = pairs & (parts.size == 2) & ~np.isin(parts.second.kind, (LIST, OTHER))
+    is_plain_pair = pairs & (parts.size == 2) & (parts.second.kind != LIST)
     return bool((bare & (names == "write")).any() or (is_plain_pair & (names == "cas")).any())
 
 

@@ -11,6 +11,7 @@ import numpy.typing as npt
 from checkers.columns import (
     BOOL,
     DEPTH_MAX,
+    FAR,
     FLOAT,
     INT,
     INT_MAX,
@@ -63,7 +64,7 @@ class Rows:
         self._pool: tuple[npt.NDArray[Any], npt.NDArray[Any]] = (np.zeros(0, np.uint8), np.zeros(0, np.int64))
         self._pool_pieces: tuple[list[npt.NDArray[Any]], list[npt.NDArray[Any]]] = ([], [])
         self._names: dict[int | str, int] = {NEMESIS_NAME: NEMESIS}
-        self._others: list[int] = []
+        self._others: dict[int, int] = {}  # integer beyond 64 bits -> its index in ``History.others``
         self._arena = np.zeros(0, np.uint8)
         self._starts = np.zeros(1, np.int64)
         self._hashes = np.zeros(0, np.uint32)
@@ -138,9 +139,9 @@ class Rows:
         if parser.rows + 1 >= self._row_capacity:
             self.piece(1 << 16)
         process = op.process
-        if type(process) is not int or process < 0:
+        if type(process) is not int or not 0 <= process < FAR:
             process = self._names.setdefault(process, -1 - len(self._names))
-        for name, number in (("index", op.index), ("time", op.time), ("process", process)):
+        for name, number in (("index", op.index), ("time", op.time)):
             if not INT_MIN <= number <= INT_MAX:
                 raise MalformedHistoryError(f"{name} {number} does not fit in 64 bits")
         f = self.string(op.f)
@@ -186,8 +187,7 @@ class Rows:
         if kind is int:
             if INT_MIN <= value <= INT_MAX:
                 return INT, value
-            self._others.append(value)
-            return OTHER, len(self._others) - 1
+            return OTHER, self._others.setdefault(value, len(self._others))
         if kind is str:
             return STR, self.string(value)
         if kind is bool:
@@ -246,7 +246,7 @@ class Rows:
             fs=[strings[place] for place in places],
             names=list(self._names),
             strings=strings,
-            others=self._others,
+            others=list(self._others),
         )
 
 

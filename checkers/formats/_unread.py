@@ -25,6 +25,11 @@ _TROUBLE = re.compile(
     r"|\bno[t _]|n't|cannot|unable|unavail|unauth|forbid|invalid|mismatch|exceed|throttl|read.?only|roll.*back|full"
 )
 """a note with such a word may be an outcome"""
+_SERVER = re.compile(
+    r"(?i)(?:n|node|server|host|replica|peer)[-_]?\d+(?:\.[a-z][\w.-]*)?(?::\d+)?|(?:localhost|\d+(?:\.\d+){3})(?::\d+)?"
+    r"|leader|follower|learner|primary|secondary|replica|standby"
+)
+"""a field whose values all look like this says where operations were served, unless its name says otherwise"""
 TRIED_MAX = 64
 """how many readings of one kind are tried"""
 _QUERIES = ("read", "dequeue", "pop", "contains", "txn")
@@ -200,6 +205,8 @@ def _part(name: str, sample: list[Record], functions: int) -> str | None:
     sample = [r for r in sample if _type(r) in ("invoke", "ok") and r.get("f", "txn") != "txn"]
     sense, setters = sense_of(name), {record["f"] for record in sample if record[name]}
     if sense in ("order", "outcome", "metadata", "scope") or all(record[name] is False for record in sample):
+        return None
+    if sense is None and all(_SERVER.fullmatch(str(record[name])) for record in sample):
         return None
     is_constant = len(setters) == functions > 1 and len({repr(record[name]) for record in sample}) == 1
     if "." not in name and (is_constant or (sense is None and not 0 < len(setters) < functions)):

@@ -60,7 +60,9 @@ _SENSES = {
     "metadata": "latency duration elapsed took attempt attempts retries retry debug trace span note comment message "
     "msg description server host hostname replica leader endpoint addr address port term final node region "
     "zone dc level logger log tags meta metadata bytes size "
-    "retried cached redirected build git line thread worker pid",
+    "retried cached redirected build git line thread worker pid "
+    "via served handled answered routed route forwarded coordinator follower peer proxy gateway broker backend "
+    "instance pod container rack az datacenter connection conn driver hops",
     "scope": "shard seed run test scenario",
     "outcome": "code status err error errno rc exception reason outcome failure",
     "order": "seq seqno sequence index idx i order tick step clock lamport time timestamp ts at wall",

@@ -12,7 +12,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from checkers.columns import NIL, History
+from checkers.columns import NEMESIS, NIL, History
 from checkers.formats._edn_text import EdnError, parse
 from checkers.formats._errors import CannotWriteError, fail_at
 from checkers.formats._fields import Fields, NotAnOpError
@@ -61,7 +61,7 @@ def write(history: History, out: BinaryIO) -> None:
 
 def uniform_keys(history: History) -> bool:
     """Return whether the clients' ops have keys. Raises CannotWriteError if only some of them do."""
-    kinds = history.key.kind[history.process >= 0]
+    kinds = history.key.kind[history.process != NEMESIS]
     without = int((kinds == NIL).sum())
     if 0 < without < len(kinds):
         raise CannotWriteError("only some ops have a key, which this format cannot represent")

@@ -58,10 +58,14 @@ def read(path: Path, fields: Fields | None = None) -> History:
     """Read a history. Raises MalformedHistoryError and OSError."""
     rows = Rows(fields=fields)
     rows.fields.met_all()
+    rows.fields.declare(["error"])
     opened: dict[int | str, Any] = {}
     remembered = lru_cache(MEMO_MAX)(_values)
     with path.open("rb") as file:
         number, error = 0, None
+        after_op = (
+            0  # the line after the last op; other messages, such as the results, have values of their own
+        )
         bare = _BARE_HEAD.match(unmarked(file.peek())) is not None
         for part in _lines(file):
             raw = unmarked(part) if number == 0 else part
@@ -69,8 +73,9 @@ def read(path: Path, fields: Fields | None = None) -> History:
             if len(raw) == OP_BYTES_MAX:
                 fail_at(path, number, f"a line is longer than {OP_BYTES_MAX >> 20} MB")
             if not raw.strip() if bare else LOGGERS.search(raw) is None:
-                if not bare and (_OP_TAIL.search(raw) or (len(rows) and _VALUE_TAIL.fullmatch(raw))):
+                if not bare and (_OP_TAIL.search(raw) or (number == after_op and _VALUE_TAIL.fullmatch(raw))):
                     fail_at(path, number, f"{WRAPPED}; expected {EXPECTED} on one line")
+                after_op += number == after_op and not raw.strip()
                 continue
             try:
                 line = raw.decode().rstrip("\r\n")
@@ -100,7 +105,9 @@ def read(path: Path, fields: Fields | None = None) -> History:
                 if process != NEMESIS and kind in ("info", "fail") and isinstance(value, str):
                     value, error = opened.get(process), value
                 opened[process] = value
-                rows.add(Op(len(rows), 0, process, kind, f, None, value, None, error))  # type: ignore[arg-type]
+                after_op = number + 1
+                kept_error = None if "error" in rows.fields.named else error
+                rows.add(Op(len(rows), 0, process, kind, f, None, value, None, kept_error))  # type: ignore[arg-type]
             except EdnError as e:
                 fail_at(path, number, str(e), found.start(4) + e.offset + 1)
             except MalformedHistoryError as e:

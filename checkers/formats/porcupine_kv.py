@@ -7,10 +7,13 @@ own reader takes everything between the outer quotes literally, and so does this
 from __future__ import annotations
 
 import re
+from copy import copy
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from checkers.columns import INT, STR, History
+import numpy as np
+
+from checkers.columns import INT, NEMESIS, OTHER, STR, History
 from checkers.formats._errors import CannotWriteError, fail_at
 from checkers.formats._fields import Fields
 from checkers.formats._forms import read_forms
@@ -67,6 +70,7 @@ def write(history: History, out: BinaryIO) -> None:
     without a completion. Numbers become strings, and a read of an absent key returns "". Raises CannotWriteError
     for other functions and values, and if two different values would become equal.
     """
+    history = _numbered(history)
     for f in {history.fs[code] for code in history.f[history.process >= 0].tolist()}:
         if f not in _SAME:
             raise CannotWriteError(
@@ -75,7 +79,7 @@ def write(history: History, out: BinaryIO) -> None:
     client = history.process >= 0
     for name, column in (("key", history.key), ("value", history.value)):
         kinds = set(column.kind[client].tolist()) - {0}
-        if not kinds <= {INT, STR} or len(kinds) > 1:
+        if not (kinds <= {INT, OTHER} or kinds == {STR}):
             raise CannotWriteError(f"the {name}s must be either all strings or all integers")
     outcome: dict[int, str] = {}
     opened: dict[int | str, int] = {}
@@ -96,6 +100,14 @@ def write(history: History, out: BinaryIO) -> None:
                 out.write(_line(op, f, None if f == "get" else _text(op.value, op)))
         elif op.type == "ok" and kept.get(op.process, False):
             out.write(_line(op, f, "" if f == "get" and op.value is None else _text(op.value, op)))
+
+
+def _numbered(history: History) -> History:
+    """Return the history with a number for each client that has a name, because the format has no names."""
+    result = copy(history)
+    last = history.process.max(initial=0)
+    result.process = np.where(history.process < NEMESIS, last + NEMESIS - history.process, history.process)
+    return result
 
 
 def _line(op: Op, f: str, value: str | None) -> bytes:

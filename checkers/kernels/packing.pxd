@@ -3,7 +3,7 @@ from checkers.kernels.slots cimport longer, number_t
 
 cdef int NIL, BOOL, INT, FLOAT, STR, LIST, MAP, OTHER, LEN
 cdef int DEPTH_MAX, ROOM
-cdef object LEAST, MOST
+cdef object LEAST, MOST, FAR
 cdef dict TYPES
 
 @cython.locals(new=cython.uchar[::1], i=number_t)

@@ -20,6 +20,7 @@ OTHER = 7
 LEN = 8
 
 LEAST, MOST = -(1 << 63), (1 << 63) - 1
+FAR = 1 << 62
 DEPTH_MAX = 200
 FIXED = 6
 """columns with a number for every op: index, time, process, type, f, node"""
@@ -69,7 +70,7 @@ class Packing:
 
     def take(self, ops: Iterable[Any]) -> None:
         """Append ops. Raises MalformedHistoryError for a value that JSON cannot express, and OverflowError for an
-        index, time or process beyond 64 bits.
+        index or time beyond 64 bits.
         """
         fixed, values = FIXED, VALUES
         for op in ops:
@@ -79,7 +80,7 @@ class Packing:
                 self.kinds = more_kinds(self.kinds, 2 * values * row)
                 self.words = longer(self.words, 2 * values * row)
             process = op.process
-            if type(process) is not int or process < 0:
+            if type(process) is not int or process < 0 or process >= FAR:
                 process = self.names.setdefault(process, -1 - len(self.names))
             node = op.node
             at = fixed * row

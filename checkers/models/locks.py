@@ -65,9 +65,10 @@ def _lock(name: str, *, times_max: int | None, fenced: bool) -> Model:
             return INCONSISTENT
         if times_max is not None and state.times >= times_max:
             return INCONSISTENT
-        if fence and fence != state.fence and (state.fence or fence <= state.highest):
+        is_old = state.highest != 0 and fence <= state.highest
+        if fence and fence != state.fence and (state.fence or is_old):
             return INCONSISTENT  # a holder's fencing token must not change, and a new one must be the highest yet
-        return Held(owner, state.times + 1, fence or state.fence, max(fence, state.highest))
+        return Held(owner, state.times + 1, fence or state.fence, fence or state.highest)
 
     def release(state: Held, invoked: Any, _completed: Any, _known: bool) -> Any:
         if not state.times or state.owner != _owner(invoked):

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from checkers.columns import INT, NIL, STR, History, columnar
+from checkers.columns import INT, NIL, OTHER, STR, History, columnar
 from checkers.declarations import BOOLEAN, Option
 from checkers.formatting import identity
 from checkers.history import Op
@@ -32,22 +32,24 @@ def initial_values(micro: Micro, initial: Any) -> Bools:
             )
     if initial is None:
         return nothing
-    strings = {text: place for place, text in enumerate(micro.history.strings)}
+    tables = (micro.history.strings, micro.history.others)
+    places = {value: place for table in tables for place, value in enumerate(table)}
     encoded = np.zeros((micro.keys, 2), np.int64)
     if by_key is None:
-        encoded[:] = _encoded(initial, strings)
+        encoded[:] = _encoded(initial, places)
     else:
         for key, m in zip(*np.unique(micro.key, return_index=True), strict=True):
-            encoded[key] = _encoded(by_key.get(str(micro.key_of(int(m)))), strings)
+            encoded[key] = _encoded(by_key.get(str(micro.key_of(int(m)))), places)
     same: Bools = (micro.value.kind == encoded[micro.key, 0]) & (micro.value.word == encoded[micro.key, 1])
     return nothing | same
 
 
-def _encoded(value: int | str | None, strings: Mapping[str, int]) -> tuple[int, int]:
+def _encoded(value: int | str | None, places: Mapping[object, int]) -> tuple[int, int]:
     """Return a value's kind and word in the columns; those of nil if no micro-operation can have it."""
     if isinstance(value, int) and -(2**63) <= value < 2**63:
         return INT, value
-    return (STR, strings[value]) if isinstance(value, str) and value in strings else (NIL, 0)
+    kind = STR if isinstance(value, str) else OTHER
+    return (kind, places[value]) if value in places else (NIL, 0)
 
 
 def inferred_values(micro: Micro, *, written_back: bool = True) -> Bools:

@@ -21,6 +21,7 @@ FORMATS = (formats.AUTO, *formats.NAMES)
 
 OTHER_TOOLS_FILES = ("history.edn", "history.txt", "jepsen.log", "operations.json")
 """histories in the folders of other tools: Jepsen, Maelstrom and etcd's tests; the first one that exists is read"""
+COMPRESSED = (".gz", ".bz2", ".xz", ".zip")
 ETCD_REPORT_GLOB = "client-*/*.json"
 """a folder with such files is a report of etcd's tests"""
 
@@ -39,8 +40,7 @@ def opened(history: Path, form: str) -> Iterator[tuple[Path, Callable[[formats.M
     path = history = Path("/dev/stdin") if history == Path("-") else followed(history)
     try:
         if history.is_dir() and not (path := history / HISTORY).exists():
-            path = next((history / name for name in OTHER_TOOLS_FILES if (history / name).is_file()), path)
-            path = history if any(history.glob(ETCD_REPORT_GLOB)) else path
+            path = history if any(history.glob(ETCD_REPORT_GLOB)) else _file_in(history, form)
         ours = path != history and path.name == HISTORY
         if ours and form == "columns":
             path = history / TWIN
@@ -57,3 +57,16 @@ def opened(history: Path, form: str) -> Iterator[tuple[Path, Callable[[formats.M
         raise UsageError(" ".join(str(e).split())) from e
     except ValueError as e:
         raise UsageError(f"check: --option {e}") from e
+
+
+def _file_in(directory: Path, form: str) -> Path:
+    """Return the history in a directory, which may be compressed. Raises UsageError if there is none."""
+    names = (TWIN,) if form == "columns" else (HISTORY, *OTHER_TOOLS_FILES)
+    for name in names:
+        for ending in ("", *COMPRESSED):
+            if (path := directory / f"{name}{ending}").is_file():
+                return path
+    raise UsageError(
+        f"{directory}: this directory has no history; expected one of {', '.join(names)}, which may be "
+        f"compressed ({', '.join(COMPRESSED)})"
+    )

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import numpy as np
 
-from checkers.columns import FLOAT, INT, INVOKE, LIST, MAP, NEMESIS, NIL, OK, STR, History
+from checkers.columns import FLOAT, INT, INVOKE, LIST, MAP, NEMESIS, NIL, OK, OTHER, STR, History
 from checkers.formatting import canonical
 from checkers.functions import as_transactions, in_words_of, proposal
 from checkers.synonyms import LIKELY, SYNONYMS, meant
@@ -44,6 +44,9 @@ WORKLOAD_BY_FUNCTION = (
 
 # Maps a transaction's write micro-operation to the workload that it implies.
 WORKLOAD_BY_WRITE = {"append": "txn-list-append", "w": "txn-rw-register"}
+
+NUMBERS = {INT, FLOAT, OTHER, STR}
+"""what a read of a counter may return, unlike that of a set; some stores return numbers as text"""
 
 KNOWN = {*dict(WORKLOAD_BY_FUNCTION), "inc", "dec", "dequeue", "release", "remove", *STORE - {"put"}}
 
@@ -101,7 +104,7 @@ def workload_of(path: Path, ops: History) -> str:
     """Infer the workload from the operations' names and value types. Raises UsageError if it is unclear."""
     ops = in_words_of(ops, KNOWN)
     seen = functions(ops)
-    if "inc" in seen and _kinds(ops, "read", OK) <= {INT, FLOAT}:
+    if "inc" in seen and _kinds(ops, "read", OK) <= NUMBERS:
         return "counter"
     for f, workload in WORKLOAD_BY_FUNCTION:
         if f not in seen:
@@ -109,7 +112,7 @@ def workload_of(path: Path, ops: History) -> str:
         if f == "txn":
             return WORKLOAD_BY_WRITE.get(writes(ops), workload)
         kinds = _kinds(ops, "read", OK)
-        if f == "add" and kinds and kinds <= {INT, FLOAT}:
+        if f == "add" and kinds and kinds <= NUMBERS:
             return "counter" if final_from(path) is None else "pn-counter"
         if workload == "register" and not seen <= REGISTER:
             break
