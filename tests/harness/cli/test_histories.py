@@ -39,7 +39,7 @@ def test_check_takes_standard_input() -> None:
 def test_check_takes_the_folder_of_a_test_of_jepsens(call: Call) -> None:
     folder = Path("store")
     folder.mkdir()
-    refused(call("check", "store"), "history.jsonl", "no such file")
+    refused(call("check", "store"), "history.jsonl", "no history")
     (folder / "jepsen.log").write_bytes(samples()["jepsen-log"][0])
     assert "jepsen.log: " in call("check", "store").out
     (folder / "history.txt").write_text(BARE)
@@ -148,7 +148,7 @@ def test_a_stale_cache_is_never_believed(call: Call) -> None:
     path.write_bytes(before[: before.index(b"\n") + 1])
     assert len(read_run(folder)) == 1
     path.unlink()
-    refused(call("check", str(folder)), "history.jsonl", "no such file")
+    refused(call("check", str(folder)), "history.jsonl", "no history")
 
 
 @pytest.mark.parametrize("damage", [b"", b"PK", b"nonsense"])
