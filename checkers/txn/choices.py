@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from heapq import heapify, heappop, heappush
-from typing import NamedTuple
+
+import msgspec
 
 from checkers.kernels.execution import Execution
 
@@ -21,7 +22,7 @@ CLAUSE_STEPS = 100
 """looking at a clause takes about as long as so many steps of an ``Execution``"""
 
 
-class Clause(NamedTuple):
+class Clause(msgspec.Struct, eq=False):
     """At least one of ``pairs`` holds. That follows from a ``path`` of events, from ``premises``, or from a ``fault``
     as ``Execution.replay`` returned it.
     """
@@ -121,10 +122,10 @@ class Solver:
 def proof_of(clause: Clause) -> list[Clause]:
     """Return a clause and all those from which it was derived."""
     proof = [clause]
-    met = {id(clause)}
+    met = {clause}
     for each in proof:  # a work list that grows during iteration
         for premise in each.premises:
-            if id(premise) not in met:
-                met.add(id(premise))
+            if premise not in met:
+                met.add(premise)
                 proof.append(premise)
     return proof
