@@ -134,6 +134,8 @@ class CatchUp:
         ``has``: (index of the last entry that the member has, how many bytes of a snapshot it has received).
         ``transfer_ns``: the extra time that the next message may take because of its size.
         """
+        if has < self._had:
+            self._rounds += 1  # its snapshot starts over, which must not pass for progress without end
         if has != self._had:
             self._had, self._moved_ns = has, now_ns
         if has[0] >= self._target:

@@ -1364,11 +1364,11 @@ class Raft:
     def _send_forward(self, leader: str, m: Forward) -> None:
         """Send a request to the leader. Announce a large one, which holds up the responses to heartbeats."""
         request = self.forwarded[m.client, m.client_msg_id]
-        request.due_ns = self.now_ns + self._timeout_ns
         if pause_ms := self.config.transfer_ms(service.size_of(m.body)):
-            request.is_large = True
+            request.transfer_ns = pause_ms * MS
             self.busy_ns = max(self.busy_ns, self.now_ns + pause_ms * MS)
             self._out.append(Send(leader, HeartbeatReply(self.term, 0, pause_ms=pause_ms)))
+        self.forwarded.expect(request, self.now_ns + self._timeout_ns)
         self._out.append(Send(leader, m))
 
     def _on_forward(self, src: str, m: Forward) -> None:
@@ -1394,8 +1394,8 @@ class Raft:
         if src == self.leader:
             self.forwarded.resume(self.now_ns)
         if request := self.forwarded.pop((m.client, m.client_msg_id), None):
-            if request.is_large:  # the others may have queued behind it
-                self.forwarded.postpone(self.now_ns + self._timeout_ns)
+            if request.transfer_ns:  # the others may have queued behind it
+                self.forwarded.postpone(self.now_ns - request.first_ns, self.now_ns + self._timeout_ns)
             reply = m.reply
             # A leader of an earlier release may reject a copy of a write while the first one can still commit.
             rejected = reply.get("code") == kernel.TEMPORARILY_UNAVAILABLE
@@ -1411,7 +1411,7 @@ class Raft:
         Nor is it sent while a large message may be in the way.
         """
         assert self.leader is not None
-        is_blocked = self.forwarded.is_blocked()
+        unblocked_ns = self.forwarded.unblocked_until(self.now_ns)
         while overdue := self.forwarded.pop_older(self.now_ns - self._timeout_ns):
             client, msg_id, request = overdue
             late_ms = (self.now_ns - request.first_ns) // MS - self.config.forward_ms
@@ -1421,7 +1421,7 @@ class Raft:
                 continue
             request.sent_ns, request.since = self.now_ns, request.since or self.leader_ms or 0
             self.forwarded[client, msg_id] = request
-            may_be_queued = self.now_ns < self.busy_ns and (is_blocked or self.now_ns < request.due_ns)
+            may_be_queued = self.now_ns < self.busy_ns and unblocked_ns < request.due_ns
             if late_ms <= 0 and not may_be_queued:
                 self._send_forward(
                     self.leader, Forward(client, msg_id, request.body, request.since, self.term)

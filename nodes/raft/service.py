@@ -56,7 +56,10 @@ class Forwarding(msgspec.Struct, gc=False):
     sent_ns: int
     since: int
     """as in ``Forward``"""
-    is_large: bool = False
+    transfer_ns: int = 0
+    """the extra time that it may take because of its size; 0 for a small one"""
+    longest_pause_ns: int = 0
+    """the longest time that a large message from the leader has taken since its last copy was sent"""
     due_ns: int = 0
     """when the response to its last copy is overdue, given the time that large messages have really taken"""
 
@@ -70,6 +73,12 @@ class Forwards(dict[tuple[str, int], Forwarding]):
         super().__init__()
         self._paused_ns: int | None = None
 
+    def expect(self, request: Forwarding, due_ns: int) -> None:
+        """Expect the response to a new copy by ``due_ns``. A large one also has the extra time of all that wait."""
+        request.due_ns, request.longest_pause_ns = due_ns, 0
+        if request.transfer_ns:
+            request.due_ns += sum(other.transfer_ns for other in self.values())
+
     def pause(self, now_ns: int) -> None:
         """Note that the leader has announced a large message. Responses queue behind it."""
         self._paused_ns = now_ns
@@ -77,22 +86,29 @@ class Forwards(dict[tuple[str, int], Forwarding]):
     def resume(self, now_ns: int) -> None:
         """Note a message from the leader. A large one that was announced before it has arrived, or is lost.
 
-        The pause counts twice, because the small messages that have queued up meanwhile need time too.
+        The longest pause counts twice, because the small messages that have queued up meanwhile need time too. If
+        all did, nothing would ever be overdue on a link that is busy half of the time.
         """
         if self._paused_ns is None:
             return
+        pause_ns = now_ns - self._paused_ns
         for request in self.values():
-            request.due_ns += 2 * (now_ns - self._paused_ns)
+            request.due_ns += pause_ns
+            if pause_ns > request.longest_pause_ns:
+                request.due_ns += pause_ns - request.longest_pause_ns
+                request.longest_pause_ns = pause_ns
         self._paused_ns = None
 
-    def postpone(self, due_ns: int) -> None:
-        """Expect no response before ``due_ns``."""
+    def postpone(self, took_ns: int, latest_ns: int) -> None:
+        """Give all requests the time that a large one took, but none beyond ``latest_ns``."""
         for request in self.values():
-            request.due_ns = max(request.due_ns, due_ns)
+            if request.due_ns < latest_ns:
+                request.due_ns = min(request.due_ns + took_ns, latest_ns)
 
-    def is_blocked(self) -> bool:
-        """Return whether a large message may be crossing the link right now, in either direction."""
-        return self._paused_ns is not None or any(request.is_large for request in self.values())
+    def unblocked_until(self, now_ns: int) -> int:
+        """Return when the first large request left that may still be on its way; ``now_ns`` if there is none."""
+        large = (request for request in self.values() if request.transfer_ns and now_ns < request.due_ns)
+        return min((request.first_ns for request in large), default=now_ns)
 
     def pop_older(self, sent_ns: int) -> tuple[str, int, Forwarding] | None:
         """Remove and return the first request, with its client and msg_id, if it was sent before ``sent_ns``."""

@@ -315,3 +315,48 @@ def test_the_only_voter_stays_leader_although_a_request_takes_it_longer_than_an_
     network.ms += 1000
     network.give("n0", Timer("heartbeat"))
     assert network.cores["n0"].role == "leader"
+
+
+@pytest.mark.parametrize(
+    ("body", "load", "is_forwarded", "every_ms", "mbits", "most_ms"),
+    [
+        pytest.param(READ, READ, True, 600, 10, 4000, id="responses"),
+        pytest.param(READ, WRITE, False, 600, 10, 4000, id="entries"),
+        pytest.param(READ, WRITE, False, 301, 1000, 1000, id="in-phase"),
+        pytest.param(READ, WRITE, True, 200, 1000, 1000, id="requests"),
+        pytest.param(WRITE, WRITE, False, 1000, 1000, 6000, id="large-entries"),
+        pytest.param(WRITE, WRITE, True, 1000, 1000, 6000, id="large-requests"),
+    ],
+)
+def test_a_lost_request_is_repeated_under_a_steady_load(body, load, is_forwarded, every_ms, mbits, most_ms):
+    cluster = Cluster()
+    cluster.write(cluster.leader)
+    follower, lost = cluster.followers[0], cluster.lose_next(Forward)
+    cluster.speeds = {follower: mbits * MBIT}
+    cluster.give(follower, Request("c", 1, body))
+    node = follower if is_forwarded else cluster.leader
+    assert cluster.repeat(node, load, every_ms, most_ms, lambda: cluster.replies["c", 1])
+    assert cluster.replies["c", 1][follower]["type"] == body["type"] + "_ok"
+    assert lost
+
+
+def test_large_requests_are_not_repeated_while_they_queue_behind_each_other():
+    cluster = Cluster()
+    cluster.speeds = dict.fromkeys(NAMES, MBIT)
+    for number in range(5):
+        cluster.give(cluster.followers[0], Request(f"c{number}", 1, WRITE))
+    cluster.run(10 * TRANSFER_MS)
+    assert cluster.replies["c4", 1][cluster.followers[0]]["type"] == "write_ok"
+    assert cluster.bytes[Forward, cluster.leader] < 6 * SIZE
+
+
+def test_a_new_member_is_dropped_if_its_snapshot_keeps_starting_over():
+    cluster = Cluster("n3", log_entries_max=2, log_bytes_max=1000, snapshot_piece_bytes=100)
+    write = {**WRITE, "value": "v" * 2000}
+    for client in "abcdef":
+        cluster.call(cluster.leader, client, write)
+    cluster.loses = lambda message: type(message) is InstallSnapshot and message.piece.number > 1
+    cluster.give(cluster.leader, Request("operator", 1, ADD))
+    cluster.run(100)
+    assert cluster.repeat(cluster.leader, write, 610, 40_000, lambda: cluster.replies["operator", 1])
+    assert cluster.replies["operator", 1][cluster.leader]["code"] == 11
