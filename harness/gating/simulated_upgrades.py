@@ -27,8 +27,8 @@ from harness.errors import HarnessError, one_line
 from harness.gating.answers import Inquiry
 from harness.hunting.execute_short_runs import LIMITS
 from harness.hunting.generate_short_run import short_run
-from harness.hunting.generate_upgrades import upgrading
 from harness.hunting.preparation import prepare
+from harness.hunting.recipe import upgrading
 from harness.hunting.space import SearchSpace, search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
