@@ -40,7 +40,7 @@ with own_packages():
     from harness.diagnosis.console import history_headline, run_headline
     from harness.diagnosis.severity import signs, worst_first
     from harness.errors import FAILED, INVALID, OK, USAGE, HarnessError, UsageError, nearest, one_line
-    from harness.planning.fields import HUNT, PYTHON, resolve
+    from harness.planning.fields import HUNT, HUNT_FIELDS, PYTHON, resolve
     from harness.planning.functions import PARAMETERS
     from harness.planning.options import warn_of_unused
     from harness.planning.spec import RunSpec
@@ -76,22 +76,6 @@ UNLIMITED_S = 1e9
 """the time limit of a hunt for which only the runs are limited"""
 MESSAGES_S = 1.5
 """CPU seconds that a report may spend on replays for its sequence diagram; a failing test waits for it"""
-HUNT_FIELDS = (
-    "bug",
-    "env",
-    "bin",
-    "checks",
-    "hosts",
-    "version",
-    "upgrade_from",
-    "nodes",
-    "options",
-    "promises",
-    "rate",
-    "concurrency",
-    "recovery_s",
-    "time_limit",
-)
 
 
 class Outcome:

@@ -41,63 +41,12 @@ StoreOption = Annotated[
 BugOption = Annotated[
     str | None, typer.Option(help="Enable this deliberate bug; see: splitbrain list bugs.", metavar="BUG")
 ]
-BinOption = Annotated[
-    str | None,
-    typer.Option("--bin", help="Test this program, which speaks Maelstrom's protocol.", metavar="PATH"),
-]
-EnvOption = Annotated[
-    str | None,
-    typer.Option(
-        help="Where the nodes run: `sim`, `process`, `docker` or `ssh` (default: `sim` if possible, else `process`).",
-        metavar="ENV",
-    ),
-]
-HostsOption = Annotated[
-    Path | None, typer.Option(help="File that lists the hosts for --env ssh.", metavar="FILE")
-]
 ImageOption = Annotated[
     str | None, typer.Option(help="Container image of a third-party system.", metavar="NAME")
 ]
 JobsOption = Annotated[
     int | None,
     typer.Option(min=1, help="Number of parallel simulated runs (default: one per CPU).", metavar="N"),
-]
-PromiseOption = Annotated[
-    list[str] | None,
-    typer.Option(
-        help="State a promise of the system, such as `consistency=eventual` (docs/promises.md); repeatable.",
-        metavar="NAME=VALUE",
-    ),
-]
-RecoveryOption = Annotated[
-    float | None,
-    typer.Option(
-        "--recovery-s",
-        help="Expected failover time in seconds. Fault durations and liveness timeouts scale with it.",
-        metavar="S",
-    ),
-]
-ChecksOption = Annotated[
-    str | None,
-    typer.Option(
-        help="Python file with lists of functions named `drivers`, `always` and `eventually` (docs/drivers.md).",
-        metavar="FILE",
-    ),
-]
-AtOption = Annotated[
-    str | None,
-    typer.Option(
-        "--at",
-        help="Test the protocol as it is in this git ref or directory, not in the working tree.",
-        metavar="REF",
-    ),
-]
-UpgradeFromOption = Annotated[
-    str | None,
-    typer.Option(
-        help="Start the nodes on this git ref, directory or image, and upgrade them (docs/upgrades.md).",
-        metavar="REF",
-    ),
 ]
 AllRunsOption = Annotated[
     list[str] | None,

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import os
-import secrets
 import time
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 from msgspec.structs import replace
@@ -19,37 +18,37 @@ from harness.campaigns.shrink_failures import Minimized, OnProgress
 from harness.cli.common import (
     DEFAULT_STORE,
     STYLES,
-    AllRunsOption,
-    AtOption,
-    BinOption,
-    BugOption,
-    ChecksOption,
-    EnvOption,
-    HostsOption,
     JobsOption,
     NoShrinkOption,
-    PromiseOption,
-    RecoveryOption,
     StoreOption,
-    UpgradeFromOption,
     console,
     open_store,
     say,
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.run import say_known
+from harness.cli.run_flags import stated_fields, with_flags
 from harness.cli.shrink import progress_reporter, say_failure, say_shrinking, say_shrunk
-from harness.cli.test import one_of_envs
-from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError
+from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError, nearest
 from harness.hunting import display, orchestration
 from harness.hunting.orchestration import SHRINK_SHARE, HuntObserver, HuntRequest, HuntResult, listed_names
 from harness.hunting.scheduler import Bounds, Scheduler
-from harness.planning.fields import HUNT, Fields, resolve
-from harness.planning.flags import Argument, arguments, command_line, parse_pairs
+from harness.planning.fields import HUNT, HUNT_FIELDS, Fields, resolve
+from harness.planning.flags import HUNT_FLAGS, Argument, arguments, command_line, parse_pairs
 from harness.planning.spec import VERSION_FIELDS
 from harness.storage.store import slug
 from nemeses.phrases import count
 
+HELP = {
+    "nodes": "Number of nodes (default: random for each run).",
+    "time_limit": "Duration of the workload in each long run, in seconds (default: chosen for each run).",
+    "concurrency": "Number of clients in long runs; `2n` means two per node (default: random for each run).",
+    "rate": "Operations per second in long runs (default: random for each run).",
+    "op_timeout": "Client request timeout in seconds (default: chosen for each run).",
+    "seed": "Seed of the first run (default: random).",
+    "options": "Set a workload, system or checker option for all runs; repeatable.",
+}
+"""field -> the help of its flag, where it differs from that in ``splitbrain test``"""
 OUTCOMES = {
     OK: "no failures found",
     INVALID: "failures found",
@@ -61,7 +60,7 @@ OUTCOMES = {
 
 
 def register(app: typer.Typer) -> None:
-    app.command("hunt")(hunt)
+    app.command("hunt")(with_flags(hunt, HUNT_FLAGS, **HELP))
 
 
 def outcome_line(code: int, runs: Iterable[Entry], *, unconfirmed: bool = False) -> str:
@@ -118,7 +117,7 @@ def _command(request: HuntRequest, fields: Fields) -> str:
         del stated["system"]
     counts = {"--runs": request.bounds.runs, "--short-runs": request.bounds.short_runs}
     own = [Argument(flag, str(number)) for flag, number in counts.items() if number is not None]
-    return command_line(["hunt"], [*arguments(stated), *own], joined=True)
+    return command_line(["hunt"], [*arguments(stated, [*HUNT_FLAGS, *limits]), *own], joined=True)
 
 
 def _say_result(result: HuntResult, *, verbose: bool) -> None:
@@ -142,11 +141,6 @@ def _say_result(result: HuntResult, *, verbose: bool) -> None:
 
 
 def hunt(
-    system: Annotated[
-        str, typer.Option(help="System under test; see: splitbrain list systems.", metavar="NAME")
-    ] = "raft",
-    bug: BugOption = None,
-    env: EnvOption = None,
     minutes: Annotated[
         float,
         typer.Option(
@@ -156,20 +150,11 @@ def hunt(
             metavar="N",
         ),
     ] = 10.0,
-    seed: Annotated[
-        int | None, typer.Option(min=0, help="Seed of the first run (default: random).", metavar="N")
-    ] = None,
     runs: Annotated[
         int | None,
         typer.Option(min=0, help="Maximum number of long runs (see also --short-runs).", metavar="N"),
     ] = None,
     first: Annotated[bool, typer.Option("--first", help="Stop at the first failure.")] = False,
-    binary: BinOption = None,
-    hosts: HostsOption = None,
-    nodes: Annotated[
-        int | None, typer.Option(help="Number of nodes (default: random for each run).", metavar="N")
-    ] = None,
-    option: AllRunsOption = None,
     jobs: JobsOption = None,
     dask: DaskOption = None,
     no_shrink: NoShrinkOption = False,
@@ -182,14 +167,7 @@ def hunt(
             metavar="N",
         ),
     ] = None,
-    recovery_s: RecoveryOption = None,
-    rate: Annotated[
-        float | None,
-        typer.Option(help="Operations per second in long runs (default: random for each run).", metavar="N"),
-    ] = None,
     clusters: ClustersOption = None,
-    promise: PromiseOption = None,
-    checks: ChecksOption = None,
     workload: Annotated[
         list[str] | None,
         typer.Option(help="Run only these workloads, such as `register,bank`; repeatable.", metavar="NAMES"),
@@ -200,50 +178,29 @@ def hunt(
             help="Inject only these faults, such as `partition,kill:one`; repeatable.", metavar="NAMES"
         ),
     ] = None,
-    time_limit: Annotated[
-        float | None,
+    field: Annotated[
+        list[str] | None,
         typer.Option(
-            help="Duration of the workload in each long run, in seconds (default: chosen for each run).",
-            metavar="S",
-        ),
-    ] = None,
-    version: AtOption = None,
-    upgrade_from: UpgradeFromOption = None,
-    concurrency: Annotated[
-        str | None,
-        typer.Option(
-            help="Number of clients in long runs; `2n` means two per node (default: random for each run).",
-            metavar="N",
+            help="Set a field of all runs, such as `transport=tcp`; repeatable.", metavar="NAME=VALUE"
         ),
     ] = None,
     verbose: Annotated[
         bool, typer.Option("--verbose", "-v", help="Print what was and was not tested even after a failure.")
     ] = False,
+    **given: Any,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     began = time.monotonic()
-    seed = secrets.randbelow(1 << 32) if seed is None else seed
-    given = {
-        "system": system,
-        "bin": binary,
-        "bug": bug,
-        "version": version,
-        "upgrade_from": upgrade_from,
-        "env": one_of_envs(env, "hunt: --env") if env else None,
-        "hosts": None if hosts is None else str(hosts.absolute()),
-        "options": parse_pairs(option or [], "hunt: --option"),
-        "promises": parse_pairs(promise or [], "hunt: --promise"),
-        "nodes": nodes,
-        "recovery_s": recovery_s,
-        "rate": rate,
-        "concurrency": int(concurrency) if concurrency and concurrency.isdecimal() else concurrency,
-        "time_limit": time_limit,
-        "checks": checks,
-        "seed": seed,
-    }
-    fields = {field: value for field, value in given.items() if value is not None}
+    given["env"] = given["env"] or None
+    if str(given["concurrency"]).isdecimal():
+        given["concurrency"] = int(given["concurrency"])
+    fields = stated_fields("hunt", given) | parse_pairs(field or [], "hunt: --field")
+    for name in sorted(fields.keys() - HUNT_FIELDS):
+        raise UsageError(f"hunt: --field: {name!r} cannot be set in a hunt{nearest(name, HUNT_FIELDS)}")
     base = resolve(fields, HUNT, "hunt")
-    base.name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
+    if base.args and not base.bin:
+        raise UsageError("hunt: --arg requires --bin PATH")
+    base.name = slug(Path(base.bin or fields["system"]).stem + (f"-{base.bug}" if base.bug else ""))
     if runs == 0 and (short_runs == 0 or not base.simulated):
         raise UsageError(
             "hunt: --runs 0 leaves nothing to run. Increase --runs, or use --short-runs with --env sim."
@@ -262,6 +219,6 @@ def hunt(
         place=place_of(dask, jobs),
         shrink=not no_shrink,
     )
-    result = orchestration.hunt(request, open_store(store), _Printer(seed, _command(request, fields)))
+    result = orchestration.hunt(request, open_store(store), _Printer(base.seed, _command(request, fields)))
     _say_result(result, verbose=verbose)
     return result.judgement.code

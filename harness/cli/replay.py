@@ -20,7 +20,7 @@ from harness.cli.common import (
     open_store,
     say,
 )
-from harness.cli.test import one_of_envs
+from harness.cli.run_flags import one_of_envs
 from harness.diagnosis import message_flow
 from harness.diagnosis.case import of_run
 from harness.diagnosis.findings import findings

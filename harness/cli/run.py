@@ -37,8 +37,8 @@ from harness.cli.common import (
     say_error,
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
+from harness.cli.run_flags import one_of_envs
 from harness.cli.shrink import say_failures, shrink_failures
-from harness.cli.test import one_of_envs
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.planning.flags import Argument, arguments, command_line
 from harness.planning.options import check_read, warn_of_unused

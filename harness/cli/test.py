@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,29 +13,21 @@ import typer
 from harness.campaigns.single_run import plan_of
 from harness.cli.common import (
     DEFAULT_STORE,
-    AtOption,
-    BinOption,
-    BugOption,
-    ChecksOption,
-    EnvOption,
-    HostsOption,
     ImageOption,
-    PromiseOption,
-    RecoveryOption,
     StoreOption,
-    UpgradeFromOption,
     VerboseOption,
     open_store,
     say,
     say_results,
     status_line,
 )
+from harness.cli.run_flags import stated_fields, with_flags
 from harness.diagnosis.console import LINES_MAX, run_headline
-from harness.errors import VERDICT_CODES, UsageError, nearest, one_line
+from harness.errors import VERDICT_CODES, UsageError, one_line
 from harness.planning.fields import EXACT, TEST, Fields, resolve, split_names
-from harness.planning.flags import parse_pairs
+from harness.planning.flags import FLAGS, parse_pairs
 from harness.planning.options import warn_of_unused
-from harness.planning.spec import ENVIRONMENTS, SECOND, EnvName, RunSpec
+from harness.planning.spec import SECOND, RunSpec
 from harness.planning.timeouts import quiet_s
 from harness.report import run_report
 from harness.running.run import execute
@@ -49,128 +40,22 @@ from nemeses.schedule import parse_yaml
 
 
 def register(app: typer.Typer) -> None:
-    app.command("test")(one_run)
+    app.command("test")(with_flags(one_run, FLAGS))
 
 
 def one_run(
-    system: Annotated[
-        str,
-        typer.Option(
-            help="System under test, by name or file; see: splitbrain list systems.", metavar="NAME"
-        ),
-    ] = "raft",
-    workload: Annotated[
-        str | None,
-        typer.Option(
-            help="Workload to run. Defaults to `register` unless the system has its own default. See: "
-            "splitbrain list workloads.",
-            metavar="NAME",
-        ),
-    ] = None,
-    nemesis: Annotated[
-        list[str] | None,
-        typer.Option(
-            help="Faults to inject, such as `partition,kill:leader:30s`; repeatable. See: splitbrain list nemeses.",
-            metavar="NAMES",
-        ),
-    ] = None,
-    checker: Annotated[
-        list[str] | None,
-        typer.Option(help="Additional checker, by name or file; repeatable.", metavar="NAME"),
-    ] = None,
-    nodes: Annotated[
-        int | None,
-        typer.Option(help="Number of nodes (default: 5, or those of the system's groups).", metavar="N"),
-    ] = None,
-    spares: Annotated[
-        int | None,
-        typer.Option(
-            help="Number of extra nodes that may join (default: 1 to 3 with membership faults).", metavar="N"
-        ),
-    ] = None,
-    time_limit: Annotated[
-        float | None,
-        typer.Option(
-            help="Duration of the workload in seconds (default: 10, or enough for --recovery-s).", metavar="S"
-        ),
-    ] = None,
-    seed: Annotated[
-        int | None, typer.Option(help="Seed for the faults and operations (default: random).", metavar="N")
-    ] = None,
-    env: EnvOption = None,
-    transport: Annotated[
-        str,
-        typer.Option(
-            help="How processes reach each other: `stdio` (through the harness) or `tcp`.", metavar="NAME"
-        ),
-    ] = "stdio",
-    hosts: HostsOption = None,
     schedule: Annotated[
         Path | None,
         typer.Option(
             help="Inject the faults listed in this file, such as a run's schedule.yaml.", metavar="FILE"
         ),
     ] = None,
-    bug: BugOption = None,
-    binary: BinOption = None,
     image: ImageOption = None,
-    arg: Annotated[
-        list[str] | None,
-        typer.Option(help="Argument to pass to the --bin program; repeatable.", metavar="TEXT"),
-    ] = None,
-    concurrency: Annotated[
-        str | None,
-        typer.Option(help="Number of clients (default: `2n`, which means two per node).", metavar="N"),
-    ] = None,
-    rate: Annotated[
-        float | None,
-        typer.Option(help="Total operations per second across all clients (default: 200).", metavar="N"),
-    ] = None,
-    interval: Annotated[
-        float | None, typer.Option(help="Mean time in seconds between faults of the same type.", metavar="S")
-    ] = None,
-    quiet: Annotated[
-        float,
-        typer.Option(help="Seconds between the end of the last fault and the final reads.", metavar="S"),
-    ] = 2.0,
-    op_timeout: Annotated[
-        float | None, typer.Option(help="Client request timeout in seconds (default: 1).", metavar="S")
-    ] = None,
-    stop_on_violation: Annotated[
-        bool, typer.Option("--stop-on-violation", help="Stop the run at the first violation.")
-    ] = False,
-    option: Annotated[
-        list[str] | None,
-        typer.Option(
-            help="Set a workload, system or checker option (docs/campaigns.md); repeatable.",
-            metavar="NAME=VALUE",
-        ),
-    ] = None,
     name: Annotated[
         str | None, typer.Option(help="Name of the run's directory in the store.", metavar="NAME")
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
-    heal: Annotated[
-        str,
-        typer.Option(
-            help="What to heal at the end: `all` or `quorum`. With `quorum`, some nodes stay down or "
-            "isolated, and the rest must keep serving.",
-            metavar="WHAT",
-        ),
-    ] = "all",
-    recovery_s: RecoveryOption = None,
     verbose: VerboseOption = False,
-    promise: PromiseOption = None,
-    checks: ChecksOption = None,
-    liars: Annotated[
-        int,
-        typer.Option(
-            help="Number of Byzantine nodes. 0: as many as the system tolerates, but at least one.",
-            metavar="N",
-        ),
-    ] = 0,
-    version: AtOption = None,
-    upgrade_from: UpgradeFromOption = None,
     field: Annotated[
         list[str] | None,
         typer.Option(
@@ -181,50 +66,21 @@ def one_run(
     exact: Annotated[
         bool, typer.Option("--exact", help="Apply no default that depends on the system or on other flags.")
     ] = False,
+    **given: Any,
 ) -> int:
     """Execute one test run, check its history, and return the exit code for the verdict."""
-    chosen = parse_pairs(option or [], "test: --option")
+    given["nemesis"] = _fault_names(given["nemesis"] or [])
+    fields = stated_fields("test", given)
     if image is not None:
-        chosen["image"] = image
-    given: dict[str, object] = {
-        "system": system,
-        "bin": binary,
-        "args": arg,
-        "bug": bug,
-        "version": version,
-        "upgrade_from": upgrade_from,
-        "workload": workload,
-        "checks": checks,
-        "checkers": checker,
-        "nemesis": _fault_names(nemesis or []),
-        "heal": heal,
-        "nodes": nodes,
-        "spares": spares,
-        "liars": liars,
-        "promises": parse_pairs(promise or [], "test: --promise"),
-        "time_limit": time_limit,
-        "seed": secrets.randbelow(1 << 32) if seed is None else seed,
-        "env": None if env is None else one_of_envs(env, "test: --env"),
-        "transport": transport,
-        "hosts": None if hosts is None else str(hosts.absolute()),
-        "concurrency": concurrency,
-        "rate": rate,
-        "interval": interval,
-        "op_timeout": op_timeout,
-        "recovery_s": recovery_s,
-        "quiet": quiet,
-        "stop_on_violation": stop_on_violation,
-        "options": chosen,
-    }
+        fields["options"]["image"] = image
     if schedule is not None:
-        given["faults"] = _scheduled_faults(schedule, heal, has_nemesis=bool(given["nemesis"]))
-    fields = {key: value for key, value in given.items() if value is not None}
+        fields["faults"] = _scheduled_faults(schedule, given["heal"], has_nemesis=bool(given["nemesis"]))
     fields |= parse_pairs(field or [], "test: --field")
     spec = resolve(fields, EXACT if exact else TEST, "test")
     for flag, is_idle, partner in (
-        ("--hosts", hosts is not None and spec.env != "ssh", "--env ssh"),
+        ("--hosts", given["hosts"] is not None and spec.env != "ssh", "--env ssh"),
         ("--image", image is not None and spec.env != "docker", "--env docker"),
-        ("--arg", bool(arg) and not spec.bin, "--bin PATH"),
+        ("--arg", bool(given["args"]) and not spec.bin, "--bin PATH"),
     ):
         if is_idle:
             raise UsageError(f"test: {flag} requires {partner}")
@@ -330,9 +186,3 @@ def progress_text(elapsed_s: int, planned_s: int, operations: int, awaited: str 
     if elapsed_s <= planned_s and not awaited:
         return f"{elapsed_s} of about {planned_s} s, about {operations:,} operations"
     return f"{elapsed_s} s, about {operations:,} operations; waiting for {awaited or 'the final checks'}"
-
-
-def one_of_envs(name: str, where: str) -> EnvName:
-    if name not in ENVIRONMENTS:
-        raise UsageError(f"{where}: unknown environment {name!r}{nearest(name, ENVIRONMENTS)}")
-    return name

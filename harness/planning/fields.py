@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from harness.errors import UsageError
 from harness.planning import functions, long_fault
-from harness.planning.flags import FLAGS, Argument, arguments, command_line
+from harness.planning.flags import FLAGS, HUNT_FLAGS, Argument, arguments, command_line
 from harness.planning.promises import default_workload, with_fitting_workload
 from harness.planning.random_settings import room_s
 from harness.planning.spec import RunSpec, known
@@ -34,6 +34,17 @@ FAULTY_NODES_MIN = 3
 """A smaller cluster does not get the faults of its system's defaults, as it tolerates none."""
 NAME_LISTS = ("nemesis", "checkers")
 """the fields for which a comma-separated text may stand in place of a list"""
+HUNT_FIELDS = (
+    *HUNT_FLAGS,
+    "invariants",
+    "setup",
+    "drivers",
+    "always",
+    "eventually",
+    "histories",
+    "transport",
+)
+"""the fields that can be stated for a hunt. It chooses the others for each run"""
 NOT_REPEATED = ("format", "name", "groups")
 """the fields that ``fields_of`` leaves out: they do not affect the run, or its system determines them"""
 
@@ -180,7 +191,7 @@ def _decoded(fields: Fields, command: str) -> RunSpec:
             decode({name: value}, RunSpec, "", known)
         except UsageError as e:
             problem = str(e).removeprefix(": ")
-            if command and name in FLAGS:
+            if command and name in (HUNT_FLAGS if command == "hunt" else FLAGS):
                 what = problem.partition(": ")[2] or problem
                 got = "" if what.startswith("unknown") else f", got {value!r}"
                 problem = f"{FLAGS[name].name}: {what}{got}"

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import math
 import shlex
-from collections.abc import Callable, Iterable, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Container, Iterable, Mapping, Sequence
+from typing import Any, NamedTuple, get_args
 
 import msgspec
 import yaml
+from msgspec.structs import replace
 
 from harness.errors import UsageError
+from harness.planning.spec import Flag, RunSpec
 from splitbrain_io import strict_yaml
 
 ANY_FIELD = "--field"
-"""the flag of ``splitbrain test`` that sets a field which has no flag, or a value which its flag cannot express"""
+"""the flag that sets a field which has no flag, or a value which its flag cannot express"""
 
 
 class Argument(NamedTuple):
@@ -24,83 +26,42 @@ class Argument(NamedTuple):
     value: str | None = None
 
 
-Values = list[str | None]
-"""the value of each occurrence of a flag"""
+FLAGS = {
+    field.name: replace(flag, name=flag.name or f"--{field.name.replace('_', '-')}")
+    for field in msgspec.structs.fields(RunSpec)
+    for flag in get_args(field.type)
+    if isinstance(flag, Flag)
+}
+"""field of ``RunSpec`` -> its flag in ``splitbrain test``"""
+HUNT_FLAGS = [field for field, flag in FLAGS.items() if flag.hunt]
 
 
-def _one(value: object) -> Values | None:
-    if value is None:
-        return None
+def _values(field: str, value: Any) -> Sequence[str | None] | None:
+    """Return the value of each occurrence of a field's flag, or None if the flag cannot express ``value``."""
+    match value:
+        case None:
+            return None
+        case bool():
+            return [None] if value else []
+        case [*names] if field == "nemesis":
+            if any("," in name or name != name.strip() for name in names) or names == ["none"]:
+                return None
+            return [",".join(names) or "none"]
+        case [*texts]:
+            return texts
+        case dict():
+            if any(not name or "=" in name for name in value):
+                return None
+            return [f"{name}={_as_yaml(inner)}" for name, inner in value.items()]
     return [str(int(value) if isinstance(value, float) and value.is_integer() else value)]
 
 
-def _switch(value: object) -> Values:
-    return [None] if value else []
-
-
-def _each(values: Iterable[str]) -> Values:
-    return list(values)
-
-
-def _joined(names: list[str]) -> Values | None:
-    if any("," in name or name != name.strip() for name in names) or names == ["none"]:
-        return None
-    return [",".join(names) or "none"]
-
-
-def _pairs(mapping: Mapping[str, object]) -> Values | None:
-    if any(not name or "=" in name for name in mapping):
-        return None
-    return [f"{name}={_as_yaml(value)}" for name, value in mapping.items()]
-
-
-class Flag(NamedTuple):
-    """The flag of a field. ``write`` returns its values, or None if it cannot express the field's value."""
-
-    name: str
-    write: Callable[[Any], Values | None] = _one
-
-
-FLAGS = {
-    "system": Flag("--system"),
-    "bin": Flag("--bin"),
-    "bug": Flag("--bug"),
-    "version": Flag("--at"),
-    "upgrade_from": Flag("--upgrade-from"),
-    "workload": Flag("--workload"),
-    "checks": Flag("--checks"),
-    "checkers": Flag("--checker", _each),
-    "nemesis": Flag("--nemesis", _joined),
-    "heal": Flag("--heal"),
-    "nodes": Flag("--nodes"),
-    "spares": Flag("--spares"),
-    "promises": Flag("--promise", _pairs),
-    "time_limit": Flag("--time-limit"),
-    "seed": Flag("--seed"),
-    "env": Flag("--env"),
-    "hosts": Flag("--hosts"),
-    "liars": Flag("--liars"),
-    "concurrency": Flag("--concurrency"),
-    "quiet": Flag("--quiet"),
-    "rate": Flag("--rate"),
-    "interval": Flag("--interval"),
-    "recovery_s": Flag("--recovery-s"),
-    "op_timeout": Flag("--op-timeout"),
-    "transport": Flag("--transport"),
-    "stop_on_violation": Flag("--stop-on-violation", _switch),
-    "args": Flag("--arg", _each),
-    "options": Flag("--option", _pairs),
-    "name": Flag("--name"),
-}
-"""field of ``RunSpec`` -> its flag, in the order in which commands are printed"""
-
-
-def arguments(fields: Mapping[str, object]) -> list[Argument]:
-    """Return the arguments that state ``fields``."""
+def arguments(fields: Mapping[str, object], flagged: Container[str] = FLAGS) -> list[Argument]:
+    """Return the arguments that state ``fields`` to a command that has flags for the ``flagged`` ones."""
     found = []
     rest = dict(fields)
     for field, flag in FLAGS.items():
-        if field in rest and (values := flag.write(rest[field])) is not None:
+        if field in rest and field in flagged and (values := _values(field, rest[field])) is not None:
             found += [Argument(flag.name, value) for value in values]
             del rest[field]
     return found + [Argument(ANY_FIELD, f"{field}={_as_yaml(value)}") for field, value in rest.items()]

@@ -35,24 +35,35 @@ VERSIONED_ENVIRONMENTS = ("sim", "process")
 """the environments that can run another version"""
 
 
-class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
-    """The specification of one run.
+class Flag(msgspec.Struct, frozen=True):
+    """Gives a field of ``RunSpec`` a flag in ``splitbrain test``. The field's type says how the flag is read."""
 
-    ``nemesis`` lists the faults to inject, such as ``partition`` or ``partition:halves``. ``concurrency`` is the
-    number of clients; ``"2n"`` means two per node, including spare nodes. ``rate`` is in operations per second.
-    ``options`` is described in docs/campaigns.md.
-    """
+    metavar: str | None = None
+    name: str = ""
+    """the flag, if it is not named after the field"""
+    hunt: bool = False
+    """whether ``splitbrain hunt`` has the flag too"""
+    has_default: bool = False
+    """whether the command line states the field's default if the flag is absent, so that no other default applies"""
+
+
+class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
+    """The specification of one run. If a field has a ``Flag``, the first line of its docstring is the flag's help."""
 
     format: Literal[1] = 1
     name: str = "run"
-    system: str = "raft"
-    bin: str | None = None
-    """path of a program that speaks Maelstrom's protocol; the system is then that program"""
-    args: list[str] = []
-    bug: str | None = None
-    workload: str = "register"
-    checkers: list[str] = []
-    """checkers in addition to those of the workload: names, or paths of files"""
+    system: Annotated[str, Flag("NAME", hunt=True, has_default=True)] = "raft"
+    """System under test, by name or file; see: splitbrain list systems."""
+    bin: Annotated[str | None, Flag("PATH", hunt=True)] = None
+    """Test this program, which speaks Maelstrom's protocol."""
+    args: Annotated[list[str], Flag("TEXT", "--arg", hunt=True)] = []
+    """Argument to pass to the --bin program; repeatable."""
+    bug: Annotated[str | None, Flag("BUG", hunt=True)] = None
+    """Enable this deliberate bug; see: splitbrain list bugs."""
+    workload: Annotated[str, Flag("NAME")] = "register"
+    """Workload to run (default: `register`, unless the system has its own). See: splitbrain list workloads."""
+    checkers: Annotated[list[str], Flag("NAME", "--checker", hunt=True)] = []
+    """Additional checker, by name or file; repeatable."""
     invariants: list[str] = []
     """functions of the nodes' state, as ``FILE.py:NAME``, in addition to the protocol's own invariants"""
     setup: list[str] = []
@@ -63,67 +74,84 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """functions that check the system during the run"""
     eventually: list[str] = []
     """functions that must pass after the last fault, and keep passing"""
-    checks: str | None = None
-    """a Python file that lists such functions; planning moves them to the four fields above"""
+    checks: Annotated[str | None, Flag("FILE", hunt=True)] = None
+    """Python file with lists of functions named `drivers`, `always` and `eventually` (docs/drivers.md).
+    Planning moves them to the four fields above.
+    """
     histories: dict[str, str] = {}
     """file that a client writes itself -> its checker"""
-    nemesis: list[str] = []
+    nemesis: Annotated[list[str], Flag("NAMES")] = []
+    """Faults to inject, such as `partition,kill:leader:30s`; repeatable. See: splitbrain list nemeses."""
     swarm: Annotated[int, msgspec.Meta(ge=0, le=100)] = 0
     """The greatest number of names in ``nemesis`` that one run uses; each seed draws its own ones (swarm testing,
     Groce et al., ISSTA 2012). 0: each run uses all of them
     """
-    liars: Annotated[int, msgspec.Meta(ge=0, le=100)] = 0
-    """Number of Byzantine nodes under the ``byzantine`` nemesis. 0 means as many as the system tolerates, but at
-    least one.
+    liars: Annotated[int, msgspec.Meta(ge=0, le=100), Flag("N", has_default=True)] = 0
+    """Number of Byzantine nodes. 0: as many as the system tolerates, but at least one."""
+    interval: Annotated[Annotated[float, msgspec.Meta(gt=0, le=3600)] | None, Flag("S")] = None
+    """Mean time in seconds between faults of the same type.
+    It counts from start to start. None: about ``recovery_s``, or a second if that is not known.
     """
-    interval: Annotated[float, msgspec.Meta(gt=0, le=3600)] | None = None
-    """mean seconds from the start of one fault to that of the next, for each family; None: about ``recovery_s``, or a
-    second if that is not known
-    """
-    recovery_s: Annotated[float, msgspec.Meta(gt=0, le=3600)] | None = None
-    """Seconds that the system needs to serve again after losing a node, measured or declared; None if unknown.
-    Fault durations and checker timeouts are scaled to it.
+    recovery_s: Annotated[Annotated[float, msgspec.Meta(gt=0, le=3600)] | None, Flag("S", hunt=True)] = None
+    """Expected failover time in seconds. Fault durations and liveness timeouts scale with it.
+    It is measured or declared; None if unknown.
     """
     faults: list[Fault] = []
     """a schedule written by hand, as in ``schedule.yaml``, in place of one that the seed draws from ``nemesis``"""
-    heal: Literal["all", "quorum"] = "all"
-    """``quorum``: the planned schedule also has permanent faults, on as many nodes as the system tolerates at most"""
+    heal: Annotated[Literal["all", "quorum"], Flag("WHAT", has_default=True)] = "all"
+    """What to heal at the end: `all`, or a `quorum`, which must keep serving while others stay down or isolated.
+    Those are at most as many as the system tolerates.
+    """
     operations: list[Invocation] = []
     """operations of clients written by hand, in place of those that the workload draws"""
-    nodes: Annotated[int, msgspec.Meta(ge=1, le=10_000)] = 5
-    spares: Annotated[int, msgspec.Meta(ge=0, le=100)] | None = None
-    """Number of extra nodes that can join later. None means a random number if there are membership faults, else
-    zero.
+    nodes: Annotated[int, msgspec.Meta(ge=1, le=10_000), Flag("N", hunt=True)] = 5
+    """Number of nodes (default: 5, or those of the system's groups)."""
+    spares: Annotated[Annotated[int, msgspec.Meta(ge=0, le=100)] | None, Flag("N")] = None
+    """Number of extra nodes that may join (default: 1 to 3 with membership faults)."""
+    time_limit: Annotated[float, msgspec.Meta(gt=0, le=86400), Flag("S", hunt=True)] = 10.0
+    """Duration of the workload in seconds (default: 10, or enough for --recovery-s).
+    Healing, quiet period and final reads come after it.
     """
-    time_limit: Annotated[float, msgspec.Meta(gt=0, le=86400)] = 10.0
-    """seconds of the main phase; healing, quiet period and final reads come after it"""
-    quiet: Annotated[float, msgspec.Meta(ge=0, le=600)] = 2.0
-    """seconds between the last heal and the final reads; more if the system's description requires it"""
-    concurrency: (
-        Annotated[str, msgspec.Meta(pattern=r"^[1-9][0-9]*n?$")] | Annotated[int, msgspec.Meta(ge=1)]
-    ) = "2n"
-    rate: Annotated[float, msgspec.Meta(gt=0, le=1e6)] = 200.0
-    op_timeout: Annotated[float, msgspec.Meta(gt=0, le=600)] = 1.0
-    stop_on_violation: bool = False
-    """whether to end the main phase at the first violation that a checker detects during the run"""
-    seed: Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)] = 1
-    env: EnvName = "sim"
-    transport: Transport = "stdio"
-    """how nodes that are processes reach each other: through the harness's pipes, or over TCP links of their own"""
-    hosts: str | None = None
-    """the file that lists the hosts, for env ssh"""
-    options: dict[str, Any] = {}
+    quiet: Annotated[float, msgspec.Meta(ge=0, le=600), Flag("S", has_default=True)] = 2.0
+    """Seconds between the end of the last fault and the final reads.
+    It is longer if the system's description requires that.
+    """
+    concurrency: Annotated[
+        Annotated[str, msgspec.Meta(pattern=r"^[1-9][0-9]*n?$")] | Annotated[int, msgspec.Meta(ge=1)],
+        Flag("N", hunt=True),
+    ] = "2n"
+    """Number of clients (default: `2n`, which means two per node).
+    Spares count as nodes here.
+    """
+    rate: Annotated[float, msgspec.Meta(gt=0, le=1e6), Flag("N", hunt=True)] = 200.0
+    """Total operations per second across all clients (default: 200)."""
+    op_timeout: Annotated[float, msgspec.Meta(gt=0, le=600), Flag("S", hunt=True)] = 1.0
+    """Client request timeout in seconds (default: 1)."""
+    stop_on_violation: Annotated[bool, Flag(has_default=True)] = False
+    """Stop the run at the first violation."""
+    seed: Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1), Flag("N", hunt=True)] = 1
+    """Seed for the faults and operations (default: random)."""
+    env: Annotated[EnvName, Flag("ENV", hunt=True)] = "sim"
+    """Where the nodes run: `sim`, `process`, `docker` or `ssh` (default: `sim` if possible, else `process`)."""
+    transport: Annotated[Transport, Flag("NAME", has_default=True)] = "stdio"
+    """How processes reach each other: `stdio` (through the harness) or `tcp`."""
+    hosts: Annotated[str | None, Flag("FILE", hunt=True)] = None
+    """File that lists the hosts for --env ssh."""
+    options: Annotated[dict[str, Any], Flag("NAME=VALUE", "--option", hunt=True)] = {}
+    """Set a workload, system or checker option (docs/campaigns.md); repeatable."""
     overrides: dict[str, dict[int, int]] = {}
     """Random values to override: stream name -> position in the stream -> 64-bit value."""
-    promises: dict[str, Any] = {}
-    """fields of ``Promises`` that replace the system's own"""
+    promises: Annotated[dict[str, Any], Flag("NAME=VALUE", "--promise", hunt=True)] = {}
+    """State a promise of the system, such as `consistency=eventual` (docs/promises.md); repeatable.
+    These fields of ``Promises`` replace the system's own.
+    """
     groups: dict[str, list[str]] = {}
     """the system's groups and their nodes, which planning records here. They determine ``nodes``"""
-    version: str | None = None
-    """the git ref or directory from which the protocol is loaded, in place of the working tree"""
-    upgrade_from: str | None = None
-    """the git ref, directory or image with the version on which the nodes start; ``upgrade`` faults move them to the
-    run's own version and back
+    version: Annotated[str | None, Flag("REF", "--at", hunt=True)] = None
+    """Test the protocol as it is in this git ref or directory, not in the working tree."""
+    upgrade_from: Annotated[str | None, Flag("REF", hunt=True)] = None
+    """Start the nodes on this git ref, directory or image, and upgrade them (docs/upgrades.md).
+    ``upgrade`` faults move them to the run's own version and back.
     """
 
     def __post_init__(self) -> None:

@@ -187,11 +187,9 @@ def test_replay_commands_come_from_the_run(tmp_path):
     synthetic.make(place, "cycle", 200)
     text = report(place).text
     assert f"splitbrain replay {shlex.quote(str(place.resolve()))}" in text
-    whole = (
-        "splitbrain test --system raft --workload list-append --nemesis partition,kill --nodes 5 --time-limit 5 "
-        "--seed 7 --env sim"
-    )
-    assert [part for part in text if part.startswith(whole)]
+    command = next(part for part in text if part.startswith("splitbrain test "))
+    assert "--system raft --workload list-append --nemesis partition,kill --nodes 5 --time-limit 5" in command
+    assert "--seed 7 --env sim" in command
 
 
 def test_the_command_from_parts_has_the_settings_that_are_not_the_usual_ones(tmp_path):
@@ -201,9 +199,11 @@ def test_the_command_from_parts_has_the_settings_that_are_not_the_usual_ones(tmp
     told |= {"args": ["-x y"], "options": {"config": {"appendfsync": "no"}, "init_timeout_s": 3}}
     (tmp_path / "run.yaml").write_text(yaml.safe_dump(spec | told))
     command = next(part for part in report(tmp_path).text if part.startswith("splitbrain test "))
-    _, _, flags = command.partition(" --env sim ")
+    before, _, flags = command.partition(" --time-limit 5 ")
+    assert "--arg '-x y'" in before
     assert shlex.split(flags) == [
-        *("--quiet", "14", "--rate", "20.5", "--transport", "tcp", "--stop-on-violation", "--arg", "-x y"),
+        *("--quiet", "14", "--rate", "20.5", "--stop-on-violation"),
+        *("--seed", "7", "--env", "sim", "--transport", "tcp"),
         *("--option", 'config={"appendfsync":"no"}', "--option", "init_timeout_s=3"),
     ]
 
