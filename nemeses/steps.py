@@ -39,7 +39,7 @@ SENTENCES: dict[Action, str] = {
     "write": "a client sends a write to {node}",
     "read": "a client sends a read to {node}",
     "fire": "the timer {name} of {node} fires",
-    "run": "all timers fire on time for {length}",
+    "run": "timers fire in order for {length}",
     "cut": "the partition now separates {node} from {peer}",
     "cut-one-way": "the partition now blocks messages from {node} to {peer}",
     "heal": "the partition heals",

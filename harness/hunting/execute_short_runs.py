@@ -28,6 +28,7 @@ from harness.hunting.situations import Situations
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import Plan, make_plan
 from harness.planning.random_streams import Stream, Streams
+from harness.planning.rounds import rounds_of
 from harness.planning.spec import MS, RunSpec
 from harness.running.run import Recording, bite_counts
 from harness.sim.environment import seldom_collecting
@@ -121,8 +122,9 @@ def _explored(
     planned.on_step = None if watch is None else watch.step
     sign = _counted(planned, recording, situations, made.totals)
     sent = situations.messages()
-    made.frontier.sent += sent
-    made.frontier.recoveries += recording.history[-1].time / spec.short_ns if recording.history else 0
+    if rounds_of(spec) is None:  # time jumps in rounds, so they say nothing about the rates of messages
+        made.frontier.sent += sent
+        made.frontier.recoveries += recording.history[-1].time / spec.short_ns if recording.history else 0
     add_counts(made.totals.messages, {**dict.fromkeys(message_types(planned.sut.messages), 0), **sent})
     add_counts(made.totals.points, Counter(_points(recording.history)))
     made.differing += watch is not None and watch.differs

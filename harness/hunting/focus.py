@@ -17,11 +17,13 @@ from msgspec.structs import replace
 from harness.hunting.frontier import Frontier, Lead, Start
 from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_run
 from harness.hunting.generate_short_run import short_run
+from harness.hunting.generate_stepped_run import branched_run
 from harness.hunting.mutate_run import derived_run
 from harness.hunting.recipe import Draft
 from harness.hunting.situations import Moment
 from harness.planning.random_streams import Stream, Streams
-from harness.planning.spec import MS, RunSpec
+from harness.planning.rounds import rounds_of
+from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.sim import probes
 from harness.sim.shadow import Shadow
@@ -85,9 +87,9 @@ class Watch:
         runs = min(rarity, DIFFERENCE_RUNS) if self.differs else min(rarity - 1, STATEMENT_RUNS)
         if runs:
             at = draws.choice(found[rarest])
-            ms = max(0, (at.time_ns - origin_ns) // MS)
-            start = Start(msgspec.msgpack.encode(self._spec), 0, ms, at.node, at.message, ())
-            leads = [Lead(start, runs, self.differs), *frontier.leads]
+            us = max(0, (at.time_ns - origin_ns) // 1_000)
+            start = Start(msgspec.msgpack.encode(self._spec), 0, us // 1_000, at.node, at.message, ())
+            leads = [Lead(start, runs, self.differs, us), *frontier.leads]
             frontier.leads = sorted(leads, key=lambda lead: -_promise(lead))[:LEADS_MAX]
 
 
@@ -111,7 +113,8 @@ def focused_run(draft: Draft, draws: Stream) -> RunSpec | None:
     """Return a run that follows a lead; None if no fault fits there.
 
     The run adds faults at the moment of the lead, repeats the lead's schedule with another seed, or keeps only its
-    workload and settings. It is dense only if the hunt would otherwise have made a dense run.
+    workload and settings. It is dense only if the hunt would otherwise have made a dense run. A run in rounds
+    branches at the very step.
     """
     space, frontier, seed = draft.space, draft.frontier, draft.streams.seed
     dense = Streams(seed).stream(DENSE_STREAM).chance(dense_ppm(draft))
@@ -119,6 +122,8 @@ def focused_run(draft: Draft, draws: Stream) -> RunSpec | None:
     lead.runs -= 1
     frontier.leads = [one for one in frontier.leads if one.runs]
     start, parent = lead.start, lead.start.spec()
+    if rounds_of(parent) is not None:
+        return branched_run(space, parent, lead.us + 1, draws)
     if not dense and draws.below(4):
         derived = derived_run(space, start, draws)
         draft.new_ms = start.ms if derived else None

@@ -59,6 +59,8 @@ class Lead(msgspec.Struct, array_like=True, gc=False):
     runs: int
     differs: bool
     """whether the base version would have acted differently there"""
+    us: int = 0
+    """its time in the main phase, which rounds need more exactly than ``start`` has it"""
 
 
 class Table:

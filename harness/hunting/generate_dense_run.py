@@ -61,10 +61,12 @@ def dense_run(space: SearchSpace, seed: int, rates: Mapping[str, float]) -> RunS
     """Generate the dense run of ``seed``. ``rates``: how often each type of message is sent in a recovery time."""
     draws, base = Streams(seed).stream("dense"), space.base
     system = space.system
-    spec = replace(base, seed=seed, nodes=cluster_size(draws, space), workload=_workload(draws, space))
+    spec = replace(
+        base, seed=seed, nodes=cluster_size(draws, space), workload=sensitive_workload(draws, space)
+    )
     options, recovery_s, answer_s = short_settings(draws, spec, system, retries=draws.below(4) > 0)
     options |= {"burst": draws.choice((1, 2, 2, 3)), **base.options, "config": options["config"]}
-    options["workload"] = _workload_options(draws, spec.workload) | base.options.get("workload", {})
+    options["workload"] = conflicting_options(draws, spec.workload) | base.options.get("workload", {})
     recovery_ms, length = max(1, round(recovery_s * 1000)), draws.choice(LENGTHS)
     limit_ms, operations = recovery_ms * length, draws.choice(OPERATIONS)
     trip_ms = max(1, options.get("latency", {}).get("mean_us", 1_000) // 500)
@@ -94,14 +96,14 @@ def dense_run(space: SearchSpace, seed: int, rates: Mapping[str, float]) -> RunS
     )
 
 
-def _workload(draws: Stream, space: SearchSpace) -> str:
+def sensitive_workload(draws: Stream, space: SearchSpace) -> str:
     names = writing_workloads(space)
     weights = [max(WORKLOADS.get(checker, 1) for checker in workloads.get(name).checkers) for name in names]
     weights[0] = max(8, weights[0])
     return weighted(draws, list(zip(names, weights, strict=True)))
 
 
-def _workload_options(draws: Stream, name: str) -> dict[str, Any]:
+def conflicting_options(draws: Stream, name: str) -> dict[str, Any]:
     """Choose few keys, so that requests conflict, and in half of the runs an unusual mix of operations."""
     workload = workloads.get(name)
     # Linearizability holds if it holds for each key. Transactions and weaker models can go wrong between keys.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from harness.hunting.focus import focused_ppm, focused_run
 from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_run
 from harness.hunting.generate_short_run import FRESH_RECIPES
+from harness.hunting.generate_stepped_run import may_be_stepped, stepped_ppm, stepped_run
 from harness.hunting.generate_strained_run import drifting_run, heavy_run, may_be_heavy
 from harness.hunting.mutate_run import derived_run
 from harness.hunting.recipe import Draft, Recipe
@@ -29,6 +30,14 @@ RECIPES = (
     Recipe("large-values", heavy_run, 20_000, may_be_heavy, sets=("op_timeout",), stream="strained"),
     Recipe("drift", drifting_run, 60_000, lambda draft: drifts_as_byzantine(draft.space), stream="strained"),
     Recipe("focused", focused_run, focused_ppm, stream="derive"),
+    Recipe(
+        "steps",
+        stepped_run,
+        stepped_ppm,
+        may_be_stepped,
+        sets=("rate", "time_limit", "concurrency", "op_timeout"),
+        gives_leads=True,
+    ),
     Recipe("dense", _dense, dense_ppm, stream=DENSE_STREAM, gives_leads=True),
     Recipe("derived", _derived, 700_000, stream="derive", gives_leads=True),
     *FRESH_RECIPES,

@@ -15,6 +15,8 @@ from harness.sim.step_faults import tag_of
 from nemeses.steps import Action, Step
 
 US = 1_000
+STRIDES = 4
+"""In a step ``run``, time advances this often, so that a periodic timer fires no more often either."""
 GETS, SYNCS, SENT_UNSYNCED, REPLIED = (
     "is to get",
     "is to finish a sync",
@@ -72,7 +74,8 @@ class ManualCluster:
         self.roles: dict[str, str] = {}
         self.steps = 0
         self.run_until_ns = 0
-        """up to this time, timers fire when they are due"""
+        """up to this time, timers fire in order"""
+        self.stride_ns = US
         self._parts = parts
         self._on_work = on_work
         self._kinds: dict[type, Kind] = {}
@@ -179,6 +182,7 @@ class ManualCluster:
 
     def _run(self, step: Step) -> bool:
         self.run_until_ns = self.world.time + step.number * US
+        self.stride_ns = max(1, step.number // STRIDES) * US
         return True
 
     def _partition(self, step: Step) -> bool:

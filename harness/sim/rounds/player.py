@@ -117,7 +117,7 @@ class Player:
     def _begin_round(self) -> int | None:
         """Return the time of the next timer or step, if there is one. If it is due, fire or take it."""
         now = self._world.time
-        if now <= self.cluster.run_until_ns and (due := self._fire_on_time()) is not None:
+        if self.cluster.run_until_ns and (due := self._fire_in_order()) is not None:
             return due
         self._is_in_round = False
         planned = self._source.planned
@@ -134,7 +134,7 @@ class Player:
             if self._take():
                 return now
 
-    def _fire_on_time(self) -> int | None:
+    def _fire_in_order(self) -> int | None:
         """Return the time of the next timer of a step ``run``, if there is one. If it is due, fire it."""
         cluster = self.cluster
         first = None
@@ -147,9 +147,10 @@ class Player:
                     due = earliest
                     first = node, name
         if first is None:
+            cluster.run_until_ns = 0
             return None
         if due > self._world.time:
-            return self._on_grid(due)
+            return due + (cluster.run_until_ns - due) % cluster.stride_ns
         self._deliveries = 0
         first[0].timers.fire(first[1])
         return self._world.time

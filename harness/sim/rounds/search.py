@@ -155,7 +155,7 @@ class Search:
             self._read: (2, 5),
             self._timers: (2, 6),
             self._jump: (2, 6, 12),
-            self._run: (1, 1, 3),
+            self._run: (1, 1, 2),
             self._restart: (0, 2, 4),
             self._release: (0, 2, 6),
             self._repeat: (0, 0, 2, 4),

@@ -119,7 +119,8 @@ def test_the_summary_names_the_points_and_messages_that_were_not_tried():
 
 
 def test_a_batch_counts_its_messages_and_points():
-    made = batch(space_of("two_phase_commit"), range(12))
+    timed = msgspec.structs.replace(space_of("two_phase_commit"), stated=frozenset({"rate"}))  # no rounds
+    made = batch(timed, range(12))
     assert made.failed == []
     assert made.totals.recipes["dense"] > 5
     assert made.totals.messages["vote"] > 0

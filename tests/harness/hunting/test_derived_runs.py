@@ -69,7 +69,8 @@ def test_a_series_does_not_depend_on_how_it_is_divided_into_batches():
 
 
 def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_that():
-    frontier, draws, struck = batch(SPACE, range(10)).frontier, Streams(1).stream("test"), []
+    timed = msgspec.structs.replace(SPACE, stated=frozenset({"rate"}))  # no runs in rounds
+    frontier, draws, struck = batch(timed, range(10)).frontier, Streams(1).stream("test"), []
     while len(struck) < 10:
         start = frontier.choose(draws)
         parent, derived = start.spec(), derived_run(SPACE, start, draws)

@@ -1,0 +1,180 @@
+"""Generates a run of the search by steps (harness/sim/rounds/) from a seed.
+
+One fault, ``step:rounds``, spans the main phase and sends its requests. Ordinary faults beside it make nodes
+Byzantine, skew their clocks and change the members. At its end, any set of nodes whose loss the system tolerates may
+stop for good. The others then run normally, and must serve.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from harness.hunting.generate_dense_run import conflicting_options, sensitive_workload
+from harness.hunting.generate_short_run import (
+    CHANGING_PPM,
+    SPARES,
+    cluster_size,
+    keeps_sessions,
+    short_settings,
+)
+from harness.hunting.recipe import Draft
+from harness.hunting.space import SearchSpace
+from harness.planning.random_streams import Stream
+from harness.planning.rounds import ending_at, with_rounds
+from harness.planning.spec import MS, RunSpec
+from harness.planning.subject import MEMBERSHIP
+from harness.planning.system_under_test import SystemUnderTest
+from nemeses import registry as nemeses
+from nemeses.aiming import without_leader
+from nemeses.clock import within_drift
+from nemeses.draws import weighted
+from nemeses.family import Slot
+from nemeses.fault import Fault
+from nemeses.steps import ROUNDS
+
+LENGTHS = (8, 16, 24)
+"""lengths of the main phase, in recovery times"""
+BRANCH_LENGTHS = (0, 0, 2, 4)
+"""the same for what follows a branch"""
+BATCH_US = 70
+"""Messages arrive one tick apart, so a batch of this length has up to four."""
+BYZANTINE_PPM, CLOCK_PPM, HAND_OVER_PPM, RETRY_PPM = 600_000, 250_000, 250_000, 500_000
+PERMANENT_PPM = 500_000
+
+
+def may_be_stepped(draft: Draft) -> bool:
+    """Return whether the hunt may inject all that rounds do. Upgrades need nodes that run by themselves."""
+    space = draft.space
+    return not space.nemesis and space.base.upgrade_from is None and not space.base.drivers
+
+
+def stepped_ppm(draft: Draft) -> int:
+    """Return the share of these runs. Beside invariants, the other recipes make runs of a third of their cost."""
+    system = draft.space.system
+    return 350_000 if system.invariants or system.step_invariants else 600_000
+
+
+def stepped_run(draft: Draft, draws: Stream) -> RunSpec:
+    """Generate a run. The user's options keep their values."""
+    space = draft.space
+    base = space.base
+    system = space.system
+    changing = MEMBERSHIP in space.faults and draws.chance(CHANGING_PPM)
+    nodes = cluster_size(draws, space, changing=changing)
+    spec = replace(base, seed=draft.streams.seed, nodes=nodes, workload=sensitive_workload(draws, space))
+    options, recovery_s, answer_s = short_settings(draws, spec, system, retries=not draws.below(3))
+    if "batch_us" in options:
+        options["batch_us"] = base.options.get("batch_us", BATCH_US)
+    options["burst"] = base.options.get("burst", 1)
+    options["workload"] = conflicting_options(draws, spec.workload) | base.options.get("workload", {})
+    recovery_ms = max(1, round(recovery_s * 1000))
+    limit_ms = recovery_ms * draws.choice(LENGTHS)
+    spec = replace(
+        spec,
+        spares=draws.between(1, SPARES) if changing else None,
+        recovery_s=recovery_ms / 1000,
+        time_limit=limit_ms / 1000,
+        quiet=0.0,
+        rate=1000 / limit_ms,  # the steps send the requests
+        concurrency="4n",
+        op_timeout=round(max(answer_s, draws.choice((1, 2)) * recovery_s), 3),
+        options=options,
+    )
+    spec.faults = list(_Faults(space, spec, draws).drawn())
+    return _with_permanent_failures(spec, system, draws)
+
+
+def branched_run(space: SearchSpace, parent: RunSpec, at_us: int, draws: Stream) -> RunSpec:
+    """Return a run that repeats ``parent`` up to a moment, and goes on in another way for a short time.
+
+    Some end within a millisecond, so that nodes fail for good before the others can repair the state.
+    """
+    end_ms = at_us // 1_000 + 2 + parent.short_ns // MS * draws.choice(BRANCH_LENGTHS)
+    spec = with_rounds(
+        parent, stop_ms=end_ms, parameters={"branch_us": at_us, "branch": draws.below(1 << 32)}
+    )
+    spec.time_limit = end_ms / 1000
+    return _with_permanent_failures(ending_at(spec, end_ms), space.system, draws)
+
+
+class _Faults:
+    """Draws the faults of one run."""
+
+    def __init__(self, space: SearchSpace, spec: RunSpec, draws: Stream) -> None:
+        self._space = space
+        self._system = space.system
+        self._spec = spec
+        self._draws = draws
+        self._config = spec.options["config"]
+        self._members = spec.member_names()
+        self._recovery_ms = spec.short_ns // MS
+        self._limit_ms = round(spec.time_limit * 1000)
+
+    def drawn(self) -> Iterator[Fault]:
+        draws = self._draws
+        yield Fault(start_ms=0, stop_ms=self._limit_ms, family="step", shape=ROUNDS, target="all")
+        count = self._system.may_lie(len(self._members)) if draws.chance(BYZANTINE_PPM) else 0
+        byzantine = tuple(sorted(draws.shuffle(self._members)[:count]))
+        if byzantine:
+            yield from self._in_turn("byzantine", draws.between(1, 3), byzantine)
+        if draws.chance(CLOCK_PPM):
+            yield from self._clocks()
+        if self._spec.spares:
+            yield from self._in_turn(MEMBERSHIP, draws.between(1, 3), self._members)
+        if draws.chance(HAND_OVER_PPM):
+            yield from self._in_turn("request:hand-over", draws.between(2, 6), self._members)
+        if draws.chance(RETRY_PPM) and keeps_sessions(self._system, self._config):
+            yield from self._in_turn("request:retry", 1, self._members)
+
+    def _in_turn(self, name: str, count: int, nodes: tuple[str, ...]) -> Iterator[Fault]:
+        """Yield ``count`` faults of a type or variant, one after the other, if the system tolerates them."""
+        family = name.partition(":")[0]
+        variants = [one for one in self._space.faults.get(family, ()) if name in (family, one)]
+        shapes = [
+            (shape, shape.likelihood(len(self._members)))
+            for _, shape in map(nemeses.parse, variants)
+            if shape is not None and shape.nodes_min <= len(self._members)
+        ]
+        turn_ms = self._limit_ms // count
+        for turn in range(count if shapes else 0):
+            shape = weighted(self._draws, shapes)
+            delay_ms = self._draws.below(turn_ms // 4 + 1)
+            length_ms = (turn_ms - delay_ms) // (3 if family == MEMBERSHIP else 1)
+            slot = Slot(
+                turn * turn_ms + delay_ms, max(1, length_ms - 1), nodes, self._draws, self._recovery_ms
+            )
+            yield from shape.series(family, shape, slot)
+
+    def _clocks(self) -> list[Fault]:
+        faults = list(self._in_turn("clock", self._draws.between(1, 2), self._members))
+        if not self._system.has_leader:
+            faults = [without_leader(nemeses.get("clock"), fault, len(self._members)) for fault in faults]
+        if self._system.drift_ppm is None:
+            return faults
+        return within_drift(faults, self._system.drift_ppm(self._config))
+
+
+def _with_permanent_failures(spec: RunSpec, system: SystemUnderTest, draws: Stream) -> RunSpec:
+    """In a share of the runs, stop some nodes for good as the rounds end."""
+    faults = sorted((fault for fault in spec.faults if not fault.permanent), key=lambda fault: fault.start_ms)
+    if draws.chance(PERMANENT_PPM) and (stopped := _tolerable_set(spec, system, draws)):
+        end_ms = round(spec.time_limit * 1000)
+        kill = Fault(start_ms=end_ms - 1, stop_ms=end_ms, family="kill", shape="explicit", target=stopped)
+        faults.append(replace(kill, permanent=True))
+    return replace(spec, faults=faults)
+
+
+def _tolerable_set(spec: RunSpec, system: SystemUnderTest, draws: Stream) -> tuple[str, ...]:
+    """Choose nodes that may fail for good. Byzantine nodes count as failed, and two nodes always remain."""
+    most = min(system.may_fail(spec.nodes), spec.nodes - 2)
+    if most < 1 or not system.full_mesh(spec.options["config"]):
+        return ()
+    byzantine = {node for fault in spec.faults if fault.family == "byzantine" for node in fault.target}
+    candidates = sorted(byzantine or spec.member_names())
+    if system.groups and not byzantine:
+        candidates = [
+            node for group in system.groups for node in draws.shuffle(group.nodes)[: group.may_fail]
+        ]
+    return tuple(sorted(draws.shuffle(candidates)[: draws.between(1, most)]))

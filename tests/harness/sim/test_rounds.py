@@ -1,0 +1,168 @@
+"""The fault ``step:rounds``: written steps, the search, and its failures."""
+
+from runpy import run_path
+
+import pytest
+from msgspec.structs import replace
+
+from checkers.faults import faults
+from harness.diagnosis.severity import signs
+from harness.errors import UsageError
+from harness.hunting.generate_short_run import usual_short_run
+from harness.hunting.generate_stepped_run import branched_run, stepped_run
+from harness.hunting.preparation import prepare
+from harness.hunting.recipe import Draft
+from harness.planning.plan import make_plan
+from harness.planning.random_streams import Stream, Streams
+from harness.planning.rounds import ending_at, rounds_of, with_rounds
+from harness.planning.spec import RunSpec
+from harness.running.replay import load_spec
+from harness.running.run import Recording, execute
+from harness.shrinking.search import shown, shrink
+from harness.shrinking.steps import written_down
+from nemeses.fault import Fault
+from nemeses.steps import Step, recorded_steps
+
+S = 1_000_000
+ELECT = Step(S, "fire", "n0", name="election")
+WRITE = Step(S + 10_000, "write", "n0")
+
+
+def scripted(*steps, **fields):
+    fault = Fault(start_ms=0, stop_ms=3000, family="step", shape="rounds", target="all", steps=steps)
+    return RunSpec(
+        nodes=3,
+        faults=[replace(fault, **fields)],
+        time_limit=3,
+        rate=0.001,
+        recovery_s=0.6,
+        op_timeout=0.5,
+        options={"short": True, "retries": False},
+    )
+
+
+def recorded(spec, *observers):
+    recording = Recording(make_plan(spec), None)
+    recording.make(None, *observers)
+    return recording
+
+
+def taken(recording):
+    return [step for fault in faults(recording.history) for step in recorded_steps(fault.evidence)]
+
+
+def events(kind, *steps):
+    """Return the node and data of each such event during the rounds."""
+    found = []
+    recorded(scripted(*steps), lambda _, time, *event: time < 3e9 and found.append(event))
+    return [(node, data) for node, its_kind, data in found if its_kind == kind]
+
+
+def leaders(*steps):
+    return [node for node, data in events("role", *steps) if data["role"] == "leader"]
+
+
+def generated(space, seed):
+    return stepped_run(Draft(space, Streams(seed), usual_short_run), Streams(seed).stream("test"))
+
+
+def test_a_timer_fires_only_in_a_step_and_never_early():
+    assert leaders() == []
+    assert leaders(replace(ELECT, at_us=1_000)) == []
+    assert leaders(ELECT) == ["n0"]
+    assert leaders(Step(0, "run", number=S))
+
+
+def test_the_cluster_serves_again_after_the_rounds():
+    recording = recorded(scripted(Step(0, "cut", "n0", "n1 n2"), Step(0, "stall", "n1"), ELECT))
+    assert not signs(recording.results())
+    assert any(op.type == "ok" for op in recording.history)
+
+
+def test_a_partition_holds_messages_until_they_are_released():
+    cut = [ELECT, Step(S + 5_000, "cut", "n0", "n1 n2"), WRITE, Step(S + 20_000, "heal")]
+    release = Step(S + 30_000, "release", "n0", "n1", "append_entries")
+    assert len(events("commit", *cut, release)) > len(events("commit", *cut))
+
+
+def test_stalled_disks_delay_an_election():
+    stalled = [Step(0, "stall", "n1"), Step(0, "stall", "n2"), ELECT]
+    assert leaders(*stalled) == []
+    assert leaders(*stalled, Step(S + 10_000, "sync", "n2")) == ["n0"]
+
+
+def test_a_step_interrupts_a_round_at_its_moment():
+    crash = Step(2 * S, "power-loss", "n0")
+    assert leaders(ELECT, crash) == ["n0"]
+    assert leaders(ELECT, replace(crash, when="n0 has become candidate")) == []
+
+
+def test_an_impossible_step_is_not_recorded():
+    recording = recorded(scripted(Step(0, "repeat", "n0", "n1", "append_entries"), ELECT))
+    assert taken(recording) == [ELECT]
+
+
+@pytest.mark.parametrize(
+    ("spec", "place"),
+    [
+        (scripted(Step(0, "kill", "n7")), r"steps\[0\].node"),
+        (scripted(Step(0, "cut", "n0")), r"steps\[0\].peer"),
+        (scripted(Step(0, "heal", "n0")), r"steps\[0\].node"),
+        (scripted(permanent=True), "permanent"),
+        (scripted(family="kill", shape="all"), "steps"),
+        (replace(scripted(), faults=scripted().faults * 2), r"faults\[1\]"),
+        (replace(scripted(), env="process", options={}), "process"),
+    ],
+)
+def test_wrong_steps_are_rejected(spec, place):
+    with pytest.raises(UsageError, match=place):
+        make_plan(spec)
+
+
+@pytest.mark.parametrize("seeds", [2, pytest.param(100, marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("system", ["raft", "gossip", "bft"])
+def test_the_written_steps_repeat_a_search(system, seeds):
+    space = prepare(RunSpec(system=system)).space
+    for seed in range(seeds):
+        spec = generated(space, seed)
+        searched = recorded(spec)
+        assert taken(searched)
+        assert not signs(searched.results())
+        assert recorded(written_down(spec, searched.history)).history == searched.history
+
+
+def test_branches_share_the_steps_before_their_moment():
+    space = prepare(RunSpec()).space
+    parent = generated(space, 1)
+    before = taken(recorded(parent))[:20]
+    branches = [branched_run(space, parent, before[-1].at_us + 1, Stream(seed)) for seed in range(4)]
+    steps = [tuple(taken(recorded(branch))) for branch in branches]
+    assert all(list(one[:20]) == before for one in steps)
+    assert len(set(steps)) > 2
+
+
+@pytest.mark.parametrize("system", ["raft", "bft"])
+def test_no_more_nodes_fail_than_the_system_tolerates(system):
+    space = prepare(RunSpec(system=system)).space
+    counts = set()
+    for seed in range(100):
+        spec = generated(space, seed)
+        failed = {n for f in spec.faults if f.permanent or f.family == "byzantine" for n in f.target}
+        assert len(failed) <= space.system.may_fail(spec.nodes)
+        counts.add(len(failed))
+    assert counts >= {0, 1}
+
+
+def test_a_failure_shrinks_to_steps_that_are_all_needed(tmp_path):
+    space = prepare(RunSpec(bug="commits-earlier-terms")).space
+    specs = (generated(space, seed) for seed in range(200))
+    failing = next(filter(shown, (ending_at(spec, round(5000 * spec.recovery_s)) for spec in specs)))
+    execute(failing, tmp_path, report=False)
+    directory, outcome = shrink(tmp_path, 1, lambda *_: None)
+    small = load_spec(directory)[0]
+    steps = rounds_of(small).steps
+    for position in range(len(steps)):
+        assert outcome.sign not in shown(with_rounds(small, steps=steps[:position] + steps[position + 1 :]))
+    assert outcome.sign in shown(run_path(str(directory / "test_shrunk.py"))["RUN"])
+    for file in ("test_shrunk.py", "report.html"):
+        assert str(steps[-1]) in (directory / file).read_text()
