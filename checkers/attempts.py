@@ -13,6 +13,7 @@ from checkers.columns import NEMESIS, History
 from checkers.formats import Meant
 from checkers.formats._numbers import retyped
 from checkers.models import MODELS, Model
+from checkers.options import FINAL_FROM, declared
 from checkers.rechecks import Checked
 from checkers.record import Checker
 from checkers.result import Result, merge
@@ -56,6 +57,8 @@ def attempt(
     """Fit a history to ``judges`` (replaceable if ``guessed``), check it with ``run``, and list what is unused."""
     names = [judge.name for judge in judges]
     passed = {name: value for name, value in options.items() if name not in (*Meant._fields, "workload")}
+    if FINAL_FROM.name in history.stated and FINAL_FROM.name in declared(filter(registry.is_built_in, names)):
+        passed.setdefault(FINAL_FROM.name, history.stated[FINAL_FROM.name][1])
     model = options.get("model")
     spec = getattr(judges[0], "model", None) or model or "cas-register" if LINEARIZABILITY in names else None
     spec = MODELS.get(spec) if isinstance(spec, str) else spec
@@ -84,8 +87,8 @@ def attempt(
         results = run(fitted, passed)
         if is_start_open and name in answers.REGISTERS - {"append-kv"} and merge(results) == "invalid":
             unused += initial_state.of_registers(history)
-        if is_start_open and names[0] in initial_state.TRANSACTIONS and results[0].verdict == "invalid":
-            unused += initial_state.of_transactions(fitted, names[0])
+        if is_start_open and registry.is_built_in(names[0]) and results[0].verdict == "invalid":
+            unused += initial_state.doubted(fitted, results[0], name)
         found = Checked(fitted, results, unused, options=options)
     except ValueError as e:
         found = Checked(history, [], unused, error=e)

@@ -2,24 +2,34 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any
 
 import numpy as np
 
 from checkers.answers import COUNTERS
-from checkers.columns import BOOL, INT, INVOKE, NEMESIS, NIL, OK, STR, History
+from checkers.collections.counters import SIGNS
+from checkers.columns import BOOL, FAIL, INT, INVOKE, NEMESIS, NIL, OK, STR, History
 from checkers.formatting import canonical
 from checkers.linearizability.descriptions import value as shown
 from checkers.models import Model, ModelError, thaw
 from checkers.models.values import beginning
 from checkers.operations import pair
 from checkers.options import declared
+from checkers.result import Result
 from checkers.synonyms import usual
 from checkers.unused import ANY, INVALID, Then, Unused
 
 TRANSACTIONS = {"list-append": "append", "rw-register": "w"}
 """checker of transactions -> its micro-operation that writes"""
+COLLECTIONS = {
+    **dict.fromkeys(("set", "set-full", "queue", "total-queue"), "unexpected"),
+    "kafka": "unwritten-message",
+}
+"""checker that accepts ``prefilled`` -> the anomaly that it would report for the initial data"""
+RETRIES_MAX = 3
+"""a counter that is up to so many times its additions more likely repeated them than started elsewhere"""
 
 
 def stated(history: History, checkers: Sequence[str], model: Model | None) -> Iterator[Unused]:
@@ -43,6 +53,73 @@ def _can_begin(checkers: Sequence[str], model: Model | None, initial: Any) -> bo
     except ModelError:
         return False
     return True
+
+
+def doubted(history: History, result: Result, model: str | None) -> Iterator[Unused]:
+    """Describe another initial state that may explain an invalid result of transactions, counters or collections."""
+    if result.checker in TRANSACTIONS:
+        yield from of_transactions(history, result.checker)
+    elif result.checker in COLLECTIONS:
+        yield from _of_collections(history, result)
+    elif result.checker in COUNTERS or model == "counter":
+        yield from _of_counters(history)
+
+
+def _of_collections(history: History, result: Result) -> Iterator[Unused]:
+    """Describe the guess that a set, queue or log starts empty, if it returned something that nobody put there."""
+    cited = {
+        index
+        for one in result.anomalies
+        if one.type == COLLECTIONS[result.checker]
+        for index in one.op_indexes
+    }
+    if not cited:
+        return
+    # The checkers of queues ignore the order, so ``prefilled`` explains any value. Old ones come before others.
+    taken = (
+        op.index for op in history if op.type == "ok" and op.f != "enqueue" and op.value not in (None, [])
+    )
+    is_likely = "queue" not in result.checker or (
+        next(taken, None) in cited and next(taken, None) is not None
+    )
+    what = "the data may be left over from an earlier run: a read returned something that nothing had written"
+    for then in (Then.ASK, Then.SHOW) if is_likely else (Then.HINT,):
+        yield Unused(what, INVALID, then, [{"prefilled": True}], quiet=True)
+
+
+def _of_counters(history: History) -> Iterator[Unused]:
+    """Describe the guess that counters start at 0, if even repeated additions cannot explain a first read.
+
+    The proposed initial value is the least that is enough for every read.
+    """
+    begin, end, outcome = pair(history)
+    kept = outcome != FAIL
+    highest: Counter[str] = Counter()
+    moved: Counter[str] = Counter()
+    deltas: dict[int | str, int] = {}
+    decrements: Counter[str] = Counter()
+    decrements_before: dict[int | str, int] = {}
+    is_far: dict[str, bool] = {}
+    least: dict[str, int] = {}
+    for op in history.picked(np.union1d(begin[kept], end[outcome == OK])):
+        key = str(op.key)
+        if op.f in SIGNS and op.type == "invoke":
+            delta = deltas[op.process] = SIGNS[op.f] * (op.value if type(op.value) is int else 1)
+            highest[key] += max(delta, 0)
+            moved[key] += abs(delta)
+        elif op.f in SIGNS:
+            decrements[key] += min(deltas[op.process], 0)
+        elif op.type == "invoke":
+            decrements_before[op.process] = decrements[key]
+        elif type(op.value) is int and is_far.setdefault(key, abs(op.value) > RETRIES_MAX * moved[key]):
+            needed = op.value - highest[key] - decrements_before[op.process]
+            least[key] = max(least.get(key, needed), needed)
+    if least:
+        is_shared = len(least) == len(is_far) and len({*least.values()}) == 1
+        reading = {"initial": next(iter(least.values())) if is_shared else least}
+        what = "a counter may not have started at 0: the additions cannot explain its first read"
+        for then in (Then.ASK, Then.SHOW):
+            yield Unused(what, INVALID, then, [reading], quiet=True)
 
 
 def of_registers(history: History) -> Iterator[Unused]:

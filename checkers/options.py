@@ -31,6 +31,9 @@ GROUP_TABLE = OptionType(
 
 MODEL = Option("model", TEXT, "what the history must satisfy")
 INITIAL = Option("initial", ANYTHING, "the value of a key before its first write; by default, null")
+PREFILLED = Option("prefilled", BOOLEAN, "whether keys start with unknown values", False)
+INDEX = OptionType("the index of an op", lambda value: type(value) is int and value >= 0)
+FINAL_FROM = Option("final_from", INDEX, "where the final phase starts, in a history that does not mark it")
 LINEARIZABLE = Option("linearizable", BOOLEAN, "whether every read must be up to date", False)
 NODES = Option("nodes", TEXTS, "the cluster's initial nodes")
 FOUNDERS = Option(

@@ -3,7 +3,8 @@
 ``add`` adds its value, which may be negative; ``increment`` and ``decrement`` change by one, or by their value;
 ``read`` returns a number. A read must include the additions acknowledged before it began. It may include those that
 overlap it, and those whose outcome is unknown; it must not include failed ones. If an addition fails after a read
-that must have included it, that read becomes an anomaly at that moment.
+that must have included it, that read becomes an anomaly at that moment. A read of null says that the counter does
+not exist yet. It counts as 0, but is stale once an addition has been acknowledged.
 
 | checker | checks | by |
 |---|---|---|
@@ -19,13 +20,14 @@ from __future__ import annotations
 
 import math
 import re
+from collections import defaultdict
 from collections.abc import Hashable, Mapping
 from typing import Any
 
 import msgspec
 
 from checkers import options as shared
-from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option, OptionType
+from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Option
 from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
@@ -44,7 +46,7 @@ OUT_OF_BOUNDS = {
     "counter-undershoot": "a counter was lower than its updates can explain",
 }
 BOUNDS_ONLY = "a read was compared only with bounds, because the possible sums were too many to list"
-INDEX = OptionType("the index of an op", lambda value: type(value) is int and value >= 0)
+INITIAL = shared.INITIAL.using("the value of a counter at the start, or a map from keys to values", 0)
 
 
 class _Add(msgspec.Struct, eq=False):
@@ -65,7 +67,9 @@ class _Read(msgspec.Struct, eq=False):
     certain: int
     crashed: Sums
     maybe: dict[_Add, None]
+    must_exist: bool
     done: Op | None = None
+    value: int = 0
     wrong: bool = False
 
 
@@ -125,8 +129,13 @@ class Sums(msgspec.Struct, frozen=True):
 
 
 class _CounterState(msgspec.Struct):
-    """One counter. ``tried`` is ``[lowest, highest]``: the sums of its negative and positive unfailed additions."""
+    """One counter. ``tried`` is ``[lowest, highest]``: the sums of its negative and positive unfailed additions.
 
+    These and ``certain`` include ``initial``.
+    """
+
+    initial: int = 0
+    exists: bool = False
     certain: int = 0
     tried: list[int] = []
     crashed: Sums = Sums()
@@ -162,7 +171,8 @@ class PnCounter(Running):
             "addition that they miss makes the verdict unknown",
             False,
         ),
-        Option("final_from", INDEX, "where the final phase starts, in a history that does not mark it"),
+        shared.FINAL_FROM,
+        INITIAL,
     )
     anomalies = Anomalies(
         AnomalyType(
@@ -178,6 +188,7 @@ class PnCounter(Running):
         self._check_all_reads = self._checks_all_reads()
         self._quiet = self.option("quiet")
         self._final_from = self.options.get("final_from", math.inf)
+        self._initial = _initial_values(self.option("initial"))
         self._keys: dict[Hashable, _CounterState] = {}
         self._final = False
         self._adds = 0
@@ -203,7 +214,10 @@ class PnCounter(Running):
         name = identity(op.key)
         found = self._keys.get(name)
         if found is None:
-            found = self._keys[name] = _CounterState(tried=[0, 0], crashed=Sums(bits=int(self.exact)))
+            initial = self._initial[str(op.key)]
+            found = self._keys[name] = _CounterState(
+                initial, certain=initial, tried=[initial, initial], crashed=Sums(bits=int(self.exact))
+            )
         return found
 
     # --- gathering ------------------------------------------------------------------------------------------
@@ -219,7 +233,9 @@ class PnCounter(Running):
         elif op.f == "read":
             self._final |= op.index >= self._final_from
             key = self._key(op)
-            key.reads[op.process] = _Read(op, key.certain, key.crashed, dict.fromkeys(key.adds.values()))
+            key.reads[op.process] = _Read(
+                op, key.certain, key.crashed, dict.fromkeys(key.adds.values()), key.exists
+            )
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:  # noqa: ARG002
         if invoke.f in SIGNS:
@@ -235,6 +251,7 @@ class PnCounter(Running):
         add = key.adds.pop(op.process)
         if op.type == "ok":
             self._adds += 1
+            key.exists = True
             key.certain += add.delta
         elif op.type == "info":
             key.crashed = key.crashed.with_(add.delta)
@@ -251,24 +268,25 @@ class PnCounter(Running):
         self._reads += 1
         done = read.done
         assert done is not None
-        if type(done.value) is not int:
+        if done.value is not None and type(done.value) is not int:
             raise MalformedHistoryError(
                 f"op {done.index}: a read of a counter must return an integer, got {done.value!r}"
             )
+        read.value = done.value or 0
         if not self._check_all_reads:
             node = done.node or read.invoke.node or f"process {done.process}"
             if self._final:
                 key.final[node] = read
-            elif not key.tried[0] <= done.value <= key.tried[1] and self.found.room(self.anomalies[0]):
+            elif not key.tried[0] <= read.value <= key.tried[1] and self.found.room(self.anomalies[0]):
                 bounds = f"between {key.tried[0]} and {key.tried[1]}"
                 self._report(
                     self.found,
                     read,
                     f"given the additions invoked so far, the value should have been {bounds}",
                 )
-            if not self._final and done.value != read.certain:
-                self._stale += not self._sums(read, []).has(done.value - read.certain)
-            shown = done.value - (key.tried[1] - key.excused)
+            if not self._final and read.value != read.certain:
+                self._stale += not self._sums(read, []).has(read.value - read.certain)
+            shown = read.value - (key.tried[1] - key.excused)
             if not self._final and key.replicated < shown <= key.excused:
                 key.replicated, key.witness = shown, done
             key.late[node] = read
@@ -292,7 +310,9 @@ class PnCounter(Running):
 
     def _possible(self, read: _Read, without: list[_Add]) -> bool:
         assert read.done is not None
-        return self._fits(self._sums(read, without), read.done.value - read.certain)
+        if read.must_exist and read.done.value is None:
+            return False
+        return self._fits(self._sums(read, without), read.value - read.certain)
 
     def _fits(self, sums: Sums, number: int) -> bool:
         self._bounds_only_checks += not (sums.bits or sums.sparse)
@@ -315,9 +335,10 @@ class PnCounter(Running):
             if read.crashed.low or read.crashed.high
             else ""
         )
+        start = "the initial value and " if self._key(read.invoke).initial else ""
         return (
-            f"the sum of the additions acknowledged before the read is {read.certain}{open_}{past}, so the "
-            f"value can only be {sums.shown(read.certain)}"
+            f"the sum of {start}the additions acknowledged before the read is {read.certain}{open_}{past}, "
+            f"so the value can only be {sums.shown(read.certain)}"
         )
 
     def _anomaly_type(self, read: _Read) -> str:  # noqa: ARG002
@@ -328,9 +349,9 @@ class PnCounter(Running):
         assert done is not None
         key = "the counter" if done.key is None else f"counter {canonical(done.key).decode()}"
         adds = [add.invoke.index for add in read.maybe][:8]
-        text = f"{who(done)} read {done.value} from {key} at {moment(done)}, but {why}"
+        text = f"{who(done)} read {canonical(done.value).decode()} from {key} at {moment(done)}, but {why}"
         sums = self._sums(read, [])
-        over, under = done.value > read.certain + sums.high, done.value < read.certain + sums.low
+        over, under = read.value > read.certain + sums.high, read.value < read.certain + sums.low
         data = {"kind": "counter-overshoot" if over else "counter-undershoot"} if over or under else {}
         found.keep(self._anomaly_type(read), (read.invoke.index, done.index, *adds), text, **data)
 
@@ -387,7 +408,7 @@ class Counter(PnCounter):
     name = "counter"
     summary = "Is every read of a counter between the lowest and highest sums possible at that time?"
     guarantee = "The counter's value is the sum of all increments."
-    accepts = ()
+    accepts = (INITIAL,)
     anomalies = Anomalies(
         AnomalyType("below-bounds", OUT_OF_BOUNDS["counter-undershoot"]),
         AnomalyType("above-bounds", OUT_OF_BOUNDS["counter-overshoot"]),
@@ -408,21 +429,28 @@ class Counter(PnCounter):
         return Sums(low, high, 0)
 
     def _anomaly_type(self, read: _Read) -> str:
-        assert read.done is not None
-        return (
-            "above-bounds" if read.done.value > read.certain + self._sums(read, []).high else "below-bounds"
-        )
+        return "above-bounds" if read.value > read.certain + self._sums(read, []).high else "below-bounds"
 
 
 def _decline(key: _CounterState, final: _Read) -> str:
     """Say so if a counter that only grows has lost excused additions that a remaining node had returned, else ""."""
-    assert final.done is not None
-    if key.witness is None or key.tried[0] or final.done.value >= final.certain + key.replicated:
+    if key.witness is None or key.tried[0] < key.initial or final.value >= final.certain + key.replicated:
         return ""
     return (
         f"the value must be at least {final.certain + key.replicated}. The read of {key.witness.value} by "
         f"{who(key.witness)} at {moment(key.witness)} included additions of {key.replicated} that a node had "
         "acknowledged shortly before it went away"
+    )
+
+
+def _initial_values(initial: Any) -> defaultdict[str, int]:
+    """Return the option ``initial`` by key. Keys are compared as text, as in JSON. Raises ValueError."""
+    if initial is None or type(initial) is int:
+        return defaultdict(lambda: initial or 0)
+    if isinstance(initial, Mapping) and all(type(value) is int for value in initial.values()):
+        return defaultdict(int, {str(key): value for key, value in initial.items()})
+    raise ValueError(
+        f"option `initial`: expected an integer, or a map from keys to integers, got {initial!r:.40}"
     )
 
 

@@ -42,6 +42,7 @@ from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option
 from checkers.faults import phase_of
 from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
+from checkers.options import PREFILLED
 from checkers.result import Result, Tolerated
 from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
@@ -104,6 +105,7 @@ class Kafka(Running):
             "whether every acknowledged message must be polled, even if no consumer ends with an empty poll",
             False,
         ),
+        PREFILLED.using("whether a log may start with messages that nobody sent", False),
     )
     anomalies = Anomalies(
         AnomalyType("inconsistent-offsets", "two messages were reported at one offset"),
@@ -144,6 +146,7 @@ class Kafka(Running):
             )
         self._tolerated: dict[str, int] = {}
         self._logs: dict[str, Log] = {}
+        self._prefilled = self.option("prefilled")
         self._pairs: list[Pair] = []
         self._last: dict[int | str, dict[tuple[str, str], Step]] = {}
         self._subscribed: set[int | str] = set()
@@ -278,6 +281,13 @@ class Kafka(Running):
     def _record_offset(self, log: Log, message: Message, name: Hashable, by: Witness) -> None:
         """Record the offset of a message. Report two messages at one offset, or one message at two offsets."""
         assert message.offset is not None
+        if (
+            self._prefilled
+            and name in log.sends
+            and (log.first_sent is None or message.offset < log.first_sent)
+        ):
+            log.first_sent = message.offset
+            self._check_initial(log)
         here = log.at.setdefault(message.offset, {})
         if name not in here:
             if here:
@@ -310,16 +320,30 @@ class Kafka(Running):
             return
         log.polls[name] = by
         send = log.sends.get(name)
-        if send is None:
-            self._report(
-                "unwritten-message",
-                [by],
-                f"{_describe_operation(by)} polled {_describe_message(message)}, which was never sent",
-            )
+        if send is None and self._prefilled:
+            if log.last_initial is None or message.offset > log.last_initial[0]:
+                log.last_initial = message.offset, message, by
+                self._check_initial(log)
+        elif send is None:
+            self._report_unwritten(message, by)
         elif send.type == "fail":
             self._report_aborted_read(log, send, by)
         elif log.only_send(name):
             self._confirm_sends(send.invoke)
+
+    def _check_initial(self, log: Log) -> None:
+        """Report a message that cannot have been in the log from the start, because it follows one that was sent."""
+        if (
+            log.last_initial is not None
+            and log.first_sent is not None
+            and log.last_initial[0] > log.first_sent
+        ):
+            self._report_unwritten(*log.last_initial[1:])
+            log.last_initial = None
+
+    def _report_unwritten(self, message: Message, by: Witness) -> None:
+        text = f"{_describe_operation(by)} polled {_describe_message(message)}, which was never sent"
+        self._report("unwritten-message", [by], text)
 
     def _report_aborted_read(self, log: Log, send: Send, seen: Witness) -> None:
         if log.only_send(identity(send.value)) is None:

@@ -129,6 +129,10 @@ class Log(msgspec.Struct, eq=False):
     """the greatest offset polled, and the first poll that returned it"""
     repeats: dict[Hashable, int] = {}
     """value -> how many of its sends, other than the one in ``sends``, may have succeeded"""
+    first_sent: int | None = None
+    """with ``prefilled``: the lowest offset of a message that was sent"""
+    last_initial: tuple[int, Message, Witness] | None = None
+    """with ``prefilled``: the polled message that nobody sent with the highest offset"""
 
     def add(self, send: Send) -> None:
         """Record a send that has begun."""

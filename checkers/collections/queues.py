@@ -23,6 +23,7 @@ import msgspec
 from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Evidence, Option, OptionType, Severity
 from checkers.formatting import canonical, how_often, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
+from checkers.options import PREFILLED
 from checkers.result import Result, Tolerated
 from checkers.running import Findings, Running, conclude
 from checkers.runs.stats import error_code
@@ -80,6 +81,7 @@ class Queue(Running):
     )
     accepts: tuple[Option, ...] = (
         Option("at_least_once", BOOLEAN, "whether a value may be delivered more than once", False),
+        PREFILLED.using("whether a queue may start with values that nobody enqueued", False),
     )
     anomalies = Anomalies(
         AnomalyType(
@@ -97,6 +99,7 @@ class Queue(Running):
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
         self._once = not self.option("at_least_once")
+        self._prefilled = self.option("prefilled")
         self.queues: dict[Hashable, _Queue] = {}
         self._counts = dict.fromkeys(
             ("attempted", "acknowledged", "dequeued", "repeated", "redelivered", "recovered"), 0
@@ -174,6 +177,8 @@ class Queue(Running):
         self._counts["dequeued"] += 1
         raw, again = _unwrap_delivery(raw)
         value = self._value(queue, raw)
+        if self._prefilled and value.put is None:
+            value.tries = value.acknowledged = 1
         value.taken += 1
         value.redelivered += again
         self._counts["redelivered"] += again and value.redelivered == 1

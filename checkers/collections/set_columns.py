@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from checkers.collections.set_explanations import ADDS, Element
+from checkers.collections.set_explanations import ADDS, Element, replica_of
 from checkers.columns import FAIL, INT, LIST, NEMESIS, NIL, OK, Column, History, Int8, Int64
 from checkers.faults import FINAL, PHASE
 from checkers.formatting import canonical
@@ -59,7 +59,7 @@ class Sets:
     - ``final``: set -> node -> its last read of the final phase.
     """
 
-    def __init__(self, history: History) -> None:
+    def __init__(self, history: History, final_from: int | None = None) -> None:
         """Assign ids to sets, elements and reads. Raises MalformedHistoryError if a read returned no list."""
         self.history = history
         pairs = pair(history)
@@ -76,7 +76,7 @@ class Sets:
         self.reads = reads.where(np.argsort(reads.key, kind="stable"))
         self._assign_element_ids(adds, removes)
         self._locate_reads()
-        self.final = self._final()
+        self.final = self._final(final_from)
 
     def _assign_element_ids(self, adds: Table, removes: Table) -> None:
         """Assign an integer id to each element. Equal values in different sets get different ids."""
@@ -135,17 +135,19 @@ class Sets:
         np.minimum.at(self.acknowledged, adds.element[ok], adds.end[ok])
         self.known = np.minimum(self.seen, self.acknowledged)
 
-    def _final(self) -> dict[int, dict[str, int]] | None:
+    def _final(self, final_from: int | None) -> dict[int, dict[str, int]] | None:
         """Return set -> node -> number of its last read in the final phase; None if the history has no such phase."""
         history, reads = self.history, self.reads
         phases = np.flatnonzero((history.process == NEMESIS) & (history.f == history.code_of(PHASE))).tolist()
         values = ((at, history[at].value) for at in phases)
         since = next((at for at, v in values if isinstance(v, dict) and v.get("name") == FINAL), None)
+        if since is None and final_from is not None:
+            since = int(np.argmax(np.append(history.index >= final_from, values=True))) - 1
         if since is None:
             return None
         found: dict[int, dict[str, int]] = {}
         for number in np.flatnonzero(reads.begin > since).tolist():
-            found.setdefault(int(reads.key[number]), {})[str(self.read(number).node)] = number
+            found.setdefault(int(reads.key[number]), {})[replica_of(self.read(number))] = number
         return found
 
     # --- queries --------------------------------------------------------------------------------------------
@@ -156,6 +158,14 @@ class Sets:
         may = self.adds.outcome != FAIL
         np.minimum.at(tried, self.adds.element[may], self.adds.begin[may])
         return (self.seen < NEVER) & (tried > self.seen)
+
+    def initial(self) -> Any:
+        """Return a boolean mask of the elements that their set's first read had, before any add of them began."""
+        tried = np.full(len(self.key), NEVER, np.int64)
+        np.minimum.at(tried, self.adds.element, self.adds.begin)
+        first = np.full(len(self.names), NEVER, np.int64)
+        np.minimum.at(first, self.reads.key, self.reads.end)
+        return (self.seen == first[self.key]) & (tried > self.seen)
 
     def begun(self, reads: Int64) -> Int64:
         """Return the history position at which each of ``reads`` was invoked. A read id of -1 gives -1."""

@@ -9,7 +9,9 @@ from checkers.formatting import canonical, identity, listing, moment, plural, wh
 from checkers.history import Op
 from checkers.operations import Operation
 from checkers.options import ASSUMED_CONVERGENCE
+from checkers.result import Result, Tolerated, partly_checked
 from checkers.running import Findings
+from checkers.scope import tolerating
 
 ADDS = frozenset({"add", "broadcast"})
 UNACKNOWLEDGED = "unacknowledged-divergence"
@@ -56,6 +58,21 @@ class Element(NamedTuple):
         return [*first, *known, *(i for r in reads for i in r.indexes())]
 
 
+def replica_of(read: Operation) -> str:
+    """Return the node that a read asked, or its client if the history names no nodes."""
+    return read.node or who(read.invoke)
+
+
+def noting_unread(result: Result, count: int) -> Result:
+    """Add to a result that ``count`` acknowledged elements were never read, because no read came after them."""
+    what = "an element was acknowledged after the last successful read began, so nothing shows that it exists"
+    return partly_checked(
+        tolerating(result, Tolerated("never-read", count, what)),
+        "the elements that were added later" if count else "",
+        holds="No element that was acknowledged before the last reads is missing from them.",
+    )
+
+
 def lost(
     found: Findings, kind: str, element: Element, lacking: list[Operation], having: list[Operation]
 ) -> None:
@@ -65,9 +82,9 @@ def lost(
     """
     had: dict[str, Any] = {}
     if lacking:
-        fate = f"is missing from the final reads of {listing([str(read.node) for read in lacking])}"
+        fate = f"is missing from the final reads of {listing([replica_of(read) for read in lacking])}"
         if having:
-            had["had"] = [str(read.node) for read in having]
+            had["had"] = [replica_of(read) for read in having]
             fate += f"; it was present on {listing(had['had'])}"
     else:
         assert element.absent is not None

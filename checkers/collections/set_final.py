@@ -3,7 +3,7 @@
 Modelled on Jepsen's checker of that name.
 
 ``recovered`` counts elements of the last read whose add had not been acknowledged. An add that had not ended when
-the last read began may be missing from it.
+the last read began may be missing from it. With ``final_from``, the last final read of each node is checked.
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ from typing import Any
 
 import msgspec
 
+from checkers import options as shared
+from checkers.collections.set_explanations import noting_unread
 from checkers.declarations import Anomalies, AnomalyType, Evidence
 from checkers.formatting import canonical, identity, moment, who
 from checkers.history import MalformedHistoryError, Op
@@ -34,6 +36,8 @@ class _Set(msgspec.Struct):
     elements: dict[Hashable, _Element] = {}
     last: tuple[Op, int, Op] | None = None
     """(invocation, position of the invocation, completion) of the ok read that was invoked last"""
+    final: dict[int | str, tuple[Op, int, Op]] = {}
+    """the same for each node or process, from ``final_from`` on"""
 
 
 class FinalSet(Running):
@@ -44,7 +48,10 @@ class FinalSet(Running):
     summary = "Does the last read of a set show every element that was added?"
     guarantee = "The final read contains every acknowledged element, and no element that was never added."
     initial_state = "empty"
-    accepts = ()
+    accepts = (
+        shared.FINAL_FROM,
+        shared.PREFILLED.using("whether a set starts with the unknown elements of its first read", False),
+    )
     anomalies = Anomalies(
         AnomalyType(
             "lost", "acknowledged elements are missing from the final reads", evidence=Evidence.LOST_WRITE
@@ -55,6 +62,8 @@ class FinalSet(Running):
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
         self._sets: defaultdict[Hashable, _Set] = defaultdict(_Set)
+        self._final_from = self.option("final_from")
+        self._prefilled = self.option("prefilled")
         self._reads = 0
         self._adds = 0
 
@@ -76,6 +85,13 @@ class FinalSet(Running):
                 )
             self._reads += 1
             found = self._sets[identity(invoke.key)]
+            if self._prefilled and found.last is None:
+                for value in op.value or ():
+                    found.elements.setdefault(
+                        identity(value), _Element(value, begin, invoke, done=op, end=end)
+                    )
+            if self._final_from is not None and invoke.index >= self._final_from:
+                found.final[op.node or invoke.node or op.process] = invoke, begin, op
             if found.last is None or begin > found.last[1]:
                 found.last = invoke, begin, op
         elif invoke.f == "add":
@@ -89,12 +105,15 @@ class FinalSet(Running):
 
     def result(self) -> Result:
         found = Findings()
-        recovered = unread = 0
+        recovered = unread = late = 0
         for each in self._sets.values():
             if each.last is None:
                 unread += 1
             else:
-                recovered += self._judge(each, each.last, found)
+                recovered += max(
+                    self._judge(each, read, found) for read in each.final.values() or [each.last]
+                )
+                late += self._count_unread(each, each.last)
         coverage = {
             "sets": len(self._sets),
             "adds": self._adds,
@@ -105,7 +124,14 @@ class FinalSet(Running):
             "recovered": recovered,
         }
         unknown = "" if self._sets and not unread else "the set was never read"
-        return conclude(self.name, self.anomalies, found, coverage, unknown)
+        return noting_unread(conclude(self.name, self.anomalies, found, coverage, unknown), late)
+
+    @staticmethod
+    def _count_unread(each: _Set, last: tuple[Op, int, Op]) -> int:
+        """Count the elements that the last read lacks, and that were acknowledged after it began."""
+        _, begin, done = last
+        late = {name for name, element in each.elements.items() if element.end > begin}
+        return len(late.difference(map(identity, done.value or ()))) if late else 0
 
     @staticmethod
     def _judge(each: _Set, last: tuple[Op, int, Op], found: Findings) -> int:
@@ -117,8 +143,9 @@ class FinalSet(Running):
             if name in there:
                 recovered += element.done is None and element.tries > 0
             elif element.done is not None and element.end < begin and found.room("lost"):
+                verb = "read" if element.invoke.f == "read" else "added"
                 text = (
-                    f"element {canonical(element.value).decode()} was added by {who(element.done)} at "
+                    f"element {canonical(element.value).decode()} was {verb} by {who(element.done)} at "
                     f"{moment(element.done)}, but is missing from {read}"
                 )
                 ops = (element.invoke.index, element.done.index, invoke.index, done.index)

@@ -52,6 +52,8 @@ class SetFull:
             "whether every read must be up to date, and not only the final reads", False
         ),
         shared.UNACKNOWLEDGED_CONVERGE,
+        shared.FINAL_FROM,
+        shared.PREFILLED.using("whether a set starts with the unknown elements of its first read", False),
     )
     anomalies = Anomalies(
         AnomalyType(
@@ -114,13 +116,17 @@ class SetFull:
                 f"{self.name}: the `linearizable` option is {linearizable!r}, expected true or false"
             )
         converge_all = option_value(self, record.options, "unacknowledged_converge")
-        return _SetAnalysis(Sets(columnar(record.history)), linearizable, converge_all).result()
+        sets = Sets(columnar(record.history), option_value(self, record.options, "final_from"))
+        prefilled = option_value(self, record.options, "prefilled")
+        return _SetAnalysis(sets, linearizable, converge_all, prefilled).result()
 
 
 class _SetAnalysis:
     """A run of the checker: it classifies each element (stable, lost, stale, ...) and reports anomalies."""
 
-    def __init__(self, sets: Sets, linearizable: bool, converge_all: bool) -> None:
+    def __init__(self, sets: Sets, linearizable: bool, converge_all: bool, prefilled: bool) -> None:
+        self._prefilled = prefilled
+        self._unread = 0
         self._converge_all = converge_all
         self._sets = sets
         self._linearizable = linearizable
@@ -160,12 +166,16 @@ class _SetAnalysis:
                 what="an element whose add was never acknowledged was read, and then lost",
             )
             result = tolerating(result, shared.diverged(self.counts.get(UNACKNOWLEDGED, 0)), undurable)
-        return result
+        return set_explanations.noting_unread(result, self._unread)
 
     def _classify_elements(self) -> None:
         """Decide the outcome of each element."""
         sets, counts = self._sets, self.counts
         unexpected = sets.unexpected()
+        if self._prefilled:
+            initial = sets.initial()
+            unexpected &= ~initial
+            sets.acknowledged[initial] = sets.seen[initial]
         removed = np.zeros(len(sets.key), bool)
         removed[sets.removes.element] = True
         removed &= ~unexpected
@@ -189,6 +199,7 @@ class _SetAnalysis:
         counts["stable"] = int(stable.sum())
         counts.update(dict.fromkeys(("lost", "stale", "resurrected"), 0))
         counts["never-read"] = int(never.sum())
+        self._unread = int(np.count_nonzero(never & (sets.acknowledged < NEVER)))
         self._report_missing("lost", np.flatnonzero(lost), lacking)
         if (missing & ~lost).any():
             self._report_unacknowledged(np.flatnonzero(missing & ~lost), lacking)

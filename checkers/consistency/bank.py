@@ -27,7 +27,7 @@ from checkers.formatting import canonical, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.options import UNACKNOWLEDGED_CONVERGE, diverged
 from checkers.result import Result, Tolerated, partly_checked
-from checkers.running import Running, conclude
+from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
 
 BOUNDS_ONLY = (
@@ -35,6 +35,8 @@ BOUNDS_ONLY = (
     "tried in all combinations"
 )
 READS = frozenset({"read", "txn"})
+EARLY_READS = 20
+"""so many reads can outvote the total of the first one"""
 ROUNDING = 1e-12
 """the fraction of the total by which two amounts may differ: some thousand times the precision of a double"""
 
@@ -72,7 +74,10 @@ class Bank(Running):
         self._order = [] if accounts is None else [str(a) for a in accounts]
         self._accounts = None if accounts is None else frozenset(str(a) for a in accounts)
         self._total: Any = self.options.get("total", self.options.get("total_amount"))
-        self._given = self._total is not None
+        self._source = " as in the first read" if self._total is None else ""
+        self._is_doubtful = False
+        """whether the total comes from a read that may have met a transfer"""
+        self._early: list[tuple[Op, Op, dict[str, Any]]] = []
         self._overdrawn = 0
         self._negative = self.option("negative_balances")
         opening = self.options.get("balance")
@@ -90,6 +95,8 @@ class Bank(Running):
             self._expected.finish(position)
 
     def began(self, op: Op, position: int) -> None:
+        if self._total is None and op.f != "read":
+            self._is_doubtful = True
         if self._expected is not None and op.f == "transfer":
             self._expected.begin(op, position)
 
@@ -102,13 +109,34 @@ class Bank(Running):
             self._transfers += 1
             return
         self._reads += 1
-        wrong = self._wrong(balances)
-        if wrong is None and self._expected is not None:
+        if self._is_doubtful and self._reads <= EARLY_READS:
+            self._early.append((invoke, op, balances))
+            self._reconsider_total()
+        if self._check_read(invoke, op, balances) and self._expected is not None:
             self._expected.read(invoke, begin, op, end, balances)
+
+    def _reconsider_total(self) -> None:
+        """If only the first read has its total, take the commonest one, and check the earlier reads again."""
+        amounts = [balances.values() for _, _, balances in self._early]
+        totals = [sum(some) for some in amounts if all(type(amount) in (int, float) for amount in some)]
+        votes = [sum(_same(total, other) for other in totals) for total in totals]
+        if self._total is None or not votes:
+            return
+        best = votes.index(max(votes)) if votes[0] == 1 else 0
+        if not _same(totals[best], self._total):
+            self._total, self._source = totals[best], " as in other reads"
+            self.found, self._overdrawn = Findings(), 0
+            for read in self._early[:-1]:
+                self._check_read(*read)
+
+    def _check_read(self, invoke: Op, op: Op, balances: dict[str, Any]) -> bool:
+        """Return whether a read is right in itself, and report it if not."""
+        wrong = self._wrong(balances)
         if wrong is not None and self.found.room(wrong[0]):
             kind, text, data = wrong
             at = f"at {moment(op)}, {who(op)} read"
             self.found.keep(kind, (invoke.index, op.index), f"{at} {text}", **data)
+        return wrong is None
 
     def _wrong(self, balances: dict[str, Any]) -> tuple[str, str, dict[str, Any]] | None:
         if self._accounts is not None and not balances.keys() <= self._accounts:
@@ -129,10 +157,9 @@ class Bank(Running):
             self._total = total
         if not _same(total, self._total):
             shown = listing([f"{a}: {b}" for a, b in balances.items()], 12)
-            source = "" if self._given else " as in the first read"
             gone = len(self._accounts - balances.keys()) if self._accounts is not None else 0
             lacking = f"; {gone} accounts are missing" if gone else ""
-            text = f"a total balance of {total} instead of {self._total}{source} ({shown}{lacking})"
+            text = f"a total balance of {total} instead of {self._total}{self._source} ({shown}{lacking})"
             return "wrong-total", text, {"total": total}
         if self._negative:
             self._overdrawn += any(balance < 0 and not _same(balance, 0) for balance in balances.values())

@@ -147,6 +147,7 @@ def _normalize(history: History, fields: Fields, meant: Meant, *, register: bool
     """Normalize a parsed history: rename functions, add missing invocations and processes, and split off keys."""
     from checkers.formats import _unread  # noqa: PLC0415
     from checkers.formats._drained import drained  # noqa: PLC0415
+    from checkers.formats._fields import FINAL  # noqa: PLC0415
     from checkers.formats._keyed import keyed  # noqa: PLC0415
     from checkers.formats._missing_invocations import apart, begun, without_markers  # noqa: PLC0415 (they need numpy)
 
@@ -161,6 +162,8 @@ def _normalize(history: History, fields: Fields, meant: Meant, *, register: bool
     if "process" not in fields.met:
         history = apart(history)
     history = translated(keyed(history, meant.keys, register=register), Meant(numbers=meant.numbers))
+    if fields.final and (marked := fields.final_from(history)) is not None:
+        history.stated = {**history.stated, "final_from": (FINAL, marked)}
     return drained(history)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from checkers.columns import LIST, NEMESIS, NIL, TYPES, History
+from checkers.columns import INVOKE, LIST, NEMESIS, NIL, TYPES, History
 from checkers.formats._vocabulary import FIELDS, FLAGS, NOTES, OUTCOMES, ROLES, role_of, sense_of, time_of
 from checkers.formatting import plural
 from checkers.history import NEMESIS as NEMESIS_NAME
@@ -23,7 +23,7 @@ Record = dict[str, Any]
 
 OPTION = "fields"
 FINAL = "final?"
-"""Maelstrom's mark of the last reads, which harness/checking/inference.py finds in the file's text"""
+"""Maelstrom's mark of the last reads"""
 SEEKS = frozenset(f"seek{gap}to{gap}beginning{mark}" for gap in "-_" for mark in ("?", ""))
 """the flag with which an ``assign`` of Jepsen's kafka workload rewinds the consumer, in EDN and JSON"""
 HARMLESS = frozenset({FINAL, "poll-ms", "poll_ms"})
@@ -80,6 +80,8 @@ class Fields:
         """the fields that no checker reads, in the order of their first occurrence, each with its first ops"""
         self.stated: dict[str, tuple[str, Any]] = {}
         """the model and the initial state, if a map around the ops names them"""
+        self.final: list[Record] = []
+        """the ops that are marked as final"""
         self.skipped: list[str] = []
         """the fields that the fast parser may skip"""
         self.markers = 0
@@ -196,6 +198,8 @@ class Fields:
             # It must never be skipped. The checker forgets a consumer's positions if the keys are not a list.
             if others.pop(name) is True and found.get("f") == "assign":
                 found["value"] = {"seek-to-beginning": found.get("value")}
+        if FINAL not in self.named and others.pop(FINAL, None) in (True, "true"):
+            self.final.append(dict(found))
         for name in others:
             sample = self.passed.setdefault(name, [])
             is_full = len(sample) >= SAMPLE_MAX and not self.may_be_outcome(name)
@@ -209,6 +213,17 @@ class Fields:
     def unread(self) -> list[str]:
         """The names of the file's unknown fields, except those that the user chose to ignore."""
         return [name for name in self.passed if name not in self.named and name not in HARMLESS]
+
+    def final_from(self, history: History) -> int | None:
+        """Return the index of the first operation that is marked as final, or None.
+
+        In a file without indexes, the marked operations are taken to be the last ones.
+        """
+        invoked = [op for op in self.final if op.get("type") == "invoke"]
+        if invoked and type(index := invoked[0].get("index")) is int:
+            return index
+        indexes = history.index[(history.type == INVOKE) & (history.process != NEMESIS)]
+        return int(indexes[-len(invoked or self.final) :][0]) if self.final and len(indexes) else None
 
     def notes(self) -> list[str]:
         """Name what was not read."""

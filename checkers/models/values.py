@@ -190,7 +190,12 @@ MULTI_REGISTER = multi_register()
 
 
 def beginning(model: Model, initial: Any) -> Model:
-    """Return a built-in register model that starts at ``initial``, an integer or string. Else raises ModelError."""
+    """Return a built-in register or counter that starts at ``initial``, an integer or string. Raises ModelError."""
+    if model is COUNTER:
+        if type(initial) is not int:
+            raise ModelError(f"option `initial`: expected an integer, got {initial!r:.40}")
+        # The fast algorithm computes with 64 bits.
+        return replace(model, initial=initial, engines=model.engines if abs(initial) < 2**62 else ("table",))
     if type(initial) not in (int, str):
         raise ModelError(f"option `initial`: expected an integer or a string, got {initial!r:.40}")
     if model is MULTI_REGISTER:
@@ -202,7 +207,7 @@ def beginning(model: Model, initial: Any) -> Model:
         roles = {**(KV.roles or {}), "delete": Role.OTHER}
         return replace(KV, initial=initial, roles=roles, engines=("zones", "search", "table"))
     if REGISTERS.get(model.name) is not model or model.roles is None:
-        names = ", ".join((*REGISTERS, VERSIONED_REGISTER.name, MULTI_REGISTER.name, KV.name))
+        names = ", ".join((*REGISTERS, VERSIONED_REGISTER.name, MULTI_REGISTER.name, KV.name, COUNTER.name))
         raise ModelError(
             f"the `initial` option applies only to {names}; the initial state of {model.name} is fixed"
         )
@@ -256,15 +261,19 @@ def _subtract(state: Any, invoked: Any, _completed: Any, _known: bool) -> Any:
     return state + _amount(invoked, -1)
 
 
+def _read_counter(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
+    return _get(state, invoked, 0 if completed is None else completed, known)
+
+
 COUNTER = tabled(
     "counter",
     0,
-    {"add": _add, "inc": _add, "dec": _subtract, "read": _get},
+    {"add": _add, "inc": _add, "dec": _subtract, "read": _read_counter},
     reads=("read",),
     engines=("counter", "table"),
     puts=("add", "inc", "dec"),
 )
-"""a counter that starts at 0; add, inc and dec change it by their value, or by 1 without one"""
+"""a counter that starts at 0; add, inc and dec change it by their value, or by 1 without one; null is read as 0"""
 
 
 # --- a set

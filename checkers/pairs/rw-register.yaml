@@ -197,3 +197,13 @@
     - [1, invoke, txn, null, [[r, y, null], [r, x, null]]]
     - [1, ok, txn, null, [[r, y, 1], [r, x, 1]]]
   change: {5: [1, ok, txn, null, [[r, y, 1], [r, x, null]]]}
+- anomaly: G-single  # only the search for a version order finds this one
+  options: {model: snapshot-isolation}
+  ops:
+    - [0, invoke, txn, null, [[r, p, null], [w, q, 7]]]
+    - [0, ok, txn, null, [[r, p, null], [w, q, 7]]]
+    - [1, invoke, txn, null, [[r, p, null], [w, q, 8], [w, p, 5]]]
+    - [2, invoke, txn, null, [[r, q, null], [w, p, 6]]]
+    - [1, ok, txn, null, [[r, p, null], [w, q, 8], [w, p, 5]]]
+    - [2, ok, txn, null, [[r, q, 8], [w, p, 6]]]
+  change: {5: [2, ok, txn, null, [[r, q, 7], [w, p, 6]]]}

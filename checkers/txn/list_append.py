@@ -25,6 +25,7 @@ from checkers.declarations import option_value
 from checkers.formatting import canonical
 from checkers.kernels import lists as kernel
 from checkers.kernels import view
+from checkers.options import PREFILLED
 from checkers.record import Record
 from checkers.result import Result
 from checkers.txn.cycles import search
@@ -34,7 +35,7 @@ from checkers.txn.isolation import DEFAULT, FORBIDDEN, known, of_transactions, w
 from checkers.txn.list_reasons import ListReasons
 from checkers.txn.lists import CONTRADICTS, GARBAGE, NOTHING, TWICE, Lists, edges, reads_from, versions
 from checkers.txn.micro import APPEND, Bools, Micro, extract, scratch
-from checkers.txn.prefilled import PREFILLED, without_prefixes
+from checkers.txn.prefilled import without_prefixes
 from checkers.txn.snapshots import Snapshots
 from checkers.txn.verdict import AnomalyCollector, conclude
 from checkers.txn.visibility import Visibility

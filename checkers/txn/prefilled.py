@@ -9,12 +9,9 @@ import msgspec
 import numpy as np
 
 from checkers.columns import INT, NIL, OTHER, STR, History, columnar
-from checkers.declarations import BOOLEAN, Option
 from checkers.formatting import identity
 from checkers.history import Op
 from checkers.txn.micro import APPEND, Bools, Micro, R, extract
-
-PREFILLED = Option("prefilled", BOOLEAN, "whether keys start with unknown values", False)
 
 
 def initial_values(micro: Micro, initial: Any) -> Bools:

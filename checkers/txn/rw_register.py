@@ -22,6 +22,7 @@ from checkers import options as shared
 from checkers.columns import FAIL, Int64, columnar
 from checkers.declarations import BOOLEAN, Option
 from checkers.formatting import how_often, perhaps_initial
+from checkers.options import PREFILLED
 from checkers.record import Record
 from checkers.result import Result
 from checkers.txn.cycles import Found, search
@@ -39,7 +40,6 @@ from checkers.txn.isolation import (
     without_real_time,
 )
 from checkers.txn.micro import Micro, W, extract
-from checkers.txn.prefilled import PREFILLED
 from checkers.txn.refutations import forced_cycle, report_choices
 from checkers.txn.register_reasons import RegisterReasons
 from checkers.txn.registers import (

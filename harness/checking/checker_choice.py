@@ -145,8 +145,6 @@ class _Check:
                 request, {name: value for name, value in given.items() if name not in skipped}, readers
             )
         options = {**self.of_run, **given, **({} if model is None else {"model": model})}
-        if "pn-counter" in names and (marked := inference.final_from(self._path)) is not None:
-            options.setdefault("final_from", marked)
         judges = [registry.create(name) for name in names]
         self.names.update({judge.name: name for judge, name in zip(judges, names, strict=True)})
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-from mmap import ACCESS_READ, mmap
 from pathlib import Path
 
 import numpy as np
@@ -113,7 +111,7 @@ def workload_of(path: Path, ops: History) -> str:
             return WORKLOAD_BY_WRITE.get(writes(ops), workload)
         kinds = _kinds(ops, "read", OK)
         if f == "add" and kinds and kinds <= NUMBERS:
-            return "counter" if final_from(path) is None else "pn-counter"
+            return "pn-counter" if "final_from" in ops.stated else "counter"
         if workload == "register" and not seen <= REGISTER:
             break
         if f == "read" and kinds == {MAP}:
@@ -148,19 +146,6 @@ def _by_values(ops: History, fs: list[str]) -> dict[str, str]:
         kinds = {op.type for op in ops.picked(np.flatnonzero(ops.f == ops.code_of(f))[:2000]) if op.value}
         names[f] = next(updates, "NAME") if "invoke" in kinds else "get" if "ok" in kinds else "delete"
     return names
-
-
-def final_from(path: Path) -> int | None:
-    """Return the index of an EDN file's first ``:final? true`` op (Maelstrom's final counter reads), or None."""
-    if not path.is_file() or not path.stat().st_size:
-        return None
-    with path.open("rb") as file, mmap(file.fileno(), 0, access=ACCESS_READ) as text:
-        at = text.find(b":final? true")
-        if at < 0:
-            return None
-        line = text[text.rfind(b"\n", 0, at) + 1 : (text.find(b"\n", at) + 1 or len(text)) - 1]
-        index = re.search(rb":index (\d+)", line)
-        return int(index[1]) if index else text[:at].count(b"\n")
 
 
 def _is_versioned(ops: History) -> bool:

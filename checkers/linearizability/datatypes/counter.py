@@ -25,7 +25,7 @@ from checkers.linearizability.objects import Objects
 from checkers.models import Model
 
 
-def decide(objects: Objects, _model: Model, _budget: Budget) -> Decisions:
+def decide(objects: Objects, model: Model, _budget: Budget) -> Decisions:
     decisions = undecided(objects.keys)
     timeline = Timeline(objects)
     sizes, plain = _sizes(objects)
@@ -49,11 +49,15 @@ def decide(objects: Objects, _model: Model, _budget: Budget) -> Decisions:
     decisions.status[fine] = VALID
     moving, reads = moving[fine[key[moving]]], reads[fine[key[reads]]]
     at = objects.end[reads]
-    returned, size = values.word[at], step[key[reads]]
+    is_absent = values.kind[at] == NIL
+    returned, size = np.where(is_absent, 0, values.word[at]) - model.initial, step[key[reads]]
     counts = np.where(size != 0, returned // np.where(size != 0, size, 1), 0)
     total = np.bincount(key[moving], minlength=objects.keys)
     wrong = (
-        (values.kind[at] != INT) | (counts * size != returned) | (counts < 0) | (counts > total[key[reads]])
+        ((values.kind[at] != INT) & ~is_absent)
+        | (counts * size != returned)
+        | (counts < 0)
+        | (counts > total[key[reads]])
     )
     reject(decisions, timeline, timeline.end[reads[wrong]])
     reads, counts = reads[~wrong], counts[~wrong]

@@ -48,7 +48,7 @@ def test_a_read_of_it_needs_no_write(initial):
         assert Linearizability(engine=engine).check(record).verdict == "valid"
 
 
-@pytest.mark.parametrize("options", [{"initial": [1]}, {"initial": True}, {"initial": 1, "model": "counter"}])
+@pytest.mark.parametrize("options", [{"initial": [1]}, {"initial": True}, {"initial": 1, "model": "set"}])
 def test_other_objects_and_values_are_refused(options):
     with pytest.raises(ModelError, match="`initial`"):
         Linearizability().check(Record([Op(0, 0, 0, "invoke", "read")], options=options))
