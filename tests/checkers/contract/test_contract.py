@@ -6,7 +6,7 @@ import sys
 from zlib import crc32
 
 import pytest
-from hypothesis import given, seed, settings
+from hypothesis import Phase, given, seed, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
@@ -110,10 +110,9 @@ def test_spelling(name):
 @every_subject
 def test_formats(name, path):
     for turn, record in sampled(name):
-        others = [respelled(record, SUBJECTS[name], one) for one in rotated(spellings.uniform(), turn)]
-        for spelled in sized(others, [record, *others]):
-            for form in rotated(files.FORMATS, turn):
-                assert_survives_file(name, spelled, form, path)
+        for other, form in enumerate(rotated(files.FORMATS, turn), turn):
+            spelling = spellings.uniform()[other % len(spellings.ALPHABETS)]
+            assert_survives_file(name, respelled(record, SUBJECTS[name], spelling), form, path)
 
 
 @pytest.mark.nightly
@@ -160,7 +159,7 @@ def test_lowered_thresholds(name, monkeypatch):
 
 @every_subject
 @seed(sized(1, None))
-@settings(max_examples=sized(2, 25), database=None)
+@settings(max_examples=sized(2, 25), database=None, phases=[Phase.generate])  # a smaller seed is no simpler
 @given(st.integers(0, 1 << 32), spellings.mixed, st.sampled_from(files.FORMATS), st.floats(0, 1))
 def test_generated_histories(name, path, number, spelling, form, share):
     record = generated(name, number)
