@@ -47,6 +47,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     shapes: dict[str, int] = {}
     messages: dict[str, int] = {}
     points: dict[str, int] = {}
+    dense: int = 0  # released field
     recipes: dict[str, int] = {}
     by_workload: dict[str, WorkloadTotals] = {}
 
@@ -92,6 +93,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         for name in ("failures", "workloads", "shapes", "messages", "points", "recipes"):
             add_counts(getattr(self, name), getattr(other, name))
+        self.dense = self.recipes.get("dense", 0)
         add_totals(self.by_workload, other.by_workload)
         for checker, reason in other.unknowns.items():
             self.count_unknown(checker, reason)

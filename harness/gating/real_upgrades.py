@@ -31,7 +31,6 @@ from harness.hunting.generate_short_run import NODES_MAX, NODES_MIN
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import SystemUnderTest
 from nemeses import upgrade
 from nemeses.fault import Fault, Target
@@ -110,7 +109,7 @@ def _spec(space: SearchSpace, seed: int, slowness: float) -> RunSpec:
 
     No node can repair another's data in the first two steps, and the last leaves links between the versions.
     """
-    base, system = space.base, under_test(space.base)
+    base, system = space.base, space.system
     sizes = range(max(NODES_MIN, system.nodes_min), NODES_MAX)
     spec = replace(base, nodes=next(filter(system.may_fail, sizes), sizes[0]))
     half = spec.node_names()[: spec.nodes // 2]

@@ -1,4 +1,4 @@
-"""CONTRIBUTING.md: the checker and the fault that it adds."""
+"""CONTRIBUTING.md: the checker, the fault and the recipe that it adds."""
 
 from __future__ import annotations
 
@@ -8,6 +8,9 @@ import sys
 from pathlib import Path
 
 from checkers.record import Record
+from harness.hunting import execute_short_runs, short_recipes
+from harness.hunting.space import search_space
+from harness.planning.spec import RunSpec
 from tests.checkers.histories import History
 from tests.docs import pages
 
@@ -37,3 +40,14 @@ def test_the_fault_registers_itself_and_takes_effect(tmp_path: Path) -> None:
     command = [sys.executable, "-c", WITH_FAULT, str(tmp_path / "nemeses/types"), str(tmp_path / "run")]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.stdout.split() == ["valid", "True"], done.stderr
+
+
+def test_the_recipe_needs_one_file(tmp_path, monkeypatch):
+    section = pages.text("../CONTRIBUTING.md").partition("### A recipe")[2]
+    code = section.partition("```python")[2].partition("```")[0]
+    source = Path(short_recipes.__file__).read_text().replace("\nRECIPES = (", f"{code}\nRECIPES = (CROWD,")
+    (tmp_path / "edited.py").write_text(source)
+    crowd, *others = runpy.run_path(str(tmp_path / "edited.py"))["RECIPES"]
+    monkeypatch.setattr(execute_short_runs, "RECIPES", (crowd._replace(share_ppm=None), *others))
+    made = execute_short_runs.batch(search_space(RunSpec(), ["register"]), range(3))
+    assert (made.totals.recipes, made.failed) == ({"crowd": 3}, [])
