@@ -31,8 +31,8 @@ def moment(op: Op) -> str:
 
 
 def who(op: Op) -> str:
-    """Format an op's process and node, such as ``process 3 at n1``."""
-    process = f"process {op.process}"
+    """Format an op's process and node, such as ``client 3 at n1``."""
+    process = f"client {op.process}"
     return f"{process} at {op.node}" if op.node is not None else process
 
 

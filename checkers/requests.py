@@ -108,7 +108,7 @@ def _sentence(identity: str, operation: Operation) -> str:
         by=f" by {other}" if other else "", end=seconds(done.time) if done is not None else ""
     )
     sent = f"{'first ' if other else ''}sent it to {invoke.node}" if invoke.node else "invoked it"
-    return f"Request {identity} is {deed(invoke)}: process {invoke.process} {sent} at {seconds(invoke.time)} {end}"
+    return f"Request {identity} is {deed(invoke)}: client {invoke.process} {sent} at {seconds(invoke.time)} {end}"
 
 
 def _text(value: Any) -> str:

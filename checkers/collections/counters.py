@@ -274,7 +274,7 @@ class PnCounter(Running):
             )
         read.value = done.value or 0
         if not self._check_all_reads:
-            node = done.node or read.invoke.node or f"process {done.process}"
+            node = done.node or read.invoke.node or f"client {done.process}"
             if self._final:
                 key.final[node] = read
             elif not key.tried[0] <= read.value <= key.tried[1] and self.found.room(self.anomalies[0]):

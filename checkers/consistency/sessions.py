@@ -470,14 +470,14 @@ class Sessions(Running):
     def _describe(self, key: _Key, demand: Constraint) -> str:
         (first, _, time), (then, index, later_time) = demand.first, demand.then
         one, two = (
-            "nil" if version == key.initial else canonical(self._value(version)).decode()
+            "null" if version == key.initial else canonical(self._value(version)).decode()
             for version in (first, then)
         )
         if demand.rank == SHOWN:
             return f"op {index} shows {one} before {two}"
         verb, later = VERBS[demand.rank]
         return (
-            f"process {self._sessions.process(demand.session)} {verb} {one}{_by(time)} "
+            f"client {self._sessions.process(demand.session)} {verb} {one}{_by(time)} "
             f"and then {later} {two}{_by(later_time)}"
         )
 

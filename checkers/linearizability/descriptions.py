@@ -22,9 +22,9 @@ _JSON = json.JSONEncoder(ensure_ascii=False, sort_keys=True)
 
 
 def value(raw: Any) -> str:
-    """Format a value as JSON, with None shown as ``nil``."""
+    """Format a value as JSON, with None shown as ``null``."""
     if raw is None:
-        return "nil"
+        return "null"
     return str(raw) if type(raw) is int else _JSON.encode(raw)
 
 
@@ -155,7 +155,7 @@ class Describer:
         """Describe an operation in a full sentence."""
         op = operation.invoke
         start = self.clock.at(op)
-        who = f"Process {op.process}"
+        who = f"Client {op.process}"
         node = (operation.completion.node if operation.completion else None) or op.node
         where = f" at {node}" if node else ""
         if not operation.completed:
@@ -210,12 +210,12 @@ class Describer:
         op = operation.invoke
         if op.f == "read":
             got = f" of {value(operation.completion.value)}" if operation.completion else ""
-            return f"process {op.process}'s read{got}"
+            return f"client {op.process}'s read{got}"
         if op.f == "write":
-            return f"process {op.process}'s write of {value(op.value)}"
+            return f"client {op.process}'s write of {value(op.value)}"
         if op.f == "cas":
-            return f"process {op.process}'s compare-and-set from {value(op.value[0])} to {value(op.value[1])}"
-        return f"process {op.process}'s {self.act(op)}"
+            return f"client {op.process}'s compare-and-set from {value(op.value[0])} to {value(op.value[1])}"
+        return f"client {op.process}'s {self.act(op)}"
 
     def began(self, operation: Operation) -> str:
         return self.clock.at(operation.invoke)

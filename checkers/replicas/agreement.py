@@ -427,7 +427,7 @@ class Agreement(Stepwise):
                 told = f"only {plural(invoked, 'operation')}" if invoked else "no operations"
                 text = (
                     f"{event.node} decided {named(value)} ({_when(event)}), but that request was never sent: "
-                    f"process {process} invoked {told}"
+                    f"client {process} invoked {told}"
                 )
                 found.append(Anomaly("forged", [], [event.index], text, {"node": event.node, "value": value}))
         return found

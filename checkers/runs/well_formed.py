@@ -139,5 +139,5 @@ class _Nemesis:
 
 
 def _broken(rule: str, op: Op, text: str) -> Anomaly:
-    who = op.f if op.process == NEMESIS else f"process {op.process}'s {op.f}"
+    who = op.f if op.process == NEMESIS else f"client {op.process}'s {op.f}"
     return Anomaly(f"ill-formed-{rule}", [op.index], explanation=f"op {op.index} ({who}) {text}")

@@ -39,7 +39,7 @@ def shown(elements: Sequence[Any], *about: Any) -> str:
 def text(value: Any) -> str:
     """Format a key, an element or a register's value."""
     if value is None:
-        return "nil"
+        return "null"
     return shown(value) if isinstance(value, list) else str(value)
 
 
@@ -77,7 +77,7 @@ def _ops(operation: Operation) -> str:
 
 
 def describe(operation: Operation) -> str:
-    """Describe a transaction: ``process 3 at n1, 1.000000 s to 1.100000 s (ops 4, 9): append x 1, r y [2]``."""
+    """Describe a transaction: ``client 3 at n1, 1.000000 s to 1.100000 s (ops 4, 9): append x 1, r y [2]``."""
     done = operation.completion
     ops = f" ({_ops(operation)})" if _is_timed(operation) else ""
     where = who(done if done is not None and done.node is not None else operation.invoke)
@@ -158,7 +158,7 @@ class AnomalyBuilder:
         a, b, cls = edge
         if cls == PROCESS:
             process = self._micro.operation(a).invoke.process
-            return f"process {process} executed {first} before {second}", None
+            return f"client {process} executed {first} before {second}", None
         if cls == RT:
             done = self._micro.operation(a).completion
             assert done is not None

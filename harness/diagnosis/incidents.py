@@ -20,7 +20,6 @@ from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import Operation, end_time, history_indexes
 from harness.diagnosis.outages import SILENCES, Silence
 from harness.diagnosis.severity import worst_first
-from harness.diagnosis.terms import reworded
 
 ANOMALIES_MAX = 200
 
@@ -128,17 +127,9 @@ def locate(
     firsts = {(result.checker, a.type): at for at, (result, a) in reversed([*enumerate(found)])}.values()
     kept = [pair for at, pair in enumerate(found) if at < ANOMALIES_MAX or at in firsts]
     return [
-        _locate(number, result, _in_report_terms(result.checker, anomaly), operations, events, faults, case)
+        _locate(number, result, anomaly, operations, events, faults, case)
         for number, (result, anomaly) in enumerate(kept, 1)
     ]
-
-
-def _in_report_terms(checker: str, anomaly: Anomaly) -> Anomaly:
-    return msgspec.structs.replace(
-        anomaly,
-        explanation=reworded(checker, anomaly.explanation),
-        summary=reworded(checker, anomaly.summary),
-    )
 
 
 def count_of_type(result: Result, kind: str) -> int:

@@ -19,7 +19,6 @@ QUOTE_MAX = 400
 ITEMS_MAX, VALUE_MAX = 6, 80
 """how many items of a list or mapping ``plain`` shows, and how many characters"""
 MICROSECONDS = re.compile(r"(?<=\d\.\d{3})\d{3}(?= s\b)")
-PROCESS = re.compile(r"\b[Pp]rocess(?= \d)")
 
 # Re-exported so that reports and fault descriptions format counts, lists and durations alike.
 count, listing, duration = nemeses.phrases.count, nemeses.phrases.listing, nemeses.phrases.duration
@@ -84,8 +83,7 @@ def plain(v: Any) -> str:
 
 
 def for_summary(text: str) -> str:
-    """Adapt a checker's text to a summary, which has times with three decimals and calls a process a client."""
-    text = PROCESS.sub(lambda found: "Client" if found[0].istitle() else "client", text)
+    """Adapt a checker's text to a summary, which has times with three decimals."""
     return MICROSECONDS.sub("", text)
 
 

@@ -12,7 +12,6 @@ from checkers.registry import BUILT_IN
 from checkers.result import Anomaly
 from harness.diagnosis import prose
 from harness.diagnosis.incidents import Incident, count_of_type, is_assertion
-from harness.diagnosis.terms import reworded
 from harness.report.cycle import Part, Transaction, cycle_of, transactions
 from harness.report.evidence_rows import VALUE_CHARS, Row, event_row, fault_row, operation_row
 
@@ -59,17 +58,12 @@ def card(incident: Incident, history_file: Path | None = None) -> Card:
         rows=rows,
         rows_left_out=left_out,
         data=_details(anomaly, exclude=shown),
-        cycle=[_shown(part, when, incident.checker) for part, when in zip(cycle, times, strict=False)],
+        cycle=[msgspec.structs.replace(part, when=when) for part, when in zip(cycle, times, strict=False)],
         traceback=frames,
         transactions=transactions(anomaly.data.get("cycle"), history_file),
         source=_source(incident),
         checker_module=BUILT_IN.get(incident.checker, "").partition(":")[0],
     )
-
-
-def _shown(part: Part, when: str, checker: str) -> Part:
-    who, micro, why = (reworded(checker, text) for text in (part.who, part.micro, part.why))
-    return msgspec.structs.replace(part, who=who, when=when, micro=micro, why=why)
 
 
 def _with_short_times(text: str) -> str:

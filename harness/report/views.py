@@ -14,7 +14,6 @@ from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import blamed, witnesses
-from harness.diagnosis.terms import reworded
 from harness.report import anomalies, compact_history, usage
 from harness.report.key_orders import key_orders
 from harness.report.lies import Lies, lies
@@ -116,10 +115,7 @@ def _checker_row(result: Result) -> CheckerRow:
         result=result,
         verdict=_verdict(result),
         guarantee=declared.guarantee(result),
-        why=reworded(
-            result.checker,
-            result.why.removeprefix("not checked: ") if result.reason == NOT_CHECKED else result.why,
-        ),
+        why=result.why.removeprefix("not checked: ") if result.reason == NOT_CHECKED else result.why,
         excused=[] if result.reason == MOSTLY_EXCUSED else list(map(str, excused)),
         coverage=[prose.measure(str(name), v) for name, v in coverage.items()],
     )

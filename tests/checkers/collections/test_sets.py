@@ -133,7 +133,7 @@ def test_broadcast_is_an_add() -> None:
 
 def test_the_explanation_of_a_loss() -> None:
     (anomaly,) = final(added(1, 2), (0, [1, 2]), (1, [1])).judge(SetFull()).anomalies
-    assert re.search(r"element 2 .*process 0 at n0 at 0.004.*missing.* n1.*present.* n0", anomaly.explanation)
+    assert re.search(r"element 2 .*client 0 at n0 at 0.004.*missing.* n1.*present.* n0", anomaly.explanation)
 
 
 def test_visible_after_is_measured_from_known() -> None:

@@ -97,9 +97,9 @@ def test_the_explanation_names_key_operations_nodes_times_and_the_reason():
     assert anomaly.data["kind"] == "stale read"
     assert anomaly.op_indexes == [0, 1, 2, 3, 6, 7]
     old, new, read, *reason = anomaly.explanation.splitlines()
-    assert mentions(old, "Process 2", "12", "key 2", "n0", "3.800 s", "3.900 s")
-    assert mentions(new, "Process 3", "17", "n1", "4.200 s", "4.213 s")
-    assert mentions(read, "Process 8", "n4", "4.300 s", "got 12")
+    assert mentions(old, "Client 2", "12", "key 2", "n0", "3.800 s", "3.900 s")
+    assert mentions(new, "Client 3", "17", "n1", "4.200 s", "4.213 s")
+    assert mentions(read, "Client 8", "n4", "4.300 s", "got 12")
     assert mentions(" ".join(reason), "17", "overwritten", "cas-register", "stale")
 
 
@@ -182,7 +182,7 @@ def test_a_read_of_what_a_cas_replaced_says_which():
     steps = [("write", 1, None, 0, 3), ("cas", (1, 2), None, 1, 2), ("read", None, 1, 4, 5)]
     (anomaly,) = check(history(steps)).anomalies
     assert anomaly.data["kind"] == "lost write"
-    assert mentions(anomaly.explanation, "process 1's compare-and-set", "1 to 2", "overwritten")
+    assert mentions(anomaly.explanation, "client 1's compare-and-set", "1 to 2", "overwritten")
     assert check(history([*steps[:2], ("read", None, 2, 4, 5)])).verdict == "valid"
 
 
@@ -205,8 +205,8 @@ def test_a_list_cycle_explains_each_edge():
     assert anomaly.op_indexes == [0, 1, 2, 3, 4, 5]
     assert (anomaly.data["kind"], anomaly.data["op"]) == ("no possible order", 5)
     first, second, overwrite, realtime, cycle = anomaly.explanation.splitlines()
-    assert mentions(first, "T1", "process 1", "0.002000 s", "ops 2, 3", "append 2")
-    assert mentions(second, "T2", "process 0", "ops 0, 1", "append 1")
+    assert mentions(first, "T1", "client 1", "0.002000 s", "ops 2, 3", "append 2")
+    assert mentions(second, "T2", "client 0", "ops 0, 1", "append 1")
     assert mentions(overwrite, "op 5", "[2 1]", "T1 < T2 (ww)")
     assert mentions(realtime, "0.001000 s", "0.002000 s", "T2 < T1 (realtime)")
     assert "T1 < T2 < T1" in cycle

@@ -406,7 +406,7 @@ def test_with_the_history_the_lost_entry_is_an_operation() -> None:
     history = [*others, *reads(1, 1), *write]
     (anomaly,) = resolved(monitor.result(), history).anomalies
     assert (anomaly.op_indexes, anomaly.data["key"]) == ([90, 91], 3)
-    assert mentions(anomaly.explanation, "c1:2", "17", "key 3", "process 1", "0.007000 s")
+    assert mentions(anomaly.explanation, "c1:2", "17", "key 3", "client 1", "0.007000 s")
     assert resolved(monitor.result(), history) == resolved(monitor.result(), history)
     # were it that process' 1st operation, the entry would be none that the history knows
     (unknown,) = resolved(monitor.result(), [*others, *write]).anomalies
@@ -428,7 +428,7 @@ def test_with_the_history_the_lost_entry_is_an_operation() -> None:
 def test_every_operation_has_a_name(ops: list[Any], told: str) -> None:
     done = [*reads(1, 1), *(Op(90 + i, i, 1, *fields) for i, fields in enumerate(ops))]
     (anomaly,) = resolved(judge(*LOST["LeaderCompleteness"][0]).result(), done).anomalies
-    assert f"Request c1:2 is {told}: process 1 invoked it" in anomaly.explanation
+    assert f"Request c1:2 is {told}: client 1 invoked it" in anomaly.explanation
     assert anomaly.explanation.endswith("that it failed" if len(ops) > 1 else "never learned the outcome")
 
 

@@ -128,7 +128,7 @@ def test_verdicts_agree_with_all_version_orders(model):
 def test_a_violation_is_found_at_any_length(txns, model, anomaly, padding):
     result = judge(concurrent(txns, padding), model)
     assert types(result) == [anomaly]
-    assert "process 99" not in result.anomalies[0].explanation
+    assert "client 99" not in result.anomalies[0].explanation
     assert ("cycle" in result.anomalies[0].data) == (txns is OLD_READ)
     assert judge(concurrent(txns[:-1], padding), model).verdict == "valid"
 

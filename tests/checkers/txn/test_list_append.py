@@ -241,8 +241,8 @@ def test_many_readers_of_an_unread_version() -> None:
 def test_the_explanation_names_who_when_and_why() -> None:
     (anomaly,) = judge(CASES["G-single-realtime"][0]).anomalies
     first, second, missed, realtime, cycle = anomaly.explanation.splitlines()
-    assert mentions(first, "T1", "process 1 at n1", "0.003000 s", "0.004000 s", "ops 2, 3", "r x []")
-    assert mentions(second, "T2", "process 0 at n0", "ops 0, 1", "append x 1")
+    assert mentions(first, "T1", "client 1 at n1", "0.003000 s", "0.004000 s", "ops 2, 3", "r x []")
+    assert mentions(second, "T2", "client 0 at n0", "ops 0, 1", "append x 1")
     assert mentions(missed, "key x", "[]", "1", "T1 < T2 (rw)")
     assert mentions(realtime, "0.002000 s", "0.003000 s", "T2 < T1 (realtime)")
     assert "T1 < T2 < T1" in cycle

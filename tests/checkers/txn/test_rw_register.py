@@ -53,8 +53,8 @@ def test_a_stale_read_is_found_by_the_order_of_writes_in_time() -> None:
     (anomaly,) = judge(h).anomalies
     assert anomaly.type == "G-single-realtime"
     first, second, missed, realtime, cycle = anomaly.explanation.splitlines()
-    assert mentions(first, "T1", "process 2 at n2", "ops 4, 5", "r x 1")
-    assert mentions(second, "T2", "process 1 at n1", "ops 2, 3", "w x 2")
+    assert mentions(first, "T1", "client 2 at n2", "ops 4, 5", "r x 1")
+    assert mentions(second, "T2", "client 1 at n1", "ops 2, 3", "w x 2")
     assert mentions(missed, "later version", "(op 1)", "(op 3)", "T1 < T2 (rw)")
     assert "T2 < T1 (realtime)" in realtime
     assert "T1 < T2 < T1" in cycle

@@ -190,7 +190,7 @@ def test_a_history_without_times_is_told_by_its_ops(call: Call) -> None:
     Path("history.json").write_text("[" + ",\n".join(lines) + "]")
     done = call("check", "history.json")
     assert done.code == 1
-    assert "process 0, ops 0, 1: append 1 1\n" in done.out
+    assert "client 0, ops 0, 1: append 1 1\n" in done.out
     assert re.search(r"T2 .* op 1\b.*T1 .* op 2\b", done.out)
     assert " s " not in done.out.partition("G-single")[2]
 

@@ -10,10 +10,9 @@ import yaml
 
 from checkers import registry
 from checkers.record import Record
-from checkers.result import Result
+from checkers.result import Anomaly, Result
 from harness.diagnosis.case import of_run
 from harness.diagnosis.findings import Findings, findings
-from harness.diagnosis.terms import reworded
 from harness.report import run_report
 from harness.storage import run_reader
 from harness.storage.gate_origin import GATES, record_change
@@ -86,8 +85,12 @@ def test_a_page_has_one_word_for_a_client_and_one_for_no_value(tmp_path):
         ("mine", "process 1 got nil"),
     ],
 )
-def test_values_and_the_words_of_others_are_not_reworded(checker, text):
-    assert reworded(checker, text) == text
+def test_values_and_the_words_of_others_are_not_reworded(tmp_path, checker, text):
+    run = Run()
+    run.does(S, 2 * S, "n0", "write", 7)
+    run.write(tmp_path, Result("invalid", checker, [Anomaly("odd", [0], explanation=f"Note: {text}")]))
+    shown = page_text(tmp_path)
+    assert shown.count(text) == shown.count("Note:") > 0
 
 
 @pytest.mark.parametrize(
