@@ -49,7 +49,11 @@ class Accountability(HonestChecker):
             "unaccounted",
             "the chain forked, but the evidence does not identify all the nodes that caused the fork",
         ),
-        AnomalyType("equivocation", "an honest node signed two conflicting messages in the same round"),
+        AnomalyType(
+            "equivocation",
+            "an honest node signed two conflicting messages in the same round",
+            title="equivocation",
+        ),
         AnomalyType("amnesia", "an honest node was locked on one value but voted for another"),
         AnomalyType(
             "unproved", "an honest node accepted a proposal on the basis of votes that were never cast"

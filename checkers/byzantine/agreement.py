@@ -56,7 +56,7 @@ class BftAgreement(HonestChecker):
     )
     accepts = (shared.BYZANTINE,)
     anomalies = Anomalies(
-        AnomalyType("fork", "two honest nodes decided different values at the same height"),
+        AnomalyType("fork", "two honest nodes decided different values at the same height", title="fork"),
         AnomalyType("redecided", "an honest node decided two values at one height"),
         AnomalyType("gap", "a node decided a height without having decided the one before"),
         AnomalyType("uncertified", "a node decided a value without a quorum of votes"),

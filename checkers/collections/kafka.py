@@ -38,7 +38,7 @@ from checkers.collections.kafka_log import (
     messages,
     uncommitted_polls,
 )
-from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option, option_value
+from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Evidence, Option, option_value
 from checkers.faults import phase_of
 from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
@@ -113,9 +113,16 @@ class Kafka(Running):
         AnomalyType(
             "lost-write",
             "an acknowledged message was never polled, though one at the same or a later offset was",
+            title="lost write",
+            evidence=Evidence.MISSED_WRITE,
         ),
         AnomalyType(UNSEEN, "acknowledged messages were not delivered, even to the final polls"),
-        AnomalyType("G1a", "a message was polled although its send had failed"),
+        AnomalyType(
+            "G1a",
+            "a message was polled although its send had failed",
+            title="aborted read (G1a)",
+            evidence=Evidence.MISREAD,
+        ),
         AnomalyType("unwritten-message", "a message was polled that nobody had sent"),
         AnomalyType("precommitted-read", "a transaction polled a message that it was sending itself"),
         AnomalyType("poll-skip", "messages were skipped between two successive polls of a process"),

@@ -21,7 +21,7 @@ import math
 from typing import Any
 
 from checkers.consistency.accounts import ExpectedBalances
-from checkers.declarations import AMOUNT, BOOLEAN, LIST, Anomalies, AnomalyType, Option, Severity
+from checkers.declarations import AMOUNT, BOOLEAN, LIST, Anomalies, AnomalyType, Evidence, Option, Severity
 from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
@@ -64,8 +64,15 @@ class Bank(Running):
         AnomalyType("nil-balance", "an account has no balance, or one that is not a number"),
         AnomalyType("wrong-total", "the balances do not add up to the total"),
         AnomalyType("negative-balance", "an account is overdrawn although that is not allowed"),
-        AnomalyType("lost-transfer", "the final balances do not match the acknowledged transfers"),
-        AnomalyType("divergence", "replicas did not agree after every fault was healed", Severity.MINOR),
+        AnomalyType(
+            "lost-transfer", "the final balances do not match the acknowledged transfers", title="lost write"
+        ),
+        AnomalyType(
+            "divergence",
+            "replicas did not agree after every fault was healed",
+            Severity.MINOR,
+            evidence=Evidence.DIVERGENCE,
+        ),
     )
 
     def __init__(self, options: Any = None) -> None:

@@ -17,7 +17,7 @@ from collections.abc import Hashable
 from typing import Any, NamedTuple
 
 from checkers import options as shared
-from checkers.declarations import Anomalies, AnomalyType
+from checkers.declarations import Anomalies, AnomalyType, Evidence
 from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, identity, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
@@ -52,8 +52,15 @@ class LongFork(Running):
             "long-fork",
             "two reads of the same keys each saw a write that the other did not",
             guarantee=SAME_ORDER,
+            title="long fork",
         ),
-        AnomalyType("lost-write", "an acknowledged write is missing from a final read", guarantee=NONE_LOST),
+        AnomalyType(
+            "lost-write",
+            "an acknowledged write is missing from a final read",
+            guarantee=NONE_LOST,
+            title="lost write",
+            evidence=Evidence.MISSED_WRITE,
+        ),
         AnomalyType(
             "unwritten-value",
             "a read saw a value that was never written to the key, or whose write failed or had not begun",

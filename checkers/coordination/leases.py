@@ -24,6 +24,7 @@ from typing import Any
 
 import msgspec
 
+from checkers.coordination.locks import TWO_HOLDERS
 from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option
 from checkers.formatting import canonical, identity, seconds, who
 from checkers.history import MalformedHistoryError, Op
@@ -106,11 +107,7 @@ class Leases(Running):
         ),
     )
     anomalies = Anomalies(
-        AnomalyType(
-            "two-holders",
-            "the responses gave two clients the same lock or task at the same time",
-            title="mutual exclusion violation",
-        ),
+        TWO_HOLDERS,
         AnomalyType("use-after-expiry", "a lease was used after it should have expired"),
         AnomalyType("renewed-after-expiry", "a lease was renewed after it should have expired"),
         AnomalyType("outlived-lease", "a value was still read after its lease should have expired"),

@@ -27,6 +27,12 @@ from checkers.result import Result, Tolerated
 from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
 
+TWO_HOLDERS = AnomalyType(
+    "two-holders",
+    "the responses gave two clients the same lock or task at the same time",
+    title="mutual exclusion violation",
+)
+
 
 class Hold(msgspec.Struct):
     invoke: Op
@@ -72,7 +78,7 @@ class Lock(Running):
         ),
     )
     anomalies = Anomalies(
-        AnomalyType("two-holders", "the responses gave two clients the same lock or task at the same time"),
+        TWO_HOLDERS,
         AnomalyType("release-without-acquire", "a lock was released by a client that did not hold it"),
         AnomalyType("duplicate-token", "the same fencing token was issued twice"),
         AnomalyType("token-not-monotonic", "fencing tokens did not increase from one holder to the next"),

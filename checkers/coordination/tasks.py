@@ -40,6 +40,7 @@ from typing import Any
 import msgspec
 
 from checkers import options as shared
+from checkers.coordination.locks import TWO_HOLDERS
 from checkers.coordination.task_plan import NEVER, PLANNING, Plan, listed, new_tasks
 from checkers.declarations import BOOLEAN, NUMBER, Anomalies, AnomalyType, Option
 from checkers.exemptions import Exemption, with_exemptions
@@ -205,11 +206,7 @@ class Tasks(Running):
         AnomalyType("phantom-task", "a worker was given a task that was never added"),
         AnomalyType("held-by-nobody", "a task was listed with a claim that had never been granted"),
         AnomalyType("token-not-monotonic", "fencing tokens did not increase from one holder to the next"),
-        AnomalyType(
-            "two-holders",
-            "the responses gave two clients the same lock or task at the same time",
-            title="mutual exclusion violation",
-        ),
+        TWO_HOLDERS,
         AnomalyType("withheld", "workers were told that no task was ready, although a task was available"),
         AnomalyType("cancel-ignored", "a task was still treated as active after it was cancelled"),
         AnomalyType("cycle-accepted", "a dependency was accepted although it created a cycle"),

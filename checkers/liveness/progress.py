@@ -17,6 +17,7 @@ from checkers.declarations import (
     TEXTS,
     Anomalies,
     AnomalyType,
+    Evidence,
     Option,
     OptionType,
     Severity,
@@ -65,14 +66,32 @@ class Progress(Running):
     )
     anomalies = Anomalies(
         AnomalyType("slow-recovery", "the system took too long to recover after a fault was healed"),
-        AnomalyType("no-progress-after-heal", "the system did not recover after the last fault was healed"),
+        AnomalyType(
+            "no-progress-after-heal",
+            "the system did not recover after the last fault was healed",
+            evidence=Evidence.OUTAGE,
+        ),
         AnomalyType("slow-after-heal", "throughput fell below a tenth of its level before the faults"),
         AnomalyType(
-            "dead-node", "requests to one node kept failing after the last heal, while others were served"
+            "dead-node",
+            "requests to one node kept failing after the last heal, while others were served",
+            evidence=Evidence.OUTAGE,
         ),
-        AnomalyType("dead-key", "requests for one key kept failing at nodes that served other keys"),
-        AnomalyType("quorum-unavailable", "a healthy quorum served no reads, or no writes, for too long"),
-        AnomalyType("node-unavailable", "a healthy node served no reads, or no writes, for too long"),
+        AnomalyType(
+            "dead-key",
+            "requests for one key kept failing at nodes that served other keys",
+            evidence=Evidence.OUTAGE,
+        ),
+        AnomalyType(
+            "quorum-unavailable",
+            "a healthy quorum served no reads, or no writes, for too long",
+            evidence=Evidence.OUTAGE,
+        ),
+        AnomalyType(
+            "node-unavailable",
+            "a healthy node served no reads, or no writes, for too long",
+            evidence=Evidence.OUTAGE,
+        ),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

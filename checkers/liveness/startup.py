@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 
 from checkers import options as shared
-from checkers.declarations import BOOLEAN, NUMBER, Anomalies, AnomalyType, Option, Severity
+from checkers.declarations import BOOLEAN, NUMBER, Anomalies, AnomalyType, Evidence, Option, Severity
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import away
 from checkers.formatting import plural, seconds
@@ -114,10 +114,21 @@ class Startup(FaultAware):
         ),
         AnomalyType("stuck-startup", "a node started and then did nothing, although no fault was active"),
         AnomalyType(
-            "panic", "a node stopped by itself and was not restarted, although all faults were healed"
+            "panic",
+            "a node stopped by itself and was not restarted, although all faults were healed",
+            title="crash",
         ),
-        AnomalyType("panic-loop", "a node crashed several times in a row, and did nothing in between"),
-        AnomalyType("exception", "a node crashed with an exception in its protocol code", Severity.CRASH),
+        AnomalyType(
+            "panic-loop",
+            "a node crashed several times in a row, and did nothing in between",
+            title="crash loop",
+        ),
+        AnomalyType(
+            "exception",
+            "a node crashed with an exception in its protocol code",
+            Severity.CRASH,
+            evidence=Evidence.EXCEPTION,
+        ),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from checkers import options as shared
-from checkers.declarations import NUMBER, Anomalies, AnomalyType, Option, Severity
+from checkers.declarations import NUMBER, Anomalies, AnomalyType, Evidence, Option, Severity
 from checkers.exemptions import with_exemptions
 from checkers.faults import EXECUTION, LIFE, MESSAGES, Fault
 from checkers.formatting import how_often, seconds
@@ -50,7 +50,11 @@ class Takeover(Stepwise):
         *shared.RULE,
     )
     anomalies = Anomalies(
-        AnomalyType("standstill", "the cluster took too long to serve clients again after the leader failed")
+        AnomalyType(
+            "standstill",
+            "the cluster took too long to serve clients again after the leader failed",
+            evidence=Evidence.OUTAGE,
+        )
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

@@ -84,7 +84,9 @@ class Agreement(Stepwise):
         Option("repeats", BOOLEAN, "whether a value may be decided at several indexes", False),
     )
     anomalies = Anomalies(
-        AnomalyType("disagreement", "two nodes decided different values at one index"),
+        AnomalyType(
+            "disagreement", "two nodes decided different values at one index", title="agreement violation"
+        ),
         AnomalyType("redecided", "one node decided two values at one index"),
         AnomalyType("duplicate", "the same value was decided at two log indexes"),
         AnomalyType("forged", "a decided value claims to be an operation that its client never invoked"),

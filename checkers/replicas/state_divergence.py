@@ -32,7 +32,9 @@ class StateDivergence(Stepwise):
     summary = "Do replicas that applied the same log have the same state?"
     guarantee = "Nodes that applied the same log have the same state."
     accepts = (shared.NODES, shared.BYZANTINE)
-    anomalies = Anomalies(AnomalyType("state-divergence", "nodes had different data at the same log index"))
+    anomalies = Anomalies(
+        AnomalyType("state-divergence", "nodes had different data at the same log index", title="divergence")
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)

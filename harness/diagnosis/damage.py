@@ -10,26 +10,14 @@ import msgspec
 import numpy as np
 
 from checkers.columns import NEMESIS, OK
+from checkers.declarations import Evidence
 from checkers.formatting import identities, identity
 from checkers.result import Anomaly
 from harness.diagnosis.operations import Operation, Operations, end_time, history_indexes, responding_node
 
 ADDS, READS = ("add", "broadcast"), ("read", "get")
-LOSSES = (
-    "lost",
-    "missing-update",
-    "unacknowledged-divergence",
-    "undurable-read",
-    "stale",
-    "lost-write",
-    "vanished-update",
-)
-"""Anomaly types for missing data. They cite the write first, then the reads that lack it."""
+LOSSES = (Evidence.MISSED_WRITE, Evidence.LOST_WRITE, Evidence.VANISHED_WRITE, Evidence.UNREPLICATED_WRITE)
 Mask = np.ndarray[tuple[int], np.dtype[np.bool_]]
-RESURRECTIONS = ("resurrected", "resurrected-element")
-"""anomalies in which removed data was read again"""
-MISREADS = ("duplicate-elements", "G1a", "G1b")
-"""Anomaly types in which a transaction read an invalid value. ``data["txns"]`` lists the writer, then the reader."""
 
 
 class Act(NamedTuple):
@@ -93,18 +81,20 @@ def of_writes(writes: Sequence[Operation], seen: int, **known: Any) -> Damage:
     return Damage(acts=[act_of(write) for write in writes], seen=seen, writes=list(writes), **known)
 
 
-def of_witnesses(anomaly: Anomaly, cited: Sequence[Operation], wrong: Operation | None) -> Damage | None:
+def of_witnesses(
+    anomaly: Anomaly, evidence: Evidence | None, cited: Sequence[Operation], wrong: Operation | None
+) -> Damage | None:
     """Find the affected write among the ``cited`` operations; None if they do not show one."""
     if len(cited) < 2:
         return None
-    if anomaly.type in LOSSES and cited[0].invoke.f not in (*READS, "poll"):
+    if evidence in LOSSES and cited[0].invoke.f not in (*READS, "poll"):
         having = had if isinstance(had := anomaly.data.get("had"), list) else []
         lacking = {responding_node(read): 1 for read in missing_reads(anomaly, cited)}
         return of_writes(cited[:1], end_time(cited[-1]), lacking=lacking, having=having)
-    if anomaly.type in RESURRECTIONS and (removes := [o for o in cited if o.invoke.f == "remove"]):
+    if evidence is Evidence.RESURRECTION and (removes := [o for o in cited if o.invoke.f == "remove"]):
         return of_writes(removes[-1:], max(map(end_time, cited)))
     txns = anomaly.data.get("txns")
-    if anomaly.type in MISREADS and isinstance(txns, list):
+    if evidence is Evidence.MISREAD and isinstance(txns, list):
         writers = [o for o in cited if any(txn[0] == o.invoke.index for txn in txns[:-1])]
         return of_writes(writers, end_time(wrong or cited[-1])) if writers else None
     return None if wrong is None else _of_response(anomaly, [o for o in cited if o is not wrong], wrong)
@@ -128,7 +118,7 @@ def _of_response(anomaly: Anomaly, others: Sequence[Operation], wrong: Operation
         missed = [
             cycle[(n + 1) % len(cycle)].get("ops") for n, s in enumerate(cycle) if s.get("edge") == "rw"
         ]
-        before = [o for o in before if not set(history_indexes(o)).isdisjoint(missed[0] or ())]
+        before = [o for o in before if missed and not set(history_indexes(o)).isdisjoint(missed[0] or ())]
     elif (
         wrong.invoke.f in (*READS, "cas")
         and is_ok(wrong)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from functools import cache
 
+from msgspec.structs import replace
+
 from checkers import registry
 from checkers.declarations import AnomalyType, Description, Severity
 from checkers.result import Anomaly, Result
@@ -11,6 +13,7 @@ from checkers.txn.isolation import FORBIDDEN, guarantee_of
 
 _WEAKER_BY_DEFAULT = frozenset({"set-full", "monotonic", "spreading"})
 """the checkers that test less than their declared guarantee, unless an option asks for all of it"""
+_BORROWED = (Severity.MINOR, Severity.INTERNAL)
 
 
 @cache
@@ -25,15 +28,22 @@ def anomaly_type(result: Result, name: str) -> AnomalyType:
     checker = _built_in(result.checker)
     for declared in (*result.anomaly_types, *(checker.anomalies if checker else ())):
         if declared.name == name:
-            return declared
-    return AnomalyType(name, "", checker.severity if checker else _borrowed_severities().get(name))
+            return declared if checker or declared.title else _completed(declared)
+    return AnomalyType(name, "", checker.severity) if checker else _completed(AnomalyType(name, ""))
 
 
 @cache
-def _borrowed_severities() -> dict[str, Severity | None]:
-    """A third-party anomaly without a declaration is minor or internal if the built-in one of its name is."""
-    built_in = (declared for name in registry.BUILT_IN for declared in registry.describe(name).anomalies)
-    return {t.name: t.severity for t in built_in if t.severity in (Severity.MINOR, Severity.INTERNAL)}
+def _namesakes() -> dict[str, AnomalyType]:
+    """Return the built-in anomalies by name. Of several with one name, a minor or internal one is taken."""
+    built_in = [declared for name in registry.BUILT_IN for declared in registry.describe(name).anomalies]
+    return {t.name: t for t in sorted(built_in, key=lambda t: t.severity in _BORROWED)}
+
+
+def _completed(own: AnomalyType) -> AnomalyType:
+    """Fill in what a third-party anomaly does not declare from the built-in one of its name, if there is one."""
+    namesake = _namesakes().get(own.name, own)
+    severity = own.severity or (namesake.severity if namesake.severity in _BORROWED else None)
+    return replace(own, severity=severity, title=namesake.title, evidence=own.evidence or namesake.evidence)
 
 
 def of_signature(signature: str) -> AnomalyType:

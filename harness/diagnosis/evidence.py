@@ -23,7 +23,7 @@ from harness.diagnosis.events import (
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident, is_assertion
 from harness.diagnosis.operations import Operation, contacted_node, end_time, error_of, history_indexes
-from harness.diagnosis.outages import SILENCES, Silence
+from harness.diagnosis.outages import Silence
 from harness.diagnosis.roles import LOOKS
 
 ESSENTIAL_MAX = 4
@@ -32,7 +32,7 @@ UNANSWERED_MIN = 3
 """a node that leaves this many messages without a reply counts as silent"""
 
 
-class Evidence(NamedTuple):
+class Proof(NamedTuple):
     """``essential`` events prove the anomaly, and ``further`` ones are shown if there is room."""
 
     essential: list[Event]
@@ -40,12 +40,12 @@ class Evidence(NamedTuple):
     details: str
 
 
-def evidence(case: Case, found: Findings) -> Evidence:
+def evidence(case: Case, found: Findings) -> Proof:
     """Return the evidence for the worst anomaly."""
     worst = found.incidents[0]
     if is_assertion(worst.anomaly):
         return _of_assertion(worst)
-    if worst.type in SILENCES:
+    if worst.is_outage:
         return _of_outage(case, found)
     if worst.damage.loss is not None:
         return _of_loss(worst, worst.damage.loss)
@@ -55,13 +55,13 @@ def evidence(case: Case, found: Findings) -> Evidence:
         return _of_trace(worst)
     if worst.operations:
         return _of_operations(case, worst)
-    return Evidence([at_moment(worst.start, worst.meaning or worst.type)], [], worst.quote)
+    return Proof([at_moment(worst.start, worst.meaning or worst.type)], [], worst.quote)
 
 
 # --- wrong responses ----------------------------------------------------------------------------------------
 
 
-def _of_operations(case: Case, worst: Incident) -> Evidence:
+def _of_operations(case: Case, worst: Incident) -> Proof:
     """Show the operations that the checker cites. If they are too many, prefer the wrong one and what it missed."""
     damage = worst.damage
     wrong = [one for one in worst.operations if one.invoke.index == worst.wrong]
@@ -77,7 +77,7 @@ def _of_operations(case: Case, worst: Incident) -> Evidence:
         if case.is_timed and operation.stop is not None and _overlaps(operation, shown):
             text += f" (sent at {prose.seconds(operation.invoke.time)} s)"
         events.append(at_operation(operation, text))
-    return Evidence(events, [], _order(case, worst) if worst.checker == "linearizability" else worst.quote)
+    return Proof(events, [], _order(case, worst) if worst.checker == "linearizability" else worst.quote)
 
 
 def _overlaps(operation: Operation, others: Sequence[Operation]) -> bool:
@@ -104,7 +104,7 @@ def _order(case: Case, worst: Incident) -> str:
 # --- lost writes --------------------------------------------------------------------------------------------
 
 
-def _of_loss(worst: Incident, loss: Loss) -> Evidence:
+def _of_loss(worst: Incident, loss: Loss) -> Proof:
     """Show the last confirmation of a write, the first read that lacks it, and the read that the checker cites."""
     write = loss.write
     element = prose.plain(write.invoke.value)
@@ -131,7 +131,7 @@ def _of_loss(worst: Incident, loss: Loss) -> Evidence:
     if any(damage.having):
         held = "all of them" if is_one_of_many else element
         details.append(f"The last reads on {prose.listing(damage.having)} have {held}.")
-    return Evidence(essential, further, " ".join(details))
+    return Proof(essential, further, " ".join(details))
 
 
 def _membership(read: Operation, element: object) -> str:
@@ -157,7 +157,7 @@ def _transactions(worst: Incident) -> dict[str, Operation]:
     }
 
 
-def _of_transactions(worst: Incident, transactions: dict[str, Operation], faults: int) -> Evidence:
+def _of_transactions(worst: Incident, transactions: dict[str, Operation], faults: int) -> Proof:
     events = [
         at_operation(one, transaction_words(f"transaction {name}", one, worst.keys))
         for name, one in transactions.items()
@@ -178,33 +178,33 @@ def _of_transactions(worst: Incident, transactions: dict[str, Operation], faults
     name, first = min(transactions.items(), key=lambda pair: pair[1].invoke.index)
     if len(events) + faults < 3 and first.stop is not None:
         further = [at_invocation(first, f"transaction {name}")]
-    return Evidence(events[:ESSENTIAL_MAX], further, details)
+    return Proof(events[:ESSENTIAL_MAX], further, details)
 
 
 # --- violations in the trace --------------------------------------------------------------------------------
 
 
-def _of_trace(worst: Incident) -> Evidence:
+def _of_trace(worst: Incident) -> Proof:
     """Show the first and the last of the cited trace events, and the requests that the checker traced them to."""
-    cited = worst.events[:1] if worst.type == "exception" else worst.events
+    cited = worst.events[:1] if worst.is_exception else worst.events
     essential = cited if len(cited) < ESSENTIAL_MAX else [cited[0], *cited[-2:]]
     requests = [at_operation(one, operation_words(one)) for one in worst.operations[:2]]
     details = worst.quote
     frames = worst.anomaly.data.get("traceback")
-    if worst.type == "exception" and isinstance(frames, list) and frames:
+    if worst.is_exception and isinstance(frames, list) and frames:
         details = f"It was raised at {frames[-1]}"
-    elif worst.type == "invariant-violated":
+    elif cited[0].kind == "invariant":
         step = cited[0]
         text = f"the invariant {step.data.get('name')} failed after a step of {step.node}"
-        return Evidence([at_moment(step.time, text, step.node, event=step.index)], requests, "")
+        return Proof([at_moment(step.time, text, step.node, event=step.index)], requests, "")
     end = [at_moment(worst.stop, "the violation lasted at least until this time")] if worst.is_lasting else []
-    return Evidence([of_trace(event) for event in essential], [*end, *requests], details)
+    return Proof([of_trace(event) for event in essential], [*end, *requests], details)
 
 
 # --- failed assertions --------------------------------------------------------------------------------------
 
 
-def _of_assertion(worst: Incident) -> Evidence:
+def _of_assertion(worst: Incident) -> Proof:
     """Show the calls that the assertion is about, or else since when calls have failed; and then the failure."""
     events = [at_operation(call, _call_words(call)) for call in worst.operations[:2]]
     if worst.silence is not None:
@@ -216,7 +216,7 @@ def _of_assertion(worst: Incident) -> Evidence:
     details = str(worst.anomaly.data["assertion"])
     if worst.anomaly.data["undated"] and len(events) == 1:
         details = f"{details.rstrip('.')}. The record does not show when the damage began.".lstrip(". ")
-    return Evidence(events, [], details)
+    return Proof(events, [], details)
 
 
 def _call_words(call: Operation) -> str:
@@ -230,7 +230,7 @@ def _call_words(call: Operation) -> str:
 # --- outages ------------------------------------------------------------------------------------------------
 
 
-def _of_outage(case: Case, found: Findings) -> Evidence:
+def _of_outage(case: Case, found: Findings) -> Proof:
     """Show the last success, what became of the nodes, and requests that failed."""
     worst = found.incidents[0]
     beginning = [] if worst.silence is None else _beginning(worst.silence)
@@ -242,7 +242,7 @@ def _of_outage(case: Case, found: Findings) -> Evidence:
     if case.is_uncalibrated and found.blamed and not stopped and "absent" not in worst.anomaly.data:
         details = "If the system normally takes this long to recover, set --recovery-s."
     further = [*_last_leader(found), *last, *stopped[1:]]
-    return Evidence(essential or [at_moment(worst.damaged, worst.meaning)], further, details)
+    return Proof(essential or [at_moment(worst.damaged, worst.meaning)], further, details)
 
 
 def _links(events: Sequence[Event]) -> set[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 
 from checkers.requests import ENTRIES
@@ -14,8 +13,6 @@ from nemeses.phrases import were
 KINDS_MAX = 3
 """The maximum number of anomaly types listed in the summary."""
 WHY_MAX = 200
-GLOSS = re.compile(r" \([a-z -]+\)")
-"""a name that follows the meaning of an anomaly, such as (write skew)"""
 
 
 def describe_anomalies(case: Case, incidents: Sequence[Incident], name: str) -> list[str]:
@@ -52,7 +49,8 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
     if count > 1:
         lead = declared.meaning(incident.declaration, incident.anomaly) or lead
     if is_named and incident.meaning:
-        lead = GLOSS.sub("", lead)
+        gloss = incident.title.partition(" (")[0]  # "write skew (G2-item)" makes "(write skew)" redundant
+        lead = lead.removesuffix(f" ({gloss})")
     return _with_count(incident, lead, count) if count > 1 else _with_key(incident, lead)
 
 

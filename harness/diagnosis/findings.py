@@ -8,6 +8,7 @@ from operator import attrgetter
 
 import msgspec
 
+from checkers.declarations import Evidence
 from checkers.record import TraceEvent
 from harness.diagnosis import faults as faults_
 from harness.diagnosis import nearby_faults
@@ -16,13 +17,13 @@ from harness.diagnosis.case import Case
 from harness.diagnosis.damage import LOSSES, Act, loss_of, missing_reads, of_final_reads
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import Incident, is_assertion, locate, witnesses
-from harness.diagnosis.outages import SILENCES, silence, unrecovered
+from harness.diagnosis.outages import silence, unrecovered
 from harness.diagnosis.recoveries import end_at_recovery
 from harness.diagnosis.roles import Roles
 from harness.storage import run_reader
 
-FINAL = frozenset({"lost", "missing-update", "divergence", "unacknowledged-divergence", "undurable-read"})
-"""anomalies that the final reads show"""
+FINAL = (Evidence.LOST_WRITE, Evidence.UNREPLICATED_WRITE, Evidence.DIVERGENCE)
+"""the evidence that cites final reads"""
 LIFE_EVENTS = ("started", "panic")
 LISTED_MAX = 3
 """how many faults a summary lists"""
@@ -67,7 +68,7 @@ def findings(case: Case, notes: list[str]) -> Findings:
 
 def _cite_exit(worst: Incident, events: Sequence[TraceEvent]) -> None:
     """If the evidence is about a node that had exited and stayed down, begin it with that exit."""
-    if not worst.events or worst.type in SILENCES or worst.events[0].kind in LIFE_EVENTS:
+    if not worst.events or worst.is_outage or worst.events[0].kind in LIFE_EVENTS:
         return
     first = worst.events[0]
     life = [e for e in events if e.kind in LIFE_EVENTS and e.node == first.node and e.time < first.time]
@@ -81,7 +82,7 @@ def _cite_exit(worst: Incident, events: Sequence[TraceEvent]) -> None:
 def _date(case: Case, incidents: Sequence[Incident], faults: Sequence[Fault]) -> None:
     """Search the history for the beginning of the worst anomaly's damage, which a checker need not cite."""
     worst = incidents[0]
-    if worst.type in SILENCES:
+    if worst.is_outage:
         worst.silence = silence(case.operations, worst.anomaly, worst.operations, worst.damaged)
     elif is_assertion(worst.anomaly) and worst.anomaly.data["undated"] and not worst.operations:
         # The check gave up at its deadline. Unless calls kept failing, the damage may date from any fault.
@@ -92,12 +93,13 @@ def _date(case: Case, incidents: Sequence[Incident], faults: Sequence[Fault]) ->
     if worst.silence is not None:
         worst.damage.acts = [Act(worst.silence.start, worst.silence.start, worst.damage.acts[0].node)]
     cited = worst.damage.writes
-    if worst.type in FINAL:
+    evidence = worst.declaration.evidence
+    if evidence in FINAL:
         alike = [one for one in incidents if (one.checker, one.type) == (worst.checker, worst.type)]
         reads = [read for one in alike for read in missing_reads(one.anomaly, one.operations)]
         worst.damage = of_final_reads(reads, case.operations, worst.damage) or worst.damage
-    if worst.type in (*FINAL, *LOSSES) and (writes := cited or worst.damage.writes):
-        is_local = bool(worst.damage.having) or worst.type not in ("lost", "stale", "undurable-read")
+    if evidence in (*FINAL, *LOSSES) and (writes := cited or worst.damage.writes):
+        is_local = bool(worst.damage.having) or evidence not in (Evidence.MISSED_WRITE, Evidence.LOST_WRITE)
         worst.damage.loss = loss_of(writes[0], worst.operations, case.operations, is_local=is_local)
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import msgspec
 
 from harness.diagnosis import declared, prose
-from harness.diagnosis.anomaly_names import name_of
 from harness.diagnosis.case import Case
 from harness.diagnosis.cause import byzantine, cause
 from harness.diagnosis.events import Event
@@ -103,7 +102,7 @@ def headline(case: Case, found: Findings) -> Headline | None:
     if case.verdict != "invalid" or not found.incidents:
         return None
     worst = found.incidents[0]
-    name = name_of(worst)
+    name = worst.title
     broken = [prose.for_summary(text) for text in describe_anomalies(case, found.incidents, name)]
     told = story(case, found)
     details = prose.cut(prose.for_summary(told.details), DETAILS_MAX)

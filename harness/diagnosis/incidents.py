@@ -9,19 +9,29 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from checkers.declarations import AnomalyType
+from checkers.declarations import AnomalyType, Evidence
 from checkers.record import TraceEvent
 from checkers.requests import ENTRIES
 from checkers.result import Anomaly, Result
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.damage import MISREADS, Act, Damage, act_of, of_witnesses
+from harness.diagnosis.damage import Act, Damage, act_of, of_witnesses
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import Operation, end_time, history_indexes
-from harness.diagnosis.outages import SILENCES, Silence
+from harness.diagnosis.outages import Silence
 from harness.diagnosis.severity import worst_first
 
 ANOMALIES_MAX = 200
+USUAL_TITLES: dict[Evidence | None, str] = {
+    Evidence.MISSED_WRITE: "stale read",
+    Evidence.LOST_WRITE: "lost write",
+    Evidence.UNREPLICATED_WRITE: "lost write",
+    Evidence.DIVERGENCE: "divergence",
+    Evidence.RESURRECTION: "resurrected data",
+    Evidence.OUTAGE: "outage",
+    Evidence.EXCEPTION: "crash",
+}
+"""the title of an anomaly that declares only its evidence"""
 
 
 class Incident(msgspec.Struct):
@@ -64,12 +74,30 @@ class Incident(msgspec.Struct):
     """The whole period of the outage, if this is the worst anomaly."""
 
     @property
+    def is_outage(self) -> bool:
+        return self.declaration.evidence is Evidence.OUTAGE
+
+    @property
+    def is_exception(self) -> bool:
+        return self.declaration.evidence is Evidence.EXCEPTION
+
+    @property
+    def title(self) -> str:
+        """Return what the field calls the anomaly, or "" if it has no name."""
+        if is_assertion(self.anomaly):
+            return "failed assertion"
+        if invariant := self.anomaly.data.get("invariant"):
+            return f"invariant {invariant} violated"
+        title = self.declaration.kind_titles.get(self.kind) or self.declaration.title
+        return title or USUAL_TITLES.get(self.declaration.evidence, "")
+
+    @property
     def damaged(self) -> int:
         """Return when the damage began, as far as the record shows; or else when the anomaly was observed."""
         damage = self.damage
         if damage.loss is not None:
             return end_time(damage.loss.shown)
-        is_lasting = self.type in SILENCES or (is_assertion(self.anomaly) and self.anomaly.data["undated"])
+        is_lasting = self.is_outage or (is_assertion(self.anomaly) and self.anomaly.data["undated"])
         return damage.acts[0].stop if damage.writes or is_lasting else damage.seen
 
     @property
@@ -95,7 +123,7 @@ class Incident(msgspec.Struct):
 
     @property
     def when(self) -> str:
-        if self.type in SILENCES:
+        if self.is_outage:
             return f"since {prose.seconds(self.damaged)} s"
         return prose.span(self.start, self.stop, 3)
 
@@ -151,6 +179,8 @@ def _locate(
     faults: Sequence[Fault],
     case: Case,
 ) -> Incident:
+    declaration = declared.anomaly_type(result, anomaly.type)
+    evidence = declaration.evidence
     # an anomaly may name both the invocation and the completion of an operation: together they are one witness
     proving = {o.invoke.index: o for i in anomaly.op_indexes if (o := operations.get(i)) is not None}
     ordered = [proving[index] for index in sorted(proving)]
@@ -160,8 +190,8 @@ def _locate(
     cited_faults = [
         fault for fault in faults if fault.start is not None and not named.isdisjoint(fault.indexes)
     ]
-    wrong = None if anomaly.type in SILENCES or traced else _wrong_operation(anomaly, ordered)
-    acts = _acts(anomaly, ordered, traced) or [
+    wrong = None if evidence is Evidence.OUTAGE or traced else _wrong_operation(anomaly, evidence, ordered)
+    acts = _acts(anomaly, evidence, ordered, traced) or [
         Act(f.start or 0, f.stop or f.start or 0, "") for f in cited_faults
     ]
     acts = acts or [Act(case.end, case.end, "")]
@@ -170,16 +200,15 @@ def _locate(
         times.append(anomaly.data["seen_ns"])
     start, stop = min(times), max(times)
     seen = stop if wrong is None else end_time(wrong)
-    if anomaly.type in SILENCES:
+    if evidence is Evidence.OUTAGE:
         since = known if type(known := anomaly.data.get("since_ns")) is int else start
         damage = Damage(acts=[Act(since, since, str(anomaly.data.get("node", "")))], seen=seen)
     elif is_assertion(anomaly) and ordered:
         calls = [act._replace(node="") for act in acts]  # the node of a call is arbitrary
         damage = Damage(acts=calls, seen=seen, writes=ordered)
     else:
-        damage = of_witnesses(anomaly, ordered, wrong) or Damage(acts=acts, seen=seen)
+        damage = of_witnesses(anomaly, evidence, ordered, wrong) or Damage(acts=acts, seen=seen)
     seen = max(seen, damage.seen)
-    declaration = declared.anomaly_type(result, anomaly.type)
     return Incident(
         number=number,
         anomaly=anomaly,
@@ -189,7 +218,7 @@ def _locate(
         declaration=declaration,
         meaning=_meaning(declaration, anomaly),
         kind=str(anomaly.data.get("kind", "")),
-        key=_key(anomaly, ordered),
+        key=_key(anomaly, evidence, ordered),
         start=start,
         stop=stop,
         seen=seen,
@@ -204,23 +233,27 @@ def _locate(
     )
 
 
-def _acts(anomaly: Anomaly, ordered: Sequence[Operation], traced: Sequence[TraceEvent]) -> list[Act]:
+def _acts(
+    anomaly: Anomaly, evidence: Evidence | None, ordered: Sequence[Operation], traced: Sequence[TraceEvent]
+) -> list[Act]:
     """Return the times and places of the evidence."""
     since, until = anomaly.data.get("since_ns"), anomaly.data.get("until_ns")
     if type(since) is int and type(until) is int and not ordered:
         # The events that a lasting violation cites may be much older than the violation.
         return [Act(since, until, str(anomaly.data.get("node", "")))]
     # Repetitions of an exception say nothing about its cause, and the client behind a log entry may wait for long.
-    events = [Act(e.time, e.time, e.node) for e in (traced[:1] if anomaly.type == "exception" else traced)]
+    events = [Act(e.time, e.time, e.node) for e in (traced[:1] if evidence is Evidence.EXCEPTION else traced)]
     return events + ([] if events and ENTRIES in anomaly.data else [act_of(o) for o in ordered])
 
 
-def _wrong_operation(anomaly: Anomaly, ordered: Sequence[Operation]) -> Operation | None:
+def _wrong_operation(
+    anomaly: Anomaly, evidence: Evidence | None, ordered: Sequence[Operation]
+) -> Operation | None:
     """Return the operation with the wrong response (in a cycle, the only one that missed a write), or None."""
-    if len(ordered) == 1 or (anomaly.type in ("read-your-writes", "monotonic-reads") and ordered):
+    if len(ordered) == 1 or (evidence is Evidence.LAST_RESPONSE and ordered):
         return None if is_assertion(anomaly) else ordered[-1]
     named, txns, cycle = [anomaly.data.get("op")], anomaly.data.get("txns"), anomaly.data.get("cycle")
-    if anomaly.type in MISREADS and isinstance(txns, list):
+    if evidence is Evidence.MISREAD and isinstance(txns, list):
         named += [txn[0] for txn in txns[-1:]]
     if isinstance(cycle, list) and all(isinstance(step, dict) for step in cycle):
         missed = [step.get("ops") for step in cycle if step.get("edge") == "rw"]
@@ -252,11 +285,11 @@ def _meaning(declaration: AnomalyType, anomaly: Anomaly) -> str:
     return description
 
 
-def _key(anomaly: Anomaly, ordered: Sequence[Operation]) -> str:
+def _key(anomaly: Anomaly, evidence: Evidence | None, ordered: Sequence[Operation]) -> str:
     """Return the data key that the anomaly reports, falling back to the key shared by all its operations."""
     if (named := anomaly.data.get("key")) is not None:
         return prose.shorten(named if isinstance(named, str) else prose.compact(named), 80)
-    if anomaly.type in SILENCES:
+    if evidence is Evidence.OUTAGE:
         return ""  # an outage cites only a few of its requests, which may share a key by chance
     keys = {prose.compact(o.invoke.key) for o in ordered if o.invoke.key is not None}
     return prose.shorten(min(keys).strip('"'), 80) if len(keys) == 1 else ""

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from checkers.declarations import Severity
+from checkers.declarations import Evidence, Severity
 from harness.diagnosis.damage import Act, act_of
 from harness.diagnosis.faults import Fault, disturbances
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.operations import end_time
-from harness.diagnosis.outages import SILENCES
 
-UNDONE = frozenset({"kept-tombstone", "dead-seen-alive"})
-"""anomalies about something that was left undone, although their checkers rank them above failures of liveness"""
 FOREVER = 1 << 62
 NEAR_NS = 2_000_000_000
 """a fault that ended longer than this before the evidence is listed only if there is no nearer one"""
@@ -46,10 +43,11 @@ def period(worst: Incident) -> tuple[int, int]:
 
 def _is_omission(worst: Incident) -> bool:
     """Return whether the anomaly is that something never followed its evidence, which any later fault may explain."""
-    if worst.type in SILENCES or "until_ns" in worst.anomaly.data:
+    if worst.is_outage or "until_ns" in worst.anomaly.data:
         return False
     is_crash = any(event.kind == "panic" for event in worst.events)
-    return worst.type in UNDONE or (worst.declaration.severity is Severity.LIVENESS and not is_crash)
+    is_late = worst.declaration.severity is Severity.LIVENESS and not is_crash
+    return is_late or worst.declaration.evidence is Evidence.OMISSION
 
 
 def fault_types(faults: Sequence[Fault], worst: Incident) -> list[str]:

@@ -164,14 +164,6 @@ def steps_on(operation: Operation, keys: Collection[str]) -> list[str]:
     ]
 
 
-def describe_write(operation: Operation, keys: Collection[str]) -> str:
-    """Describe a write briefly. For a transaction, include only its steps on ``keys``."""
-    steps = steps_on(operation, keys)
-    return (
-        f"the transaction with {prose.cut(', '.join(steps), 90)}" if steps else prose.deed(operation.invoke)
-    )
-
-
 def _abbreviate_to_duplicate(value: Any) -> Any:
     """Abbreviate a long list to the part around its first duplicate element. Return other values unchanged."""
     if isinstance(value, list) and len(value) > 5:

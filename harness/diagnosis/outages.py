@@ -12,10 +12,6 @@ from harness.diagnosis import prose
 from harness.diagnosis.damage import READS
 from harness.diagnosis.operations import Operation, Operations, contacted_node, end_time, error_of
 
-SILENCES = frozenset({"no-progress-after-heal", "standstill", "dead-node", "dead-key"})
-SILENCES |= {"quorum-unavailable", "node-unavailable"}
-"""the anomaly types of outages"""
-
 
 class Silence(NamedTuple):
     """No ``request`` (such as "write sent to n1") was served after ``last`` and before ``again``; None: ever.

@@ -126,7 +126,7 @@ def _logged_exception(
 def _context(case: Case, worst: Incident, chosen: Sequence[Event]) -> Iterator[Event]:
     """Yield what directly preceded scant evidence: what the node was handling and had done, or the last response."""
     if worst.events:
-        step = worst.events[0 if worst.type == "exception" else -1]
+        step = worst.events[0 if worst.is_exception else -1]
         yield from _input_of_step(case, step)
         yield from (event for event in _earlier_steps(case, step) if event not in chosen)
     yield from islice(_earlier_on_key(case, worst, chosen), 1)

@@ -15,7 +15,6 @@ from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident, is_assertion
 from harness.diagnosis.operations import Operation, responding_node, steps_on
-from harness.diagnosis.outages import SILENCES
 from harness.diagnosis.roles import Span
 from harness.report.cycle import cycle_of
 from harness.report.key_orders import KeyOrder
@@ -164,7 +163,7 @@ def _cut_off(fault: Fault) -> list[str]:
 
 
 def _evidence(incident: Incident, end: int) -> Evidence:
-    is_outage = incident.type in SILENCES
+    is_outage = incident.is_outage
     damage = incident.damage
     start, stop = _period(incident)
     writes = [] if is_assertion(incident.anomaly) else damage.writes
@@ -207,7 +206,7 @@ def _labelled(incident: Incident, wrong_index: int | None) -> list[Operation]:
     wrong = [one for one in cited if one.invoke.index == wrong_index]
     ends = [cited[at] for at in sorted(range(len(cited)), key=lambda at: min(at, len(cited) - 1 - at))]
     distinct = {one.invoke.index: one for one in (*wrong, *incident.damage.writes[:LABELLED_WRITES], *ends)}
-    return list(distinct.values())[: OUTAGE_LABELS if incident.type in SILENCES else LABELS_MAX]
+    return list(distinct.values())[: OUTAGE_LABELS if incident.is_outage else LABELS_MAX]
 
 
 def _label(operation: Operation, incident: Incident) -> str:
@@ -234,7 +233,7 @@ def _lacking(read: Operation, damage: Damage) -> list[str]:
 
 
 def _marks(incident: Incident) -> list[Mark]:
-    is_momentary = incident.type not in SILENCES and not incident.is_lasting
+    is_momentary = not incident.is_outage and not incident.is_lasting
     last = incident.events[-1] if incident.events and is_momentary else None
     return [
         Mark(event.index, event.time, event.node, prose.cut(trace_words(event), LABEL_CHARS), event is last)

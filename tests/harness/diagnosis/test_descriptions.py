@@ -136,7 +136,7 @@ def test_a_request_is_explained_once_with_the_nodes_that_got_and_served_it():
     result = Result("invalid", "agreement", resolve(found, history), "n0 differs")
     text = "\n".join(line for line, _ in checker_lines([result]))
     assert text.count("n0 differs") == text.count("n1 differs") == 1
-    assert len(re.findall(r"key 0: process 2 .* n1 at 1.000000 s.* n2", text)) == 1
+    assert len(re.findall(r"key 0: client 2 .* n1 at 1.000000 s.* n2", text)) == 1
 
 
 def test_the_last_word_of_a_log_line_is_not_the_name_of_a_version_on_the_next(tmp_path):

@@ -12,7 +12,6 @@ from checkers.record import Record
 from checkers.result import Anomaly, Result
 from checkers.txn import isolation
 from harness.diagnosis import declared
-from harness.diagnosis.anomaly_names import NAMES
 from harness.diagnosis.console import LINES_MAX, run_headline
 from harness.diagnosis.severity import signs
 from harness.report import run_report
@@ -33,9 +32,11 @@ def test_each_type_of_anomaly_is_counted_by_itself(tmp_path):
     assert [mentions(other, "reappeared", "2") for other in told.also] == [True]
 
 
-def test_every_name_belongs_to_an_anomaly_that_a_checker_declares():
+def test_every_title_of_a_kind_belongs_to_a_declared_kind():
     types = [one for checker in registry.BUILT_IN for one in registry.describe(checker).anomalies]
-    assert NAMES.keys() <= {name for one in types for name in (one.name, *one.kinds)}
+    assert {kind for one in types for kind in one.kind_titles} <= {
+        kind for one in types for kind in one.kinds
+    }
 
 
 def test_a_failed_invariant_is_named_and_is_no_raw_json(tmp_path):

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from checkers import registry, selftest
 from checkers.columns import columnar
+from checkers.declarations import AnomalyType, Evidence
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from harness.diagnosis.case import Case, of_history, of_run
 from harness.diagnosis.findings import findings
@@ -26,6 +27,7 @@ from harness.running.run import execute
 from harness.storage import run_reader
 from tests.harness.diagnosis.runs import Run
 from tests.harness.report.reader import Text
+from tests.sample_size import sized
 
 ROOT = Path(__file__).parents[3]
 EARLIER = Path(__file__).parent / "earlier"
@@ -105,6 +107,33 @@ def test_every_type_of_anomaly_gets_the_same_diagnosis_in_other_words(tmp_path, 
         bare = changed(case, lambda anomaly: replace(anomaly, data={}, summary=""))
         assert summary(bare).lines()
     assert diagnosed
+
+
+def as_third_party(case: Case, types: list[AnomalyType]) -> Case:
+    """Store the result as that of a user's checker, with names that no built-in anomaly has."""
+    renamed = [replace(one, name=f"my-{one.name}") for one in types]
+    stored = msgspec.json.decode(msgspec.json.encode(renamed), type=list[AnomalyType])
+    return changed(case, lambda a: replace(a, type=f"my-{a.type}"), checker="mine", anomaly_types=stored)
+
+
+@pytest.mark.parametrize("checker", ["set-full", "crdt", "sessions", "progress", "startup", "list-append"])
+def test_a_users_checker_with_the_same_declarations_gets_the_same_diagnosis(tmp_path, checker):
+    for case in rejected(checker, tmp_path):
+        own = as_third_party(case, registry.describe(checker).anomalies)
+        assert diagnosis(own)[1:] == diagnosis(case)[1:]
+
+
+@pytest.mark.parametrize("checker", sized(["set-full", "causal"], sorted(registry.BUILT_IN)))
+def test_a_wrongly_declared_kind_of_evidence_still_gives_a_summary(tmp_path, checker):
+    for case in rejected(checker, tmp_path):
+        for evidence in Evidence:
+            types = [AnomalyType(a.type, "it is odd", evidence=evidence) for a in case.results[0].anomalies]
+            assert summary(as_third_party(case, types)).lines()
+
+
+def test_an_undeclared_anomaly_is_named_like_its_built_in_namesake(tmp_path):
+    for case in rejected("set-full", tmp_path):
+        assert summary(changed(case, lambda anomaly: anomaly, checker="mine")).name == summary(case).name
 
 
 def test_a_checker_that_checked_nothing_is_recognized_by_its_reason():
