@@ -394,6 +394,7 @@ def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
 LATER = (
     *("checkers", "histories", "invariants", "liars", "operations", "recovery_s", "spares"),
     *("promises", "groups", "drivers", "always", "eventually", "checks", "version", "upgrade_from", "setup"),
+    "checks_from",
 )
 """Run keys added by later versions. The digest omits empty ones, so that older campaigns can be continued."""
 

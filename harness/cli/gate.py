@@ -88,7 +88,10 @@ def gate(
     options = parse_pairs(option or [], "gate: --option")
     root, specs = _protocols(system or [], options)
     commit = common_commit(root, base)
-    change = Change(root, versions.tree_of(root, commit))
+    tree = versions.tree_of(root, commit)
+    change = Change(
+        root, tree, {file: versions.former_file(root, tree, file) for file in map(versions.source_of, specs)}
+    )
     protocols = list(affected(change, specs))
     seed = secrets.randbelow(1 << 32) if seed is None else seed
     given = [

@@ -9,6 +9,7 @@ import typer
 
 from harness.cli.common import say
 from harness.cli.init_templates import FILES, INSTALLED, OWN_PROTOCOL, OWN_WORKLOAD
+from harness.cli.init_workflows import with_workflows_at_root
 from harness.cli.installed import origin, wheel_command
 from harness.errors import UsageError, refused_file
 
@@ -42,6 +43,7 @@ def init(
     remarks: list[str] = []
     if compose is not None:
         files, remarks = init_compose.starter(compose)
+    files = with_workflows_at_root(files, folder)
     there = [path for path in files if (folder / path).exists()]
     if there:
         raise UsageError(f"init: {folder / there[0]} already exists; nothing was written")

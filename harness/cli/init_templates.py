@@ -149,6 +149,7 @@ jobs:
           path: |
             junit.xml
             store/
+            !store/**/latest
 """
 
 WORKLOAD = '''\
@@ -313,6 +314,8 @@ jobs:
         with:
           python-version: "3.13"
       - run: pip install "$SPLITBRAIN"
+      # If the protocol imports your project, install it with -e, so that the base can load its own code:
+      # - run: pip install -e .
       - run: >-
           splitbrain gate --base "origin/$GITHUB_BASE_REF" --system splitbrain/protocol.py
           --junit junit.xml --summary summary.md

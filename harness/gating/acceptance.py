@@ -1,4 +1,4 @@
-"""Reads the checked-in lines that accept an intended slowdown or format break.
+"""Reads the checked-in lines that accept an intended slowdown, format break or relaxed check.
 
 A line counts only for the change that adds it. Once it is in the base, it excuses nothing.
 """

@@ -19,7 +19,7 @@ from harness.gating.mixtures import Mixtures, OutOfTimeError, Setup
 from harness.gating.related_hunks import with_new_logic
 from harness.gating.suspects import Suspects, UndecidedError
 from harness.planning.spec import RunSpec
-from harness.planning.versions import root_of, source_of, tree_of
+from harness.planning.versions import former_file, root_of, source_of, tree_of
 
 NAMED_MAX = 3
 """A larger group of edits that work only together says too little to be named."""
@@ -98,7 +98,9 @@ def _change(spec: RunSpec, base: str, changed: Sequence[Edit]) -> Change:
         return path.read_bytes() if path.is_file() else None
 
     files = {edit.file: Path(edit.file).resolve() for edit in changed}
-    return Change({f: (content(tree / path.relative_to(root)), content(path)) for f, path in files.items()})
+    old = {path: tree / path.relative_to(root) for path in files.values()}
+    old[source_of(spec)] = former_file(root, tree, source_of(spec))
+    return Change({f: (content(old[path]), content(path)) for f, path in files.items()})
 
 
 def _found(

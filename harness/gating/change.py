@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import ast
+import filecmp
 import re
 import sys
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
-from functools import cache
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cache, cached_property
 from pathlib import Path
 
 from harness.errors import UsageError, one_line
@@ -46,10 +47,28 @@ class Change:
 
     root: Path
     tree: Path
+    renamed: Mapping[Path, Path] = field(default_factory=dict)
+    """the file of a protocol -> the file in ``tree`` that it was before"""
+
+    @cached_property
+    def sources(self) -> frozenset[Path]:
+        """The files of the working tree and its submodules, except those that git ignores."""
+        tracked = versions.git(self.root, "ls-files", "-z", "--recurse-submodules").split("\0")
+        files = {*_files_below(self.root, self.root), *(self.root / name for name in tracked)}
+        return frozenset(file for file in files if file.is_file() and self._has(file))
+
+    @cached_property
+    def files(self) -> list[Path]:
+        """The ``sources`` that are new or have changed."""
+        pairs = ((self._old(file), file) for file in sorted(self.sources))
+        return [new for old, new in pairs if not (old.is_file() and filecmp.cmp(old, new, shallow=False))]
+
+    def _old(self, file: Path) -> Path:
+        return self.renamed.get(file) or self.tree / file.relative_to(self.root)
 
     def before(self, file: Path) -> bytes:
         """Return the base's content of a file of the working tree; nothing if it is new."""
-        old = self.tree / file.relative_to(self.root)
+        old = self._old(file)
         return old.read_bytes() if old.is_file() else b""
 
     def edits(self, files: Iterable[Path]) -> list[Edit]:
@@ -59,6 +78,8 @@ class Change:
             before, after = self.before(file), file.read_bytes() if file.is_file() else b""
             if before.splitlines() == after.splitlines():
                 continue
+            if not before and file not in self.renamed and versions.is_ignored(self.root, file):
+                continue  # a generated module, which both versions share
             if file.suffix != ".py":
                 found.append(Edit(str(file), TOP_LEVEL, (), ()))
                 continue
@@ -100,7 +121,7 @@ class Change:
         pending = list(files)
         while pending:
             file = pending.pop()
-            if file in found or not self._has(file) or (by_name and _is_ours(file)):
+            if file in found or not self._has(file) or (by_name and is_ours(file)):
                 continue
             found.add(file)
             if file.suffix == ".py" and file != REGISTRY:
@@ -111,7 +132,8 @@ class Change:
         return path.is_relative_to(self.root) and not versions.is_installed(path)
 
 
-def _is_ours(file: Path) -> bool:
+def is_ours(file: Path) -> bool:
+    """Return whether a file is part of the Splitbrain that is running."""
     top, package = package_of(file)
     return top == ROOT and bool(package) and package[0] in PACKAGES
 
@@ -133,6 +155,15 @@ def _syntax(file: Path, _version: int) -> list[ast.AST]:
     except (SyntaxError, ValueError):
         return []
     return [node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom | ast.Constant)]
+
+
+def imported_names(file: Path) -> Iterator[str]:
+    """Yield the top-level names that a module imports, also inside its functions."""
+    for node in _syntax(file, file.stat().st_mtime_ns) if file.suffix == ".py" and file.is_file() else ():
+        if isinstance(node, ast.Import):
+            yield from (alias.name.partition(".")[0] for alias in node.names)
+        elif isinstance(node, ast.ImportFrom) and node.module and not node.level:
+            yield node.module.partition(".")[0]
 
 
 def _needs(file: Path, places: tuple[Path, ...], *, by_name: bool) -> Iterator[Path]:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
+
+from msgspec.structs import replace
 
 from harness.campaigns.html_report import campaign_report
 from harness.campaigns.hunt_coverage import SHORT
@@ -32,6 +35,8 @@ from splitbrain_io.console import console
 
 RUNS_MIN = 50
 """with fewer valid runs than this, a hunt without a failure says too little for a pass"""
+DIFFERING_MIN, CPU_SHARE_MIN = 10, 0.5
+"""a pass is weak if fewer runs reached a difference from the base, or if the runs got less of their CPU time"""
 LONG_LIMITS = Limits(real_s=180)
 SHRINK_S, EXPLAIN_S = 12.0, 30.0
 """the most time that a new failure takes after the hunt"""
@@ -47,11 +52,10 @@ class ChangeHunter:
         """
         prepared = prepare(inquiry.spec, inquiry.until)
         self.origins = Origins(inquiry.base, base_is_complete=base_is_complete and not is_new)
-        self.is_new = is_new
         self.aborted = ""
         """why a run was aborted, if one was"""
         known = [
-            failure
+            replace(failure, spec=replace(failure.spec, checks_from=inquiry.spec.checks_from))
             for failure in of_systems(store, [prepared.space.base])
             if failure.spec.simulated and not (failure.spec.version or failure.spec.upgrade_from)
         ]
@@ -105,9 +109,6 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
         directory = hunter.runner.folder / entry.folder
         text = f"The base has this failure too, so it does not stop the change: {sign}."
         findings.append(Finding(text=text, level="warning", details=headline(directory), run=str(directory)))
-    if hunter.is_new:
-        text = "The base has no protocol in this file, so upgrades and costs were not compared."
-        findings.append(Finding(text=text, level="warning"))
     remember(store, hunter.runner.folder, hunter.runner.state.runs, hunter.runner.state.known, utc_now())
     page = campaign_report(hunter.runner.folder)
     long = [entry for entry in hunter.runner.state.runs if entry.group != SHORT]
@@ -117,7 +118,20 @@ def answer(inquiry: Inquiry, hunter: ChangeHunter, changed: Sequence[Edit], stor
         findings=findings,
         undecided=_undecided(hunter, valid),
         report=str(page),
+        weak=list(_weaknesses(hunter, inquiry.jobs)),
     )
+
+
+def _weaknesses(hunter: ChangeHunter, jobs: int) -> Iterator[str]:
+    differing = hunter.scheduler.differing
+    if hunter.origins.base_is_complete and not differing:
+        yield "no run reached a difference from the base, which is expected only of a refactoring"
+    elif hunter.origins.base_is_complete and differing < DIFFERING_MIN:
+        yield f"only {differing} of {count(hunter.scheduler.runs, 'run')} reached a difference from the base"
+    workers_per_core = max(1.0, jobs / (os.cpu_count() or 1))
+    share = hunter.scheduler.cpu_share * workers_per_core
+    if share < CPU_SHARE_MIN:
+        yield f"the hunt got only {int(share * 100)}% of its CPU time"
 
 
 def _summary(hunter: ChangeHunter, valid: int) -> str:

@@ -10,10 +10,17 @@ from checkers.result import Verdict
 from harness.gating.answers import Answer
 
 CORRECT = "Is it still correct?"
+CHECKED = "Do the base's checks still hold?"
 DEPLOYABLE = "Can it be deployed?"
 SLOWER = "Did it get slower?"
 TESTED = "Was the change tested?"
-_WORDS = {CORRECT: ("yes", "no"), DEPLOYABLE: ("yes", "no"), SLOWER: ("no", "yes"), TESTED: ("yes", "no")}
+_WORDS = {
+    CORRECT: ("yes", "no"),
+    CHECKED: ("yes", "no"),
+    DEPLOYABLE: ("yes", "no"),
+    SLOWER: ("no", "yes"),
+    TESTED: ("yes", "no"),
+}
 """question -> the answer that passes, and the one that fails"""
 HEADLINES = {
     "valid": "The change can be merged",

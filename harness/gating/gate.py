@@ -16,10 +16,19 @@ from typing import Any
 import msgspec
 
 from harness.errors import UsageError
-from harness.gating import acceptance, correctness, deployment, performance, skipped, untested
+from harness.gating import (
+    acceptance,
+    base_checks,
+    correctness,
+    deployment,
+    isolation,
+    performance,
+    skipped,
+    untested,
+)
 from harness.gating.answers import Answer, Finding, Inquiry, Place
-from harness.gating.change import HOST, Change
-from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
+from harness.gating.change import HOST, Change, is_ours
+from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
 from harness.gating.edits import Edit
 from harness.planning import versions
 from harness.planning.spec import RunSpec
@@ -31,6 +40,8 @@ from splitbrain_loader.names import ROOT
 
 DEPLOYMENT_SHARE, PERFORMANCE_SHARE = 0.2, 0.35
 """the most that these questions take of a protocol's budget; the hunt gets all the rest"""
+BASE_CHECKS_SHARE = 0.5
+"""the share of the hunt's time that runs under the base's checks, if the change edits them"""
 REJECTED_SHARE = 1 / 3
 """the share of its time that a hunt gets once the change has failed"""
 SOURCE_LINES_MAX = 20
@@ -49,6 +60,8 @@ class Affected:
     """whether the base lacks the protocol's file"""
     host_edits: Sequence[Edit] = ()
     """those in the code that only real nodes run"""
+    generator_inputs: Sequence[Path] = ()
+    """the changed files from which modules are generated that both versions share"""
 
     @property
     def name(self) -> str:
@@ -59,7 +72,8 @@ class Affected:
     @property
     def data_files(self) -> list[str]:
         """The changed files that are no code. A base that opens one by its path reads the working tree's."""
-        return [edit.file for edit in self.edits if not edit.file.endswith(".py")]
+        files = (edit.file for edit in self.edits if Path(edit.file) not in self.generator_inputs)
+        return [file for file in files if not file.endswith(".py")]
 
     @property
     def shares_edits(self) -> bool:
@@ -69,13 +83,17 @@ class Affected:
 
 
 def affected(change: Change, specs: Sequence[RunSpec]) -> Iterator[Affected]:
-    """Yield those of the protocols that the change can affect."""
+    """Yield those of the protocols that the change can affect. Raises UsageError if one imports a copy of it."""
     host_edits = change.edits(change.files_of(HOST)) if change.root == ROOT else []
     for spec in specs:
         source = versions.source_of(spec)
-        edits = change.edits(change.files_of(source))
+        files = change.files_of(source)
+        if not is_ours(source):
+            isolation.reject_copies(change, files)
+        inputs = isolation.generator_inputs(change, files)
+        edits = change.edits({*files, *inputs})
         only_real = [edit for edit in host_edits if spec.system in SYSTEMS and edit not in edits]
-        found = Affected(spec, edits, bool(only_real), is_new=not change.before(source), host_edits=only_real)
+        found = Affected(spec, edits, bool(only_real), not change.before(source), only_real, inputs)
         if found.edits or found.host_changed:
             yield replace(found, host_changed=found.host_changed or found.shares_edits)
 
@@ -104,14 +122,22 @@ class Gate:
         """Return the answers. Raises UsageError before anything runs if the base does not load."""
         for protocol in protocols:
             if not protocol.is_new:
-                under_test(msgspec.structs.replace(protocol.spec, version=self.base))
+                base = under_test(msgspec.structs.replace(protocol.spec, version=self._base_of(protocol)))
+                isolation.reject_shared(self.change, base)
         for protocol in protocols:
             first = len(self._sections)
             self._ask_about(protocol)
-            self._sections[first:] = sorted(self._sections[first:], key=lambda one: one.question != CORRECT)
+            self._sections[first:] = sorted(
+                self._sections[first:], key=lambda one: (one.question != CORRECT, one.question != CHECKED)
+            )
         if protocols:
             self._ask_whether_tested(protocols)
+        elif answer := base_checks.without_protocols(self.change):
+            self._add(Section("", CHECKED, answer))
         return self._sections
+
+    def _base_of(self, protocol: Affected) -> str:
+        return versions.commit_for(versions.source_of(protocol.spec), self.change.root, self.base)
 
     def _ask_whether_tested(self, protocols: Sequence[Affected]) -> None:
         if changed := list(dict.fromkeys(edit for protocol in protocols for edit in protocol.edits)):
@@ -127,15 +153,16 @@ class Gate:
         statements = untested.statements(protocol.edits)
         with probing(statements) as probes:
             self._compare(protocol)
+            left_s = max(until - time.monotonic(), self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE))
+            is_complete = not (protocol.shares_edits or protocol.data_files or protocol.generator_inputs)
+            left_s -= self._ask_about_checks(protocol, left_s * BASE_CHECKS_SHARE, is_complete=is_complete)
             if not protocol.edits:
                 self._add(Section(protocol.name, CORRECT, skipped.not_simulated()))
                 return
             began = time.monotonic()
-            left_s = max(until - began, self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE))
             inquiry = self._inquiry(
                 protocol, CORRECT, left_s * (REJECTED_SHARE if self._is_rejected() else 1)
             )
-            is_complete = not (protocol.shares_edits or protocol.data_files)
             hunter = correctness.hunt(
                 inquiry, self.store, base_is_complete=is_complete, is_new=protocol.is_new
             )
@@ -146,7 +173,24 @@ class Gate:
         for file in protocol.data_files:
             text = "Unless the protocol finds this file from `__file__`, both versions read its new content."
             answer.findings.append(Finding(text=text, level="warning", places=[Place(file, 1, 1)]))
+        skipped.add_generator_inputs(answer, protocol.generator_inputs)
         self._add(Section(protocol.name, CORRECT, answer, time.monotonic() - began))
+
+    def _ask_about_checks(self, protocol: Affected, seconds: float, *, is_complete: bool) -> float:
+        """Ask whether the base's checks hold, and return how many of the ``seconds`` that took."""
+        began = time.monotonic()
+        if protocol.is_new:
+            self._add(Section(protocol.name, CHECKED, skipped.without_base()))
+            return 0.0
+        checks = base_checks.BaseChecks(self.change, protocol.spec, self._base_of(protocol))
+        if checks.needs_runs and protocol.edits:
+            hunt = partial(
+                checks.hunted, changed=protocol.edits, store=self.store, base_is_complete=is_complete
+            )
+            self._ask(protocol, CHECKED, seconds, hunt)
+        else:
+            self._add(Section(protocol.name, CHECKED, checks.listed()))
+        return min(seconds, time.monotonic() - began)
 
     def _compare(self, protocol: Affected) -> None:
         """Ask the questions about deployment and costs. Only real nodes can show a change to their host."""
@@ -182,7 +226,9 @@ class Gate:
         self.note(f"{protocol.name}: {question} (up to {seconds:.0f} s)")
         directory = self.directory / protocol.name / question.rstrip("?").rpartition(" ")[2]
         until = time.monotonic() + seconds
-        return Inquiry(protocol.spec, self.base, self.seed, self.jobs, directory, until, self._indented)
+        return Inquiry(
+            protocol.spec, self._base_of(protocol), self.seed, self.jobs, directory, until, self._indented
+        )
 
     def _indented(self, text: str) -> None:
         self.note(f"  {text}")

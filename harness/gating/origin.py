@@ -55,24 +55,24 @@ class Origins:
         return self._verdicts[key]
 
     def fails_on_base(self, spec: RunSpec) -> bool:
-        return bool(_signs(self._on_base(spec)))
+        return bool(signs_of(self._on_base(spec)))
 
     def _is_old(self, spec: RunSpec, sign: str) -> bool:
         old = self._on_base(spec)
-        shown = _signs(old)
+        shown = signs_of(old)
         # An old anomaly must not hide a new one in the same run.
-        others = [one for one in _signs(spec) if one not in shown] if sign in shown else [sign]
+        others = [one for one in signs_of(spec) if one not in shown] if sign in shown else [sign]
         return not others or self._is_as_frequent(spec, old, others[0])
 
     def _is_as_frequent(self, spec: RunSpec, old: RunSpec, sign: str) -> bool:
         """Return whether the base has the failure with other seeds, and not significantly less often."""
         seeds = range(spec.seed + 1, spec.seed + 1 + (SHORT_SEEDS if spec.short_ns else LONG_SEEDS))
-        before = sum(sign in _signs(replace(old, seed=seed)) for seed in seeds)
+        before = sum(sign in signs_of(replace(old, seed=seed)) for seed in seeds)
         if not before:
             return False
         self._runs[sign] += len(seeds)
         self._before[sign] += before
-        self._after[sign] += sum(sign in _signs(replace(spec, seed=seed)) for seed in seeds)
+        self._after[sign] += sum(sign in signs_of(replace(spec, seed=seed)) for seed in seeds)
         return not is_more_frequent(self._after[sign], self._before[sign], self._runs[sign])
 
     def _on_base(self, spec: RunSpec) -> RunSpec:
@@ -90,7 +90,7 @@ def is_more_frequent(after: int, before: int, runs: int) -> bool:
     return extreme / comb(2 * runs, total) < SIGNIFICANCE
 
 
-def _signs(spec: RunSpec) -> list[str]:
+def signs_of(spec: RunSpec) -> list[str]:
     """Execute a run and return its anomalies. A run that the version cannot execute has none."""
     with suppress(Exception, SpentError), within(LIMITS):
         recording = Recording(make_plan(spec), None)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 
 from harness.gating.answers import Answer, Finding, Place
 from harness.gating.edits import Edit
@@ -27,3 +28,14 @@ def add_host_edits(answer: Answer, edits: Sequence[Edit]) -> None:
         answer.findings.append(Finding(text=text, level="warning", places=places))
     if edits:
         answer.weak.append("changed code that only real nodes run was not tested")
+
+
+def add_generator_inputs(answer: Answer, files: Sequence[Path]) -> None:
+    """Add a warning for each changed file from which a module is generated that git ignores."""
+    for file in files:
+        text = (
+            "Both versions use the module that is generated from this file, so its change was not compared."
+        )
+        answer.findings.append(Finding(text=text, level="warning", places=[Place(str(file), 1, 1)]))
+    if files:
+        answer.weak.append("both versions share generated code that has changed")

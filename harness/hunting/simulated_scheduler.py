@@ -69,6 +69,11 @@ class SimulatedScheduler(Scheduler):
         self.first = self._first_run(long_run(space, seed))
         self.simulated_jobs = bounds.runs + (self._short_max or 0) // BATCH if bounds.runs else UNLIMITED_JOBS
 
+    @property
+    def cpu_share(self) -> float:
+        """The share of their time in which the batches of short runs had a core. They wait for nothing else."""
+        return self.short.cpu_s / self._short_s if self._short_s else 1.0
+
     def start(self, directory: Path) -> None:
         super().start(directory)
         # A hunt makes one run however little time it has. With leads, that is the retry of the first.

@@ -153,6 +153,8 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """Start the nodes on this git ref, directory or image, and upgrade them (docs/upgrades.md).
     ``upgrade`` faults move them to the run's own version and back.
     """
+    checks_from: str | None = None
+    """the git ref or directory whose invariants, checkers and declarations check the protocol, where they fit"""
 
     def __post_init__(self) -> None:
         if self.groups:
@@ -178,7 +180,9 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         """Return the content of ``run.yaml``. It omits unset fields that releases before 0.6.0 would reject."""
         fields = msgspec.to_builtins(self)
         return {
-            name: value for name, value in fields.items() if value or name not in (*VERSION_FIELDS, "setup")
+            name: value
+            for name, value in fields.items()
+            if value or name not in (*VERSION_FIELDS, "setup", "checks_from")
         }
 
     def clients(self) -> int:

@@ -17,6 +17,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.errors import UsageError, as_usage_error, nearest, one_line
+from harness.planning.checks import transfer
 from harness.planning.promises import with_promises
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import (
@@ -46,7 +47,7 @@ from splitbrain_loader.references import resolve
 SYNONYMS = {"tendermint": "bft", "byzantine": "bft", "swim": "gossip", "crdt": "gossip", "zk": "zookeeper"}
 """what people call a built-in system -> its name, for hints"""
 
-_protocols: dict[tuple[str, str | None], SystemUnderTest] = {}
+_protocols: dict[tuple[str | None, ...], SystemUnderTest] = {}
 """the latest description of the protocol with this name and version"""
 
 
@@ -86,7 +87,7 @@ def _resolved(spec: RunSpec) -> SystemUnderTest:
         return of_program(spec.bin)
     if (system := described(spec)) is not None:
         # Every run of a hunt asks again.
-        key = system.name, spec.version
+        key = system.name, spec.version, spec.checks_from
         if key not in _protocols or _protocols[key].protocol is not system:
             _protocols[key] = of_protocol(system)
         return _protocols[key]
@@ -172,6 +173,9 @@ def _in_version(spec: RunSpec, field: str) -> System | None:
             system = system_at(spec, version)
             # An invariant reads the state of a core, so it must be of the core's version.
             invariants = [function_at(spec, version, reference) for reference in spec.invariants]
+    if spec.checks_from is not None and field == "version":
+        with as_usage_error(UsageError, "checks_from: "):
+            system = transfer(system_at(spec, spec.checks_from), system).system
     if not spec.invariants:
         return system
     return replace(system, invariants=(*system.invariants, *filter(None, invariants)))

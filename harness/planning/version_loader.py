@@ -11,7 +11,7 @@ import importlib
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from functools import cache, lru_cache, reduce
+from functools import cache, cached_property, lru_cache, reduce
 from hashlib import sha256
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec, resolve_name
@@ -20,11 +20,15 @@ from traceback import extract_tb
 from types import CodeType, ModuleType
 from typing import Any
 
+from checkers import registry as checkers
+from checkers.record import Checker
 from harness.errors import UsageError, one_line
 from harness.planning.spec import RunSpec
 from harness.planning.versions import (
     SHARED,
     definition_of,
+    former_file,
+    is_ignored,
     is_installed,
     label,
     located,
@@ -41,8 +45,12 @@ from splitbrain_loader.references import split
 
 PREFIX = "splitbrain_version_"
 """how the module names of other versions begin"""
-_PROTOCOLS = ("nodes", "fleet")
+PROTOCOL_PACKAGES = ("nodes", "fleet")
 """Splitbrain's packages that contain protocols"""
+_SHARED_BY_CHECKERS = tuple(
+    f"checkers.{name}" for name in ("history", "record", "result", "declarations", "exemptions")
+)
+"""the modules whose types the harness and a checker exchange"""
 
 
 @lru_cache(maxsize=256)
@@ -77,11 +85,14 @@ class Version:
     def __init__(self, root: Path, tree: Path, source: Path, *, is_commit: bool) -> None:
         self.root, self.tree, self.is_commit = root, tree, is_commit
         self.builtins = {**vars(builtins), "__import__": self._import}
-        file = self.mirrored(source)
+        file = former_file(root, tree, source)
+        self._renamed = {source: file}
         base, package = package_of(file)
         self._top = package[0] if package else file.stem
         self._is_splitbrain = all((tree / name).is_file() for name in ("nodes/kernel.py", "nodes/systems.py"))
-        self._is_beside = package[:1] not in [(name,) for name in _PROTOCOLS] or not self._is_splitbrain
+        self._is_beside = (
+            package[:1] not in [(name,) for name in PROTOCOL_PACKAGES] or not self._is_splitbrain
+        )
         places = [base, *[file.parent] * self._is_beside, *[tree] * self._is_splitbrain]
         self._places = list(dict.fromkeys(map(str, places)))
         self._prefix = PREFIX + sha256(repr((str(tree), self._places)).encode()).hexdigest()[:12]
@@ -103,14 +114,50 @@ class Version:
 
     def mirrored(self, path: Path) -> Path:
         """Return this version's counterpart of a path in the working tree."""
-        return self.tree / path.relative_to(self.root)
+        return self._renamed.get(path) or self.tree / path.relative_to(self.root)
 
     def find_spec(self, name: str, path: Sequence[str] | None, _target: object = None) -> ModuleSpec | None:
         """Find the modules with this version's prefix, for Python's import system."""
-        found = PathFinder.find_spec(name, path) if name.startswith(f"{self._prefix}.") else None
+        if not name.startswith(f"{self._prefix}."):
+            return None
+        found = PathFinder.find_spec(name, path) or self._generated(name, path or ())
         if found is not None and found.origin and isinstance(found.loader, SourceFileLoader):
             found.loader = _Loader(name, found.origin, self)
         return found
+
+    def _generated(self, name: str, path: Sequence[str]) -> ModuleSpec | None:
+        """Find a module that no commit has, because git ignores it, in the working tree."""
+        own = (place for place in map(Path, path) if place.is_relative_to(self.tree))
+        found = PathFinder.find_spec(name, [str(self.root / place.relative_to(self.tree)) for place in own])
+        if found is None:
+            return None
+        directories = map(Path, found.submodule_search_locations or ())
+        files = (
+            [Path(found.origin)] if found.origin else [f for one in directories for f in one.rglob("*.py")]
+        )
+        return found if all(is_ignored(self.root, file) for file in files) else None
+
+    def checker(self, name: str) -> Checker | None:
+        """Create this version of a checker; None if the version has none of its own."""
+        for point in () if checkers.is_built_in(name) else checkers.entry_points(group=checkers.GROUP):
+            if point.name == name and self._is_own(point.module):
+                plugin: Checker = getattr(self.module(point.module), point.attr)()
+                return plugin
+        registry = self._checker_registry
+        return registry.create(name) if registry and name in registry.BUILT_IN else None
+
+    @cached_property
+    def _checker_registry(self) -> ModuleType | None:
+        """The registry of this version's built-in checkers, if any of them differs from the working tree's."""
+        files = (self.tree / "checkers").rglob("*.py") if self._is_splitbrain else ()
+        pairs = ((old, self.root / old.relative_to(self.tree)) for old in files)
+        if all(new.is_file() and old.read_bytes() == new.read_bytes() for old, new in pairs):
+            return None
+        self._owned["checkers"] = True
+        sys.modules.update(
+            {f"{self._prefix}.{name}": importlib.import_module(name) for name in _SHARED_BY_CHECKERS}
+        )
+        return self.module("checkers.registry")
 
     def module(self, name: str) -> ModuleType:
         """Import this version of a module."""
@@ -124,7 +171,8 @@ class Version:
 
     def file(self, path: Path) -> ModuleType:
         """Import this version of a file in the working tree."""
-        base, package = package_of(self.mirrored(path))
+        path = self.mirrored(path)
+        base, package = package_of(path)
         if str(base) not in self._places:
             self._places.append(str(base))
         before = list(sys.path)
@@ -172,7 +220,7 @@ class Version:
         if top in sys.stdlib_module_names or top.startswith(("splitbrain", PREFIX)):
             return False
         if self._is_splitbrain and top in PACKAGES:
-            return top in _PROTOCOLS
+            return top in PROTOCOL_PACKAGES
         others = self._follow_path()
         self._follow_editable(top)
         found = PathFinder.find_spec(top, self._places)
@@ -240,7 +288,7 @@ class Version:
 def _version(source: Path, version: str) -> Version:
     root = root_of(source)
     tree = tree_of(root, version)
-    if not (tree / source.relative_to(root)).is_file():
+    if not former_file(root, tree, source).is_file():
         raise UsageError(f"{label(version)} has no file {source.relative_to(root)}")
     return Version(root, tree, source, is_commit=str(tree) != version)
 
@@ -284,6 +332,17 @@ def function_at(spec: RunSpec, version: str, reference: str) -> Any:
         return getattr(loaded.file(path), name, None)
     except (Exception, SystemExit) as e:
         raise UsageError(f"{file} of {label(version)} does not load: {_failure(e, loaded.tree)}") from e
+
+
+def checker_at(spec: RunSpec, version: str, name: str) -> Checker | None:
+    """Create a checker as it is in a version of the protocol's repository; None if that has none of its own."""
+    loaded = _version(source_of(spec), located(spec, version))
+    try:
+        return loaded.checker(name)
+    except Exception as e:
+        raise UsageError(
+            f"checker {name} of {label(version)} does not load: {_failure(e, loaded.tree)}"
+        ) from e
 
 
 def _failure(error: BaseException, tree: Path) -> str:

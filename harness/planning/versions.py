@@ -12,6 +12,7 @@ import subprocess
 import sysconfig
 import tempfile
 from collections.abc import Iterator
+from difflib import SequenceMatcher
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
@@ -44,6 +45,9 @@ and what these import. A simulation does not compare versions of them."""
 _COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _OF_ANOTHER_REPOSITORY = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX")
 """variables that git sets for its hooks"""
+_LFS_POINTER = b"version https://git-lfs.github.com/spec/"
+SIMILARITY_MIN = 0.5
+"""the share of equal lines from which a deleted file counts as renamed, as in git"""
 
 
 def git(repository: Path, *args: str, index: Path | None = None) -> str:
@@ -138,11 +142,9 @@ def _export(repository: Path, commit: str, tree: Path) -> None:
     tree.parent.mkdir(parents=True, exist_ok=True)
     scratch = Path(tempfile.mkdtemp(prefix=".", dir=tree.parent))
     files, index = scratch / "files", scratch / "index"
-    plain = ("-c", "core.sparseCheckout=false", "-c", "core.splitIndex=false", "-c", "core.fsmonitor=false")
     try:
         files.mkdir()
-        git(repository, *plain, "read-tree", commit, index=index)
-        git(repository, *plain, "checkout-index", "--all", f"--prefix={files}/", index=index)
+        _check_out(repository, commit, files, index)
         for path, inner in _submodules(repository, commit):
             _export(repository / path, commit_of(repository / path, inner), files / path)
         files.rename(tree)
@@ -151,6 +153,55 @@ def _export(repository: Path, commit: str, tree: Path) -> None:
             raise
     finally:
         shutil.rmtree(scratch, ignore_errors=True)
+
+
+def _check_out(repository: Path, commit: str, files: Path, index: Path) -> None:
+    """Write a commit to the directory ``files``. Of Git LFS objects, it gets those that the working tree has."""
+    features = ("core.sparseCheckout", "core.splitIndex", "core.fsmonitor", "submodule.recurse")
+    plain = [f"--work-tree={files}", *(word for name in features for word in ("-c", f"{name}=false"))]
+    no_lfs = ("-c", "filter.lfs.process=", "-c", "filter.lfs.smudge=", "-c", "filter.lfs.required=false")
+    # Unlike checkout-index, this fetches all that a partial clone lacks in one request.
+    git(repository, *plain, *no_lfs, "read-tree", "--reset", "-u", commit, index=index)
+    for name in git(repository, *plain, "ls-files", "-z", ":(attr:filter=lfs)", index=index).split("\0"):
+        if (repository / name).is_file() and not _is_lfs_pointer(repository / name):
+            (files / name).unlink()
+            git(repository, *plain, "checkout-index", "--", name, index=index)
+
+
+def _is_lfs_pointer(file: Path) -> bool:
+    with file.open("rb") as content:
+        return content.read(len(_LFS_POINTER)) == _LFS_POINTER
+
+
+def is_ignored(repository: Path, file: Path) -> bool:
+    """Return whether git ignores a file of the working tree, as it does a generated one."""
+    try:
+        return bool(git(repository, "check-ignore", "--", str(file)))
+    except UsageError:
+        return False
+
+
+def former_file(root: Path, tree: Path, source: Path) -> Path:
+    """Return the counterpart in ``tree`` of a module in ``root``. If it was renamed, that is the most similar module
+    that ``root`` no longer has. Git would know only of the renames that were staged.
+    """
+    same = tree / source.relative_to(root)
+    if same.is_file():
+        return same
+    lines = source.read_bytes().splitlines()
+    similarities = {same: SIMILARITY_MIN}
+    for old in sorted(tree.rglob("*.py")):
+        if old.is_file() and not (root / old.relative_to(tree)).exists():
+            similarities[old] = SequenceMatcher(None, old.read_bytes().splitlines(), lines).ratio()
+    return max(similarities, key=similarities.__getitem__)
+
+
+def commit_for(source: Path, repository: Path, commit: str) -> str:
+    """Return ``commit``, or for a file in a submodule the commit of that submodule in it. Raises UsageError."""
+    for path, inner in _submodules(repository, commit):
+        if source.is_relative_to(repository / path):
+            return commit_for(source, repository / path, inner)
+    return commit
 
 
 def _submodules(repository: Path, commit: str) -> Iterator[tuple[str, str]]:
@@ -244,7 +295,7 @@ def pinned(spec: RunSpec) -> RunSpec:
     if spec.upgrade_from is not None and is_third_party(spec):
         is_directory = spec.env != "docker" and os.path.isdir(spec.upgrade_from)  # noqa: PTH112 (never raises)
         return replace(spec, upgrade_from=str(Path(spec.upgrade_from).resolve())) if is_directory else spec
-    for field in VERSION_FIELDS:
+    for field in (*VERSION_FIELDS, "checks_from"):
         if (version := getattr(spec, field)) is not None and not _COMMIT.fullmatch(version):
             with as_usage_error(UsageError, f"{field}: "):
                 spec = replace(spec, **{field: located(spec, version)})

@@ -22,6 +22,7 @@ from harness import old_imports
 from harness.errors import HarnessError, one_line
 from harness.planning.plan import Plan
 from harness.planning.spec import RunSpec
+from harness.planning.version_loader import checker_at
 from harness.running.self_checks.audit import vacuous
 from harness.systems.port import HISTORIES
 
@@ -69,6 +70,19 @@ def judge(names: Sequence[str], record: Record, monitors: Sequence[Stepwise]) ->
     lying = liars(record.history) if monitors else ()
     ignored = Exemption(len(lying), len({*record.nodes, *lying}), "node trace", "the node was made Byzantine")
     return results + [with_exemptions(result, ignored) for result in concluded]
+
+
+def with_other_version(
+    spec: RunSpec, results: Sequence[Result], input_of: Callable[[str], Record]
+) -> list[Result]:
+    """Return the ``results``, with the failures that their checkers report in the version ``checks_from``."""
+    assert spec.checks_from is not None
+    found = []
+    for own in results:
+        checker = None if own.verdict == "invalid" else checker_at(spec, spec.checks_from, own.checker)
+        other = judged(own.checker, partial(_checked, checker, input_of(own.checker))) if checker else own
+        found.append(other if other.verdict == "invalid" else own)
+    return found
 
 
 def _checked(checker: Checker, record: Record) -> Result:

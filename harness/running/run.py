@@ -37,7 +37,7 @@ from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (pro
 from harness.planning.promises import with_assumptions
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.running import phases
-from harness.running.checking import Monitors, judge, own_histories
+from harness.running.checking import Monitors, judge, own_histories, with_other_version
 from harness.running.dropped_output import dropped_output
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
@@ -227,6 +227,8 @@ class Recording:
             results = judge([name], input_of(name), ()) + results
             raise_on(uncovered(results[:1], input_of(name).history))
         raise_on(self._guard.discrepancy(results))
+        if planned.spec.checks_from is not None:
+            results = with_other_version(planned.spec, results, input_of)
         if self._folder is not None:
             results = [with_rejected_cas(result, input_of(result.checker)) for result in results]
             results += own_histories(planned.spec, self._folder) + antithesis.check_run(self._folder)

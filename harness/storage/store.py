@@ -17,6 +17,7 @@ from itertools import count
 from pathlib import Path
 
 from harness.errors import UsageError
+from harness.storage.ownership import return_at_exit
 
 DEFAULT_STORE = "store"
 RUN_FILE = "run.yaml"
@@ -102,6 +103,7 @@ class Store:
         parent = self.root / slug(name)
         stamp = f"{utc_now()}-{seed}"
         try:
+            missing = [one for one in (self.root, parent) if not one.exists()]
             parent.mkdir(parents=True, exist_ok=True)
             for n in count(1):
                 folder = parent / (stamp if n == 1 else f"{stamp}.{n}")
@@ -114,6 +116,7 @@ class Store:
             raise UsageError(
                 f"{parent}: cannot be used as the store: {(e.strerror or str(e)).lower()}"
             ) from e
+        return_at_exit(missing[0] if missing else folder)
         if latest and self.links_new:
             self.make_latest(folder)
         return folder

@@ -117,3 +117,19 @@ def test_a_hunt_finds_the_one_weakness_of_the_service(call: Call) -> None:
     service.write_text(service.read_text().replace("BACKUP_READS = True", "BACKUP_READS = False"))
     called = call(*hunt, "--runs", "12")
     assert called.code == 0, called
+
+
+@pytest.mark.parametrize("flags", [[], ["--protocol"]])
+def test_the_workflow_of_a_subdirectory_is_in_the_root(call, flags):
+    Path(".git").mkdir()
+    assert call("init", "services/store", *flags).code == 0
+    [file] = Path(".github/workflows").iterdir()
+    workflow = yaml.safe_load(file.read_text())
+    assert workflow["defaults"]["run"]["working-directory"] == "services/store"
+    [job] = workflow["jobs"].values()
+    uploaded = job["steps"][-1]["with"]["path"].split()
+    assert uploaded == [
+        "services/store/junit.xml",
+        "services/store/store/",
+        "!services/store/store/**/latest",
+    ]

@@ -71,6 +71,7 @@ SAMPLES: dict[str, dict[str, object]] = {
     "options": {"options": {"config": {"sync": "no", "tiny": 1e-9, "weights": {1: None}}, "burst": 8}},
     "overrides": {"overrides": {"latency": {3: 1 << 63}}},
     "promises": {"promises": {"consistency": "eventual"}},
+    "checks_from": {"checks_from": str(ROOT)},
     "version": {"version": str(ROOT)},
     "upgrade_from": {"upgrade_from": str(ROOT)},
 }

@@ -1,0 +1,38 @@
+"""Adapts the workflows of ``splitbrain init`` to a project in a subdirectory of its repository."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from pathlib import Path
+
+from harness.storage.store import slug
+
+WORKFLOWS = ".github/workflows/"
+
+
+def with_workflows_at_root(files: Mapping[str, str], directory: Path) -> dict[str, str]:
+    """Return the files for ``directory``, with their workflows in the repository's root, where GitHub reads them."""
+    project = directory.resolve()
+    root = next((one for one in (project, *project.parents) if (one / ".git").exists()), project)
+    inside = project.relative_to(root)
+    placed = {}
+    for path, content in files.items():
+        if inside.parts and path.startswith(WORKFLOWS):
+            renamed = f"{path.removesuffix('.yaml')}-{slug(inside.as_posix())}.yaml"
+            placed["../" * len(inside.parts) + renamed] = _run_in(
+                content.replace(path, renamed), inside.as_posix()
+            )
+        else:
+            placed[path] = content
+    return placed
+
+
+def _run_in(workflow: str, directory: str) -> str:
+    """Make a workflow's commands run in a directory. The paths of actions and expressions start at the root."""
+    defaults = f"defaults:\n  run:\n    working-directory: {json.dumps(directory, ensure_ascii=False)}\n"
+    quoted = directory.replace("'", "''")
+    workflow = workflow.replace("\njobs:\n", f"\n{defaults}jobs:\n")
+    workflow = workflow.replace("hashFiles('", f"hashFiles('{quoted}/")
+    return re.sub(r"(?m)^ +!?(?=junit\.xml$|store/)", lambda indent: f"{indent[0]}{directory}/", workflow)

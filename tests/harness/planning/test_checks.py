@@ -1,0 +1,152 @@
+"""Checking a protocol with the invariants and declarations of another version."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+
+import pytest
+
+from harness.cli.init_templates import PROTOCOL
+from harness.diagnosis.severity import signs
+from harness.planning.checks import transfer
+from harness.planning.plan import make_plan
+from harness.planning.promises import default_workload
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import described, under_test
+from harness.planning.version_loader import system_at
+from harness.running.run import Recording
+from nodes.systems import SYSTEMS
+from splitbrain_loader.names import ROOT
+
+pytestmark = pytest.mark.needs("git")
+
+VIOLATED = ["invariants:invariant-violated"]
+SYNCED = """
+DURABLE = {Write: True}
+
+class Synced:
+    def __call__(self, node, core, event, effects, now):
+        for write in (effect for effect in effects if type(effect) is Persist):
+            assert write.sync or not DURABLE.get(type(write.records[0]))
+"""
+FEW = """
+LIMIT = 1
+
+def few(cores, limit=LIMIT):
+    return all(core.writes <= limit for core in cores.values() if isinstance(core, Member))
+
+def at_most(limit):
+    return lambda cores: few(cores, limit)
+
+class AtMost:
+    def __init__(self, limit):
+        self.limit = limit
+
+    def __call__(self, cores):
+        return few(cores, self.limit)
+"""
+
+
+def with_checks(definitions, field, protocol=PROTOCOL):
+    return protocol.replace("SYSTEM = System(", f"{definitions}\nSYSTEM = System(\n    {field},")
+
+
+def failures(**fields):
+    recording = Recording(make_plan(RunSpec(nodes=3, time_limit=0.5, quiet=0.1, rate=60, **fields)), None)
+    recording.make(None)
+    return list(signs(recording.results()))
+
+
+@pytest.fixture
+def versions(tmp_path, monkeypatch):
+    monkeypatch.setattr(sys, "path", [*sys.path])
+
+    def write(old, new):
+        for name, source in (("old", old), ("new", new)):
+            (tmp_path / name).mkdir()
+            (tmp_path / name / "protocol.py").write_text(source)
+        return {"system": str(tmp_path / "new/protocol.py"), "checks_from": str(tmp_path / "old")}
+
+    return write
+
+
+@pytest.mark.parametrize(
+    ("definitions", "field", "before", "after"),
+    [
+        (SYNCED, "step_invariants=(Synced,)", "assert write.sync", "assert write"),
+        (SYNCED, "step_invariants=(Synced,)", "{Write: True}", "{}"),
+        (SYNCED, "step_invariants=(Synced,)", "(Synced,)", "()"),
+        (FEW, "invariants=(few,)", "LIMIT = 1", "LIMIT = 999"),
+        (FEW, "invariants=(lambda cores: few(cores, 1),)", "cores, 1)", "cores, 999)"),
+        (FEW, "invariants=(at_most(1),)", "at_most(1)", "at_most(999)"),
+        (FEW, "invariants=(AtMost(1),)", "AtMost(1)", "AtMost(999)"),
+    ],
+    ids=["body", "table", "removed", "constant", "lambda", "closure", "instance"],
+)
+def test_an_old_invariant_recognizes_the_new_classes(versions, definitions, field, before, after):
+    old = with_checks(definitions, field)
+    fields = versions(old, old.replace(before, after))
+    assert failures(system=fields["system"]) == []
+    assert failures(**fields) == VIOLATED
+
+
+def test_a_limit_that_the_nodes_use_has_its_new_value(versions):
+    old = with_checks(FEW, "invariants=(few,)").replace("self.writes += 1", "self.writes += min(1, LIMIT)")
+    assert failures(**versions(old, old.replace("LIMIT = 1", "LIMIT = 999").replace("<=", "<"))) == []
+
+
+@pytest.mark.parametrize(("before", "after"), [("writes", "tokens"), ("Member", "Node")])
+def test_an_invariant_that_does_not_fit_is_named(versions, before, after):
+    old = with_checks(FEW, "invariants=(few,)")
+    spec = RunSpec(**versions(old, old.replace(before, after)))
+    found = transfer(system_at(spec, spec.checks_from), described(RunSpec(system=spec.system)))
+    assert not found.fields
+    assert before in found.misfits[0]
+
+
+def test_declarations_come_from_the_old_version(versions):
+    old = with_checks("", 'tolerates=frozenset({"disk:lost"})')
+    new = with_checks("", 'unpromised=("progress",), tolerates=frozenset({"x"})').replace("0.1,", "9,")
+    system = under_test(RunSpec(**versions(old, new)))
+    assert (system.recovery_s({}), system.unpromised, system.tolerates) == (0.1, (), {"disk:lost"})
+
+
+@pytest.fixture
+def ours(tmp_path):
+    for package in ("nodes", "fleet", "checkers"):
+        shutil.copytree(
+            ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__", "*.so", "*.c")
+        )
+    return tmp_path
+
+
+@pytest.mark.nightly
+def test_an_old_checker_reports_what_the_new_one_accepts(ours):
+    with (ours / "checkers/liveness/startup.py").open("a") as source:
+        source.write(
+            "Startup.observe_trace = lambda self, event: self._report('old', [], [event.index], 'rejected')\n"
+        )
+    assert failures(checks_from=str(ours)) == ["startup:old"]
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("name", SYSTEMS)
+def test_the_invariants_of_our_protocols_can_be_transferred(ours, name):
+    for file in ours.rglob("*.py"):
+        if "invariants" in file.relative_to(ours).as_posix():
+            file.write_text(
+                file.read_text().replace("    def __call__(", "    edited = True\n\n    def __call__(")
+            )
+    system = SYSTEMS[name]
+    found = transfer(system_at(RunSpec(system=name), str(ours)), system)
+    assert (set(found.fields), found.misfits) == (
+        {"step_invariants"} if system.step_invariants else set(),
+        [],
+    )
+    assert (
+        failures(
+            system=name, checks_from=str(ours), workload=default_workload(under_test(RunSpec(system=name)))
+        )
+        == []
+    )

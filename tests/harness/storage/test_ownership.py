@@ -1,0 +1,27 @@
+"""Runs that were stored under ``sudo``."""
+
+import atexit
+import os
+
+from harness.storage.store import Store
+
+
+def test_the_caller_of_sudo_gets_the_new_files_and_nothing_that_they_link_to(tmp_path, monkeypatch):
+    at_exit, owners = [], {}
+
+    def chown(path, user, _group, **where):
+        owners[os.stat(path, **where).st_ino] = user  # noqa: PTH116 (it may be a descriptor)
+
+    monkeypatch.setenv("SUDO_UID", "4242")
+    monkeypatch.setenv("SUDO_GID", "4242")
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    monkeypatch.setattr(os, "chown", chown)
+    monkeypatch.setattr(atexit, "register", lambda *call: at_exit.append(call))
+    (tmp_path / "other").touch()
+    run = Store(tmp_path).new("run", 1)
+    (run / "data").touch()
+    (run / "soft").symlink_to(tmp_path)
+    (run / "hard").hardlink_to(tmp_path / "other")
+    for function, *arguments in at_exit:
+        function(*arguments)
+    assert owners == {path.stat().st_ino: 4242 for path in (run.parent, run, run / "data")}
