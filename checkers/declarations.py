@@ -120,6 +120,8 @@ class AnomalyType(msgspec.Struct, frozen=True, omit_defaults=True):
     evidence: Evidence | None = None
     timing: bool | None = None
     """whether a slow machine can cause it in a correct system; by default, whether its severity is ``LIVENESS``"""
+    lagging: bool = False
+    """whether a lagging replica can cause it; a run then repeats its final reads for ``agree_s``"""
 
     def __post_init__(self) -> None:
         for field, kind, expected in (

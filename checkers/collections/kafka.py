@@ -116,7 +116,9 @@ class Kafka(Running):
             title="lost write",
             evidence=Evidence.MISSED_WRITE,
         ),
-        AnomalyType(UNSEEN, "acknowledged messages were not delivered, even to the final polls"),
+        AnomalyType(
+            UNSEEN, "acknowledged messages were not delivered, even to the final polls", lagging=True
+        ),
         AnomalyType(
             "G1a",
             "a message was polled although its send had failed",

@@ -60,6 +60,7 @@ class LongFork(Running):
             guarantee=NONE_LOST,
             title="lost write",
             evidence=Evidence.MISSED_WRITE,
+            lagging=True,
         ),
         AnomalyType(
             "unwritten-value",

@@ -53,11 +53,6 @@ class Question(msgspec.Struct, metaclass=RenamedKeywords, frozen=True):
         return run.entry.verdict == self.source if self.unit == "runs" else run.figures.get(self.source)
 
 
-QUESTIONS = tuple(
-    Question(m.name, m.words, m.unit, m.name, m.least) for m in map(METRICS.__getitem__, OF_CAMPAIGNS)
-)
-
-
 class Answer(msgspec.Struct, kw_only=True):
     """The comparison result for one metric.
 

@@ -28,7 +28,7 @@ def anomaly_type(result: Result, name: str) -> AnomalyType:
     checker = _built_in(result.checker)
     for declared in (*result.anomaly_types, *(checker.anomalies if checker else ())):
         if declared.name == name:
-            return declared if checker or declared.title else _completed(declared)
+            return declared if checker or declared.title or declared.evidence else _completed(declared)
     return AnomalyType(name, "", checker.severity) if checker else _completed(AnomalyType(name, ""))
 
 
@@ -43,7 +43,7 @@ def _completed(own: AnomalyType) -> AnomalyType:
     """Fill in what a third-party anomaly does not declare from the built-in one of its name, if there is one."""
     namesake = _namesakes().get(own.name, own)
     severity = own.severity or (namesake.severity if namesake.severity in _BORROWED else None)
-    return replace(own, severity=severity, title=namesake.title, evidence=own.evidence or namesake.evidence)
+    return replace(own, severity=severity, title=namesake.title, evidence=namesake.evidence)
 
 
 def of_signature(signature: str) -> AnomalyType:

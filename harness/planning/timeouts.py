@@ -35,8 +35,6 @@ AGREEING = {"convergence": AGREE_S, "bank": 30.0}
 """Checkers that expect replicas to agree in the final reads, with the default of ``agree_s``. Databases replicate
 over one TCP connection, which may stay silent after a partition for as long as the partition lasted.
 """
-LAGGING = {"kafka": "unseen", "long-fork": "lost-write"}
-"""checker -> the anomaly that a lagging replica can cause; the final reads are then repeated for ``agree_s``"""
 FAILOVER_S = 90.0
 """A third-party system's failover is taken for normal up to this length, unless its recovery time is known."""
 CATCH_UP_S, PROTOCOL_CATCH_UP_S = 10.0, 2.0

@@ -22,7 +22,7 @@ from harness.planning.checker_options import options_of
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.planning.subject import role_options
-from harness.planning.timeouts import LAGGING, agree_s, allowance_s
+from harness.planning.timeouts import agree_s, allowance_s
 from harness.running import requests
 from harness.running.client_threads import Interpreter
 from harness.running.self_checks.ledger import Ledger
@@ -127,13 +127,14 @@ async def repeat_lagging_reads(
 
 def _lags(planned: Plan, ledger: Ledger, checker: str) -> bool:
     """Return whether all that the checker finds so far may be due to a lagging replica."""
-    if checker not in LAGGING:
+    lagging = {declared.name for declared in checkers.describe(checker).anomalies if declared.lagging}
+    if not lagging:
         return False
     try:
         result = checkers.create(checker).check(Record(ledger.ops, options=options_of(planned)))
     except ValueError:  # the run's own check reports a malformed history
         return False
-    return {anomaly.type for anomaly in result.anomalies} == {LAGGING[checker]}
+    return bool(result.anomalies) and all(anomaly.type in lagging for anomaly in result.anomalies)
 
 
 def _unserved(planned: Plan, ledger: Ledger, gone: Collection[str], *, narrow: bool) -> list[Op]:
