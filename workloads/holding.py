@@ -40,7 +40,7 @@ class Holder(msgspec.Struct, frozen=True):
             return PENDING
         if self.held is not None:
             return invocation(ctx, *self.act(ctx, self.held))
-        f, key, value = self.take(ctx)
+        f, key, value = self.take(ctx)[:3]
         return invocation(ctx, f, key if wanted is None else wanted, value)
 
     def update(self, _ctx: Context, op: Op) -> Holder:

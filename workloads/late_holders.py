@@ -38,7 +38,7 @@ class FormerHolder(msgspec.Struct, frozen=True):
 
     def op(self, ctx: Context) -> Emission:
         if ctx.free and self.stale is not None:
-            f, key, token = self.holder.act(ctx, self.stale)
+            f, key, token = self.holder.act(ctx, self.stale)[:3]
             return invocation(ctx, f, key, {**token, "stale": True}, self.stale.node), self
         return self.holder.next_op(ctx, self.wanted), self
 

@@ -5,8 +5,8 @@ element must eventually disappear. Some removed elements are added again.
 
 ``or-sets`` spreads the elements over several named sets, which stay small and are often empty. Its reads tell a set
 that does not exist (None) from an empty one: nodes may answer either, but must all give the same answer in the end.
-Emptying a set also removes the evidence of a lost or repeated update. So every third set is *lasting*: an element is
-removed from it at most once, and some never are.
+Emptying a set also removes the evidence of a lost or repeated update. So every other set is *lasting*: an element is
+removed from it at most once, and only every other one is added again.
 """
 
 from __future__ import annotations
@@ -58,8 +58,6 @@ NAMED_OPTIONS = (
 )
 REMEMBERED = 32
 """how many elements of each node, and how many removed ones, the generator remembers to choose from"""
-KEPT_EVERY = 4
-"""In a lasting set, one in this many elements is never removed."""
 
 
 class RemovedElement(msgspec.Struct, frozen=True):
@@ -89,13 +87,14 @@ class Mix(msgspec.Struct, frozen=True):
         return element % self.sets if self.sets and type(element) is int else None
 
     def _is_lasting(self, key: int | None) -> bool:
-        return key is not None and key % 3 == 2
+        return key is not None and key % 2 == 1
 
     def _is_kept(self, add: Op) -> bool:
         """Return whether the element of ``add`` is to stay until the final reads."""
-        if not self._is_lasting(add.key):
-            return False
-        return add.value // self.sets % KEPT_EVERY == 0 or any(m.element == add.value for m in self.removed)
+        return self._is_lasting(add.key) and any(m.element == add.value for m in self.removed)
+
+    def _may_return(self, element: Any) -> bool:
+        return not self._is_lasting(self._key(element)) or element // self.sets % 2 == 0
 
     def op(self, ctx: Context) -> Emission:
         if not ctx.free:
@@ -111,8 +110,8 @@ class Mix(msgspec.Struct, frozen=True):
             element = stream.choice(elements)
             node = next((m.node for m in self.removed if m.element == element), node)
             return invocation(ctx, "remove", self._key(element), element, node), self
-        gone = [m.element for m in self.removed if m.gone]
-        if self.remove_percent <= kind < self.remove_percent + self.again_percent and gone:
+        is_again = self.remove_percent <= kind < self.remove_percent + self.again_percent
+        if is_again and (gone := [m.element for m in self.removed if m.gone and self._may_return(m.element)]):
             lasting = [element for element in gone if self._is_lasting(self._key(element))]
             # A repeated remove shows only if the element is back by then.
             element = lasting[-1] if lasting and stream.below(3) else stream.choice(gone)

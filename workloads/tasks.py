@@ -14,6 +14,7 @@ import msgspec
 
 from checkers.history import Op
 from checkers.runs.stats import answers
+from workloads.delayed_results import DelayedResults
 from workloads.generators import PENDING, Context, Emission, Gen, Spec, each_thread, invocation
 from workloads.generators.threads import EachThread
 from workloads.options import Option, resolve
@@ -355,7 +356,8 @@ def _claim(options: Mapping[str, int], holder: str, wait_ms: int) -> dict[str, A
 
 def generator(options: dict[str, Any]) -> Gen:
     """Return the generator of the main phase, which never ends."""
-    return WorkerPool(resolve("tasks", OPTIONS, options), {})
+    pool = WorkerPool(resolve("tasks", OPTIONS, options), {})
+    return DelayedResults(pool) if pool.options["freeze_percent"] else pool
 
 
 def final(options: dict[str, Any]) -> Gen:

@@ -33,8 +33,10 @@ class Bug(Struct, frozen=True):
     target: str = ""
     anomaly: str = ""
     settings: Mapping[str, Any] = {}
-    """fields of the run without which the service has no bug"""
+    """fields of the run that describe the service or its situation"""
     sizes: Sequence[int] = (1, 3)
+    unknown_to: str = ""
+    """a checker whose guarantee allows each single reply, and which must therefore say that it tested nothing"""
 
 
 REGISTERS = {
@@ -45,6 +47,7 @@ REGISTERS = {
     ],
     "split brain": [Bug(bugs.Splits, "", "nonlinearizable")],
 }
+READ_COMMITTED = {"promises": {"isolation": "read-committed"}}
 TRANSACTIONS = {
     "violations of transaction isolation": [
         Bug(bugs.DeniesApplied, "txn", "G1a"),
@@ -52,6 +55,7 @@ TRANSACTIONS = {
         Bug(bugs.ValidatesOnlyWrites, "", "G2-item"),
         Bug(bugs.ReadsLag, "", "G-single"),
         Bug(bugs.NeverCommits, "", "lost-update|G-single"),
+        Bug(bugs.NeverCommits, "", "incompatible-order", READ_COMMITTED, unknown_to="rw-register"),
     ]
 }
 COUNTERS = {
@@ -202,7 +206,10 @@ class Case(Struct, frozen=True):
 
     @property
     def name(self) -> str:
-        return f"{self.workload}/{label_of(self.bug.service, self.bug.target)}/{self.nodes}"
+        promised = self.bug.settings.get("promises", {}).values()
+        return "/".join(
+            (self.workload, *promised, label_of(self.bug.service, self.bug.target), str(self.nodes))
+        )
 
     def run(self, seed: int = 1) -> Trial:
         fields = {"system": SYSTEM, "workload": self.workload, "nodes": self.nodes, "seed": seed}
@@ -224,6 +231,10 @@ class Case(Struct, frozen=True):
         """Return whether the bug's anomaly was reported or, if it has none, whether the run is valid."""
         if not self.bug.anomaly:
             return trial.verdict == "valid"
+        if any(
+            (result.checker, result.verdict) == (self.bug.unknown_to, "unknown") for result in trial.results
+        ):
+            return True
         found = (anomaly.type for result in trial.results for anomaly in result.anomalies)
         return trial.verdict == "invalid" and any(re.match(self.bug.anomaly, name) for name in found)
 
