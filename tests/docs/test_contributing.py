@@ -35,6 +35,14 @@ def test_the_checker_reads_its_option(tmp_path: Path) -> None:
     assert history.judge(latency(), max_latency_ms=0).verdict == "invalid"
 
 
+def test_the_checker_gets_its_headline_from_one_file(call, tmp_path: Path) -> None:
+    pages.write("../CONTRIBUTING.md", tmp_path)
+    flags = ("--checker", "checkers/liveness/latency.py", "--option", "checker={max_latency_ms: 1}")
+    done = call("test", "--time-limit", "0.5", "--seed", "1", *flags)
+    assert done.code == 1
+    assert "Slow response: an operation" in done.out
+
+
 def test_the_fault_registers_itself_and_takes_effect(tmp_path: Path) -> None:
     pages.write("../CONTRIBUTING.md", tmp_path)
     command = [sys.executable, "-c", WITH_FAULT, str(tmp_path / "nemeses/types"), str(tmp_path / "run")]
