@@ -7,13 +7,16 @@
 
 Lines may instead name their fields (logfmt): ``client=1 op=put key=x value=3 start=5 end=9``.
 
-Events have the words of ``_vocabulary.OUTCOMES``, and values are parsed like the cells of a CSV file.
+Events have the words of ``_vocabulary.OUTCOMES``, and values are parsed like the cells of a CSV file. A string
+may be quoted, as in JSON.
 """
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -55,6 +58,9 @@ def _form(line: str, fields: Fields) -> dict[str, Any]:
     words = line.strip().split(None, 3)
     form = dict(zip(NAMES, map(cell_value, words), strict=False))
     value = form.get("value")
+    if isinstance(value, str) and value.startswith('"'):
+        with suppress(ValueError):
+            return form | {"value": json.loads(value)}  # it must equal the same string in a list
     # Further words could be a key, a time or a second argument, and nothing says which.
     if len(words) < 3 or (isinstance(value, str) and len(value.split()) > 1):
         raise NotAnOpError(

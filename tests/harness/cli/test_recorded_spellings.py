@@ -178,3 +178,8 @@ def test_a_large_key_must_not_be_both_a_number_and_a_string(call):
 def test_fencing_tokens_may_be_negative(call, second, code):
     file = recorded(("acquire", None, -9), put("release", None), ("acquire", None, second))
     assert call("check", file, "--model", "fenced-mutex").code == code
+
+
+def test_a_quoted_string_in_a_call_log_equals_the_same_string_in_a_list(call):
+    Path("calls.txt").write_text('1 Call add "a"\n1 Return add\n1 Call read\n1 Return read ["a"]\n')
+    assert call("check", "calls.txt").code == 0
