@@ -268,14 +268,15 @@ class Agreement(Stepwise):
     def _settle(self, node: str, index: int, value: Any, event: TraceEvent) -> None:
         """Record that ``node`` decided ``value`` at ``index``, and report any conflict with an earlier decision."""
         self._events += 1
-        self._high = max(self._high, index)
         known = self._decided.get(index)
         if known is None and index <= self._positions.floor:
             if self._earlier.skips(index):
                 return
             known = self._earlier.reports.get(index)
-        bit, key = self._bit(node), identity(value)
+        bit = self._bits.get(node) or self._bit(node)
+        key = identity(value)
         if known is None:
+            self._high = max(self._high, index)
             self._decided[index] = _Decision(value, key, event, bit)
             self._sources(value, key, event)
             return
