@@ -90,6 +90,8 @@ class Answer(msgspec.Struct, kw_only=True):
     """the report of the campaign behind the answer"""
     skipped: bool = False
     """whether the question was not asked, or nothing was measured; ``summary`` then says why"""
+    is_partial: bool = False
+    """whether the answer is yes only in part, even if nothing needs a warning"""
     weak: list[str] = []
     """why a pass says little, as phrases for the headline"""
 

@@ -60,15 +60,16 @@ class Change:
     @cached_property
     def files(self) -> list[Path]:
         """The ``sources`` that are new or have changed."""
-        pairs = ((self._old(file), file) for file in sorted(self.sources))
+        pairs = ((self.old(file), file) for file in sorted(self.sources))
         return [new for old, new in pairs if not (old.is_file() and filecmp.cmp(old, new, shallow=False))]
 
-    def _old(self, file: Path) -> Path:
+    def old(self, file: Path) -> Path:
+        """Return the base's counterpart of a file of the working tree, which may not exist."""
         return self.renamed.get(file) or self.tree / file.relative_to(self.root)
 
     def before(self, file: Path) -> bytes:
         """Return the base's content of a file of the working tree; nothing if it is new."""
-        old = self._old(file)
+        old = self.old(file)
         return old.read_bytes() if old.is_file() else b""
 
     def edits(self, files: Iterable[Path]) -> list[Edit]:

@@ -13,12 +13,17 @@ CORRECT = "Is it still correct?"
 CHECKED = "Do the base's checks still hold?"
 DEPLOYABLE = "Can it be deployed?"
 SLOWER = "Did it get slower?"
+NOTICED = "Could the gate have noticed a mistake here?"
 TESTED = "Was the change tested?"
+"""stored gates of release 0.6.0 have this question in place of ``NOTICED``"""
+ANNOTATIONS_MAX = 5
+"""how many lines the warnings of ``NOTICED`` mark in a pull request"""
 _WORDS = {
     CORRECT: ("yes", "no"),
     CHECKED: ("yes", "no"),
     DEPLOYABLE: ("yes", "no"),
     SLOWER: ("no", "yes"),
+    NOTICED: ("yes", "no"),
     TESTED: ("yes", "no"),
 }
 """question -> the answer that passes, and the one that fails"""
@@ -51,6 +56,8 @@ class Section(msgspec.Struct):
             return "not checked"
         if any(finding.accepted for finding in self.answer.findings):
             return f"{fails}, but accepted"
+        if self.question == NOTICED and (self.answer.findings or self.answer.is_partial):
+            return "not every one"
         if self.answer.findings:
             return "not all of it" if self.question == TESTED else f"{passes}, with a warning"
         return f"{passes}, on weak evidence" if self.answer.weak else passes

@@ -44,7 +44,7 @@ class Edit(msgspec.Struct, frozen=True):
 
 def edits(file: str, before: bytes, after: bytes) -> list[Edit]:
     """Return the functions that differ between two versions of ``file``. Raises SyntaxError and ValueError."""
-    old, new = _by_function(before, file), _by_function(after, file)
+    old, new = by_function(before, file), by_function(after, file)
     found = []
     for name in dict.fromkeys((*new, *old)):
         was, now = old.get(name, []), new.get(name, [])
@@ -65,7 +65,8 @@ def _lines(statements: list[Statement]) -> tuple[tuple[int, int], ...]:
     return tuple((statement.first, statement.last) for statement in statements)
 
 
-def _by_function(source: bytes, file: str) -> dict[str, list[Statement]]:
+def by_function(source: bytes, file: str) -> dict[str, list[Statement]]:
+    """Return the statements of each function, and those at ``TOP_LEVEL``."""
     found: dict[str, list[Statement]] = {TOP_LEVEL: []}
 
     def visit(scope: ast.AST, prefix: str, position: str) -> None:

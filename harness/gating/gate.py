@@ -28,8 +28,10 @@ from harness.gating import (
 )
 from harness.gating.answers import Answer, Finding, Inquiry, Place
 from harness.gating.change import HOST, Change, is_ours
-from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
+from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWER, Section
 from harness.gating.edits import Edit
+from harness.gating.mutation import selection
+from harness.gating.mutation.question import Mutations, wanted_s
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -117,6 +119,7 @@ class Gate:
         self._accepting = acceptance.added(self.change)
         self._sections: list[Section] = []
         self._executed: set[Statement] = set()
+        self._mutations = Mutations()
 
     def run(self, protocols: Sequence[Affected]) -> list[Section]:
         """Return the answers. Raises UsageError before anything runs if the base does not load."""
@@ -131,7 +134,7 @@ class Gate:
                 self._sections[first:], key=lambda one: (one.question != CORRECT, one.question != CHECKED)
             )
         if protocols:
-            self._ask_whether_tested(protocols)
+            self._ask_whether_noticed(protocols)
         elif answer := base_checks.without_protocols(self.change):
             self._add(Section("", CHECKED, answer))
         return self._sections
@@ -139,19 +142,24 @@ class Gate:
     def _base_of(self, protocol: Affected) -> str:
         return versions.commit_for(versions.source_of(protocol.spec), self.change.root, self.base)
 
-    def _ask_whether_tested(self, protocols: Sequence[Affected]) -> None:
+    def _ask_whether_noticed(self, protocols: Sequence[Affected]) -> None:
         if changed := list(dict.fromkeys(edit for protocol in protocols for edit in protocol.edits)):
             answer = untested.answer(changed, self._executed, required=self.require_tested)
+            self._mutations.add_to(answer, may_pass=self._may_pass())
         else:
             answer = skipped.not_simulated()
         skipped.add_host_edits(answer, [e for one in protocols for e in one.host_edits if e not in changed])
-        self._add(Section("", TESTED, answer))
+        self._add(Section("", NOTICED, answer))
 
     def _ask_about(self, protocol: Affected) -> None:
         """Ask first what is decided early, so that the hunt gets all the time that is left."""
         until = time.monotonic() + self.seconds
         statements = untested.statements(protocol.edits)
-        with probing(statements) as probes:
+        targets = selection.of_change(
+            protocol.spec, self.change, protocol.edits, has_base=not protocol.is_new
+        )
+        targets = self._mutations.still_open(targets)
+        with probing(statements, [target.mutant.trigger for target in targets]) as probes:
             self._compare(protocol)
             left_s = max(until - time.monotonic(), self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE))
             is_complete = not (protocol.shares_edits or protocol.data_files or protocol.generator_inputs)
@@ -160,6 +168,8 @@ class Gate:
                 self._add(Section(protocol.name, CORRECT, skipped.not_simulated()))
                 return
             began = time.monotonic()
+            mutants_s = wanted_s(targets, self.jobs, left_s) if self._may_pass() else 0.0
+            left_s -= mutants_s
             inquiry = self._inquiry(
                 protocol, CORRECT, left_s * (REJECTED_SHARE if self._is_rejected() else 1)
             )
@@ -167,6 +177,12 @@ class Gate:
                 inquiry, self.store, base_is_complete=is_complete, is_new=protocol.is_new
             )
             self._executed |= probes.executed()
+            sightings = probes.triggers.sightings()
+        if mutants_s and not (hunter.new or hunter.aborted):
+            failed = self._mutations.hunt(
+                self._inquiry(protocol, NOTICED, mutants_s), hunter, targets, sightings
+            )
+            hunter = correctness.retried(inquiry, self.store, hunter, failed)
         if not self._executed.issuperset(statements):
             self._executed |= _executed_by_import(protocol, self.change.root)
         answer = correctness.answer(inquiry, hunter, protocol.edits, self.store)
@@ -214,6 +230,9 @@ class Gate:
         began = time.monotonic()
         answer = ask(self._inquiry(protocol, question, seconds))
         self._add(Section(protocol.name, question, answer, time.monotonic() - began))
+
+    def _may_pass(self) -> bool:
+        return all(section.answer.verdict != "invalid" for section in self._sections)
 
     def _is_rejected(self) -> bool:
         """Return whether the change has failed for a known reason. A failed upgrade may be a bug for the hunt."""

@@ -194,9 +194,7 @@ class Mixtures:
         """how long the latest complete run took"""
         self._change, self._scratch = change, scratch
         self._root = root_of(source_of(spec))
-        # The loader resolves links to these files, so they are copied.
-        references = [split(reference)[0] for reference in spec.invariants if is_file(reference)]
-        self._entries = [source_of(spec), *(Path(file).resolve() for file in references)]
+        self._entries = entry_files(spec)
         self._trees: dict[tuple[frozenset[Hunk], frozenset[Hunk]], Path] = {}
         self._numbers = count()
         self._limit_s = math.inf
@@ -246,7 +244,7 @@ class Mixtures:
             sources = self._change.sources(reverted, switched)
             files |= {Path(file).resolve(): text.encode() for file, text in sources.items()}
             tree = self._scratch / str(next(self._numbers))
-            _mirror(self._root, tree, files)
+            mirror(self._root, tree, files)
             self._trees[reverted, switched] = tree
         return self._trees[reverted, switched]
 
@@ -261,7 +259,13 @@ def _profiling(called: set[str]) -> Iterator[None]:
         sys.setprofile(before)
 
 
-def _mirror(directory: Path, copy: Path, files: dict[Path, bytes]) -> None:
+def entry_files(spec: RunSpec) -> list[Path]:
+    """Return the files that a mirror must copy, because the loader resolves links to them."""
+    references = [split(reference)[0] for reference in spec.invariants if is_file(reference)]
+    return [source_of(spec), *(Path(file).resolve() for file in references)]
+
+
+def mirror(directory: Path, copy: Path, files: dict[Path, bytes]) -> None:
     """Make ``copy`` look like ``directory``, but with these ``files``. All else is linked."""
     copy.mkdir()
     inside = {file.relative_to(directory).parts[0] for file in files if file.is_relative_to(directory)}
@@ -271,6 +275,6 @@ def _mirror(directory: Path, copy: Path, files: dict[Path, bytes]) -> None:
         if original in files:
             (copy / name).write_bytes(files[original])
         elif name in inside:
-            _mirror(original, copy / name, files)
+            mirror(original, copy / name, files)
         else:
             (copy / name).symlink_to(original, target_is_directory=original.is_dir())

@@ -76,11 +76,16 @@ class Origins:
         return not is_more_frequent(self._after[sign], self._before[sign], self._runs[sign])
 
     def _on_base(self, spec: RunSpec) -> RunSpec:
-        old = replace(spec, version=self._base)
-        system = under_test(old)
-        with suppress(UsageError):  # the base then cannot execute the run, and so does not fail it
-            old.options = {**old.options, "config": old_settings(old, system)[1]}
-        return old
+        return in_version(spec, self._base)
+
+
+def in_version(spec: RunSpec, version: str) -> RunSpec:
+    """Return a run for another version, without the settings that it does not know. Raises UsageError."""
+    other = replace(spec, version=version)
+    system = under_test(other)
+    with suppress(UsageError):  # that version then cannot execute the run, and so does not fail it
+        other.options = {**other.options, "config": old_settings(other, system)[1]}
+    return other
 
 
 def is_more_frequent(after: int, before: int, runs: int) -> bool:

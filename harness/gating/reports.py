@@ -14,7 +14,7 @@ import msgspec
 from harness.campaigns.markdown_summary import escaped, markdown_table
 from harness.gating import acceptance
 from harness.gating.answers import Finding
-from harness.gating.decision import Decision, Section
+from harness.gating.decision import ANNOTATIONS_MAX, NOTICED, Decision, Section
 from harness.report import assets
 from harness.storage.store import write_atomic
 from splitbrain_io.printable import printable
@@ -137,12 +137,17 @@ def _code(text: str) -> str:
 def github_annotations(decision: Decision) -> Iterator[str]:
     """Yield the commands by which GitHub Actions shows findings at their lines. It shows only the first few."""
     found = [(section, one) for section in decision.sections for one in section.answer.findings]
+    room = ANNOTATIONS_MAX
     for section, finding in sorted(found, key=lambda pair: not pair[1].stops):
         level = "error" if finding.stops else "notice" if finding.accepted else "warning"
         message = _for_github("\n".join(map(printable, [finding.text, *finding.details])))
         title = f"title={_property(section.title)}"
         places = [f"file={_property(p.file)},line={p.first},endLine={p.last},{title}" for p in finding.places]
-        yield from (f"::{level} {place}::{message}" for place in places or [title])
+        places = places or [title]
+        if section.question == NOTICED and not finding.stops:
+            places = places[:room]
+            room -= len(places)
+        yield from (f"::{level} {place}::{message}" for place in places)
 
 
 def _for_github(text: str) -> str:

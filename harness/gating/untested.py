@@ -1,4 +1,4 @@
-"""Answers the gate's question "Was the change tested?" from the probes in the changed statements."""
+"""Lists the changed statements that no run executed, where the gate could not have noticed any mistake."""
 
 from __future__ import annotations
 

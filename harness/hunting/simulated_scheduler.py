@@ -134,13 +134,14 @@ class SimulatedScheduler(Scheduler):
         for name, arcs in result.arcs.items():
             self._arcs.setdefault(name, set()).update(arcs)
         for run, sign in result.failed:
-            self._short_run_failed(run, sign)
+            self.short_run_failed(run, sign)
         self._is_stopped |= self._goal.stops(batch, result)
         self.progress.counted(self.short)
         if seeds := self._continued.pop(batch.name):
             self._series.append((seeds, result.frontier))
 
-    def _short_run_failed(self, run: Generated, sign: str) -> None:
+    def short_run_failed(self, run: Generated, sign: str) -> None:
+        """Have a run repeated with files, unless enough of its kind have been."""
         is_wanted = self._goal.is_wanted(run.spec, sign)
         self.has_failed |= is_wanted
         self._kept[sign, is_wanted] += 1

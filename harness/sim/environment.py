@@ -78,6 +78,7 @@ def drive(
         cluster.drive(whole())
     cluster.audit()
     world = cluster.world
+    probes.run_ended(subject.spec, world.steps)
     return {
         "delivered": world.delivered,
         "steps": world.steps,

@@ -2,7 +2,8 @@
 
 A tracer would slow down every line of a protocol. Instead, each function with a chosen statement gets new code, with
 a call in front of that statement. Line numbers and behaviour stay the same. Workers learn of the statements from an
-environment variable, and all processes mark them in one file, so no run is missed.
+environment variable, and all processes mark them in one file, so no run is missed. The same code reports the
+triggers of mutants (triggers.py).
 """
 
 from __future__ import annotations
@@ -21,6 +22,9 @@ from types import CodeType, FunctionType
 from typing import Any
 
 import msgspec
+
+from harness.planning.spec import RunSpec
+from harness.sim import triggers
 
 VARIABLE = "SPLITBRAIN_PROBES"
 PROBE = "__splitbrain_probe__"
@@ -42,9 +46,12 @@ class Probes:
         with (directory / MARKS_FILE).open("r+b") as file:
             self._marks = mmap.mmap(file.fileno(), 0)
         self._codes: dict[tuple[str, str, int], CodeType] = {}
-        for path in {path for path, _ in self.statements}:
+        self.triggers = triggers.Triggers(directory)
+        for path in {path for path, _ in self.statements} | {one.file for one in self.triggers.all}:
             numbers = {line: n for n, (file, line) in enumerate(self.statements) if file == path}
-            self._codes |= {(path, c.co_qualname, c.co_firstlineno): c for c in _probed(path, numbers)}
+            tree = ast.parse(Path(path).read_bytes(), path)
+            self.triggers.rewrite(path, tree)
+            self._codes |= {(path, c.co_qualname, c.co_firstlineno): c for c in _probed(path, tree, numbers)}
         self._originals: list[tuple[FunctionType, CodeType]] = []
         self._modules = 0
 
@@ -69,6 +76,7 @@ class Probes:
             if probed is not None and probed.co_freevars == code.co_freevars and not _has_probe(code):
                 self._originals.append((function, code))
                 function.__globals__[PROBE] = self._mark
+                function.__globals__[triggers.NAME] = self.triggers
                 function.__code__ = probed.replace(co_filename=code.co_filename)
 
     def close(self) -> None:
@@ -76,6 +84,7 @@ class Probes:
             function.__code__ = code
             function.__globals__[PROBE] = lambda _: None  # for closures that were made meanwhile
         self._marks.close()
+        self.triggers.close()
         recent.clear()
 
 
@@ -88,13 +97,20 @@ def attach() -> None:
         _of_directory(Path(directory)).attach()
 
 
+def run_ended(spec: RunSpec, steps: int) -> None:
+    """Report a run that can be repeated, if this process or its parent is probing."""
+    if directory := os.environ.get(VARIABLE):
+        _of_directory(Path(directory)).triggers.run_ended(triggers.Witness(spec, steps))
+
+
 @contextmanager
-def probing(statements: Sequence[Statement]) -> Iterator[Probes]:
+def probing(statements: Sequence[Statement], watched: Sequence[triggers.Trigger] = ()) -> Iterator[Probes]:
     """Probe the simulated runs in the block, and those of the workers that are started in it."""
     with TemporaryDirectory(prefix="splitbrain-probes-") as name:
         directory = Path(name)
         (directory / STATEMENTS_FILE).write_bytes(msgspec.json.encode(statements))
         (directory / MARKS_FILE).write_bytes(bytes(len(statements) + 1))  # an empty file cannot be mapped
+        triggers.announce(directory, watched)
         probes = _of_directory(directory)
         os.environ[VARIABLE] = name
         try:
@@ -115,9 +131,8 @@ def _functions() -> list[FunctionType]:
     return found
 
 
-def _probed(path: str, numbers: Mapping[int, int]) -> Iterator[CodeType]:
+def _probed(path: str, tree: ast.Module, numbers: Mapping[int, int]) -> Iterator[CodeType]:
     """Compile a file with probes at these lines, and yield the code of each function that contains one."""
-    tree = ast.parse(Path(path).read_bytes(), path)
     for node in list(ast.walk(tree)):
         for name in ("body", "orelse", "finalbody"):
             if isinstance(block := getattr(node, name, None), list):
@@ -153,4 +168,4 @@ def _inner(code: CodeType) -> list[CodeType]:
 
 
 def _has_probe(code: CodeType) -> bool:
-    return PROBE in code.co_names or any(map(_has_probe, _inner(code)))
+    return PROBE in code.co_names or triggers.NAME in code.co_names or any(map(_has_probe, _inner(code)))

@@ -21,6 +21,7 @@ from harness.gating.answers import Answer, Finding, Place
 from harness.gating.change import Change
 from harness.gating.decision import DEPLOYABLE, SLOWER
 from harness.gating.gate import affected
+from harness.gating.mutation import selection
 from harness.gating.origin import is_more_frequent
 from harness.hunting import execute_short_runs
 from harness.hunting.scheduler import Bounds
@@ -95,6 +96,7 @@ def only_the_hunt(monkeypatch):
     """Skip the other questions, and end the hunt after a number of runs, however long they take."""
     for question in (deployment, performance):
         monkeypatch.setattr(question, "answer", lambda *_, **__: Answer(summary="Skipped."))
+    monkeypatch.setattr(selection, "of_change", lambda *_, **__: [])
     end_hunts_after(monkeypatch, 70)
     monkeypatch.setattr(correctness, "RUNS_MIN", 10)
     monkeypatch.setattr(correctness, "SHRINK_S", 1.0)
@@ -204,6 +206,7 @@ def slowdown(monkeypatch):
 
     monkeypatch.setattr(performance, "answer", slower)
     monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Skipped."))
+    monkeypatch.setattr(selection, "of_change", lambda *_, **__: [])
     monkeypatch.setattr(correctness, "hunt", lambda *_, **__: None)
     monkeypatch.setattr(correctness, "answer", lambda *_, **__: Answer(summary="Skipped."))
 

@@ -1,0 +1,80 @@
+"""``splitbrain mutate``: lists the mistakes in a protocol that a hunt would not notice."""
+
+from __future__ import annotations
+
+import math
+import os
+import secrets
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from harness.cli.common import AllRunsOption, JobsOption, say
+from harness.errors import VERDICT_CODES, UsageError
+
+
+def register(app: typer.Typer) -> None:
+    app.command("mutate")(mutate)
+
+
+def mutate(
+    system: Annotated[str, typer.Option(help="A protocol's file or name.", metavar="NAME")],
+    sample: Annotated[
+        int, typer.Option(min=1, help="How many mutants to choose at random.", metavar="N")
+    ] = 100,
+    function: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Mutate only this function or class; `*` matches anything; repeatable.", metavar="NAME"
+        ),
+    ] = None,
+    cpu_seconds: Annotated[
+        float, typer.Option(min=0.01, help="CPU time for each mutant.", metavar="N")
+    ] = 10.0,
+    short_runs: Annotated[
+        int,
+        typer.Option(
+            min=1,
+            max=10**7,
+            help="Runs of the unmutated protocol, to find those that reach each mutant.",
+            metavar="N",
+        ),
+    ] = 1000,
+    seed: Annotated[
+        int | None,
+        typer.Option(
+            min=0, max=1 << 62, help="Seed of the sample and the runs (default: random).", metavar="N"
+        ),
+    ] = None,
+    option: AllRunsOption = None,
+    jobs: JobsOption = None,
+) -> int:
+    """Hunt a sample of mutants, and list the survivors. These are no failure, because many do no harm."""
+    from harness.gating.mutation import survey  # noqa: PLC0415
+    from harness.gating.mutation.outcomes import State, tally  # noqa: PLC0415
+    from harness.planning.fields import PYTHON, resolve  # noqa: PLC0415
+    from harness.planning.flags import parse_pairs  # noqa: PLC0415
+    from harness.planning.options import warn_of_unused  # noqa: PLC0415
+    from harness.planning.system_registry import under_test  # noqa: PLC0415
+
+    if not math.isfinite(cpu_seconds):
+        raise UsageError(f"mutate: --cpu-seconds: expected a finite number, got {cpu_seconds}")
+    options = parse_pairs(option or [], "mutate: --option")
+    spec = resolve({"system": system, "options": options, "name": Path(system).stem}, PYTHON, "mutate")
+    if not under_test(spec).can_simulate:
+        raise UsageError(
+            f"mutate: --system: {system} is no protocol that can be simulated (docs/your-protocol.md)"
+        )
+    warn_of_unused([spec])
+    seed = secrets.randbelow(1 << 32) if seed is None else seed
+    targets = survey.shuffled(spec, function or [], seed)
+    say(f"chose {min(sample, len(targets)):,} of {len(targets):,} mutants with --seed {seed}")
+    seeds = range(seed, seed + short_runs)
+    outcomes = survey.measure(spec, targets[:sample], seeds, cpu_seconds, jobs or os.cpu_count() or 1, say)
+    say("")
+    for line in survey.survivors(outcomes):
+        say(line)
+    say(tally(outcomes.values()))
+    is_complete = all(outcome.state != State.NOT_TRIED for outcome in outcomes.values())
+    return VERDICT_CODES["valid" if is_complete else "unknown"]

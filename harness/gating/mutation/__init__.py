@@ -1,0 +1,1 @@
+"""Measures what a hunt can notice, by putting small mistakes into a protocol (../README.md)."""

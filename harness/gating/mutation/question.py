@@ -1,0 +1,121 @@
+"""Adds the mutants of a change to the answer to "Could the gate have noticed a mistake here?"."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from harness.gating.answers import Answer, Finding, Inquiry, Place
+from harness.gating.correctness import ChangeHunter
+from harness.gating.decision import ANNOTATIONS_MAX
+from harness.gating.mutation.operators import quoted
+from harness.gating.mutation.outcomes import Outcome, State, tally
+from harness.gating.mutation.scheduling import MutantHunts
+from harness.gating.mutation.selection import Target
+from harness.planning.spec import RunSpec
+from harness.sim.triggers import Sightings, Trigger
+
+SHARE = 0.25
+"""the most that the mutants take of the hunt's time"""
+START_S, USUAL_S, CPU_S = 3.0, 3.0, 10.0
+"""the time that is set aside for starting workers and for each mutant, and the most CPU time that one gets"""
+DETAILS_MAX = 3
+
+
+def wanted_s(targets: Sequence[Target], jobs: int, hunt_s: float) -> float:
+    """Return how much of the hunt's time to set aside."""
+    return min(SHARE * hunt_s, START_S + USUAL_S * len(targets) / jobs) if targets else 0.0
+
+
+class Mutations:
+    """The outcomes of a change's mutants, in all protocols so far."""
+
+    def __init__(self) -> None:
+        self.outcomes: dict[Target, Outcome] = {}
+        self.change_differs = False
+        """false while the change has been compared with the base, and has always acted the same"""
+        self._has_mutants = False
+
+    def still_open(self, targets: Sequence[Target]) -> list[Target]:
+        """Leave out the mutants that the hunt of another protocol has noticed."""
+        self._has_mutants |= bool(targets)
+        noticed = {target for target, outcome in self.outcomes.items() if outcome.state == State.NOTICED}
+        return [target for target in targets if target not in noticed]
+
+    def hunt(
+        self,
+        inquiry: Inquiry,
+        hunter: ChangeHunter,
+        targets: Sequence[Target],
+        sightings: Mapping[Trigger, Sightings],
+    ) -> list[tuple[RunSpec, str]]:
+        """Hunt mutants after ``hunter`` has passed the change. Return the runs that the change itself failed."""
+        self.change_differs |= bool(hunter.scheduler.differing) or not hunter.origins.base_is_complete
+        failures = {*hunter.short.failures, *hunter.old}
+        space = hunter.scheduler.space
+        hunts = MutantHunts(space, hunter.short, failures, sightings, inquiry.seed, CPU_S, inquiry.until)
+        for target, outcome in hunts.run(targets, inquiry.jobs).items():
+            self.outcomes[target] = max(outcome, self.outcomes.get(target, outcome))
+        return hunts.unmutated_failures
+
+    def add_to(self, answer: Answer, *, may_pass: bool) -> None:
+        """Complete an answer that lists the statements that never ran."""
+        if not (self.outcomes and may_pass):
+            why = (
+                "The change has nothing to mutate."
+                if not self._has_mutants
+                else "Only a pass is measured by mutation."
+            )
+            answer.summary = f"{why} {answer.summary}"
+            answer.skipped = not answer.findings
+            return
+        states = [outcome.state for outcome in self.outcomes.values()]
+        answer.summary = f"{tally(self.outcomes.values())} {answer.summary}"
+        answer.findings = [*self._findings(), *answer.findings]
+        answer.is_partial = set(states) != {State.NOTICED}
+        answer.skipped = set(states) == {State.NOT_TRIED} and not answer.findings
+        if 2 * states.count(State.NOT_TRIED) > len(states):
+            answer.weak.append("most mutants of the change were not tried")
+        answer.table = [["Line", "Mutant", "Result"]]
+        for target in sorted(self.outcomes, key=lambda one: (one.place.file, one.place.first)):
+            where = f"{Path(target.place.file).name}:{target.place.first}"
+            answer.table.append([where, _described(target), self.outcomes[target].text])
+
+    def _findings(self) -> list[Finding]:
+        """Return a warning for each of the lines that most need a reviewer."""
+        concerns = {target: concern for target in self.outcomes if (concern := self._concern(target))}
+        by_line: dict[Place, list[Target]] = {}
+        for target in sorted(concerns, key=lambda one: concerns[one][0]):
+            by_line.setdefault(target.place, []).append(target)
+        return [
+            Finding(
+                text=f"Check {targets[0].mutant.function} by hand: {concerns[targets[0]][1]}.",
+                level="warning",
+                details=[
+                    f"Mutant: {_described(one)}; {self.outcomes[one].text}." for one in targets[:DETAILS_MAX]
+                ],
+                places=[place],
+            )
+            for place, targets in list(by_line.items())[:ANNOTATIONS_MAX]
+        ]
+
+    def _concern(self, target: Target) -> tuple[int, str] | None:
+        """Return the rank of a mutant's warning and its reason; None if it needs none."""
+        mutant, outcome = target.mutant, self.outcomes[target]
+        code = "a wait for the disk" if mutant.kind == "wait" else quoted(mutant.original)
+        # If the change acted like the base in the runs in which the mutant did not, it lacks this mistake.
+        differed = outcome.state == State.DIFFERED and (self.change_differs or not outcome.differs_in_replay)
+        if target.base is not None:
+            if differed or outcome.state in (State.UNREACHED, State.UNTRIGGERED):
+                return 0, f"the change removes {code}, and the gate could not have noticed if that is needed"
+            if outcome.state == State.NOT_TRIED:
+                return 3, f"the change removes {code}, and the gate has not tried whether that is needed"
+        elif outcome.state == State.UNTRIGGERED and mutant.kind == "condition":
+            return 1, f"{code} was never {mutant.trigger.when}, so no run tested that case"
+        elif differed:
+            return 2, "a mistake here changed what the nodes did, but no check failed"
+        return None
+
+
+def _described(target: Target) -> str:
+    return target.mutant.description if target.base is None else f"in the base, {target.mutant.description}"

@@ -1,0 +1,137 @@
+"""Hunts one mutant for a slice of CPU time, in a worker.
+
+The hunt repeats the runs that met the mutant's trigger. In between, it makes the usual short runs. The unmutated code
+takes the place of the base (harness/hunting/focus.py), so they follow the steps at which the mutant acts differently.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import chain
+
+from msgspec.structs import replace
+
+from checkers.faults import PHASE
+from harness.campaigns.limits import SpentError, within
+from harness.diagnosis.severity import signs
+from harness.errors import UsageError
+from harness.gating.origin import in_version, signs_of
+from harness.hunting.execute_short_runs import LIMITS, batch
+from harness.hunting.focus import DIFFERENCE_RUNS, Watch
+from harness.hunting.frontier import Frontier
+from harness.hunting.space import SearchSpace
+from harness.planning.plan import make_plan
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
+from harness.running.run import Recording
+
+FIRST_REPLAYS, REPLAY_EVERY = 4, 3
+"""After the first replays, one in this many runs is a replay while there are differences to follow."""
+USELESS_RUNS = 30
+"""If none of this many new runs is valid, the gate would not have passed the mutant."""
+
+
+@dataclass
+class Search:
+    """The state of one mutant's hunt, which goes back and forth between the gate and its workers."""
+
+    space: SearchSpace
+    version: str
+    """the directory with the mutant"""
+    original: str
+    """the directory with the same code unmutated"""
+    is_of_base: bool
+    replays: list[RunSpec]
+    seed: int
+    ignored: set[str]
+    """the failures that the unmutated code has too"""
+    frontier: Frontier = field(default_factory=Frontier)
+    runs: int = 0
+    new_runs: int = 0
+    conclusive: int = 0
+    """how many of the ``new_runs`` were conclusive"""
+    cpu_s: float = 0.0
+    differs_in_replay: bool = False
+    noticed: str = ""
+    """the failure that the mutant has caused"""
+    error: str = ""
+    """why the mutant cannot be hunted"""
+    unmutated_failures: list[tuple[RunSpec, str]] = field(default_factory=list)
+    """the runs that the working tree itself turned out to fail, each with its worst anomaly"""
+
+    @property
+    def is_over(self) -> bool:
+        return bool(self.noticed or self.error)
+
+    def differences(self) -> Iterator[str]:
+        """Yield the actions, such as ``send vote``, in which the mutant differed from the original."""
+        kinds = (kind for kind, _ in self.frontier.led.most_common() if isinstance(kind, tuple))
+        yield from dict.fromkeys(chain.from_iterable(own + other for _, own, other in kinds))
+
+    def advanced(self, cpu_s: float) -> Search:
+        """Go on until the hunt has had ``cpu_s`` in all, or is over."""
+        try:
+            space = replace(self.space, base=in_version(self.space.base, self.version))
+            under_test(replace(space.base, version=self.original))
+        except UsageError:
+            self.error = "it does not load"
+            return self
+        # The replays were picked from many runs, so their differences are rarer than they seem.
+        self.frontier.watched = max(self.frontier.watched, DIFFERENCE_RUNS)
+        while self.cpu_s < cpu_s and not self.is_over:
+            began = time.process_time()
+            is_due = self.runs < FIRST_REPLAYS or self.runs % REPLAY_EVERY == 0 or not self.frontier.leads
+            try:
+                if self.replays and is_due:
+                    self._replay(in_version(self.replays.pop(0), self.version))
+                else:
+                    self._explore(space)
+            except (Exception, SystemExit, SpentError) as e:  # noqa: BLE001  a mutant may fail in any way
+                self.error = f"its run raised {type(e).__name__}"
+            self.runs += 1
+            self.cpu_s += time.process_time() - began
+        return self
+
+    def _replay(self, spec: RunSpec) -> None:
+        planned, watch = make_plan(spec), Watch(spec, self.original)
+        planned.on_step = watch.step
+        recording = Recording(planned, None)
+        with within(LIMITS):
+            recording.make(None)
+            found = signs(recording.results())
+        self.differs_in_replay |= watch.differs
+        if found:
+            self._check(spec, found[0])
+            return
+        leads = self.frontier.leads
+        origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
+        watch.add_to(self.frontier, origin_ns, Streams(self.seed + self.runs).stream("derive"))
+        if not spec.short_ns:  # no run can be derived from a long one
+            self.frontier.leads = leads
+
+    def _explore(self, space: SearchSpace) -> None:
+        seed = self.seed + self.new_runs
+        made = batch(space, range(seed, seed + 1), self.frontier, base=self.original)
+        self.new_runs += 1
+        self.conclusive += made.totals.valid + len(made.failed)
+        for run, sign in made.failed:
+            self._check(run.spec, sign)
+        if self.new_runs >= USELESS_RUNS and not self.conclusive:
+            self.noticed = "no run was valid"
+
+    def _check(self, spec: RunSpec, sign: str) -> None:
+        """Count a failure only if the unmutated code passes the same run."""
+        if not sign or sign in self.ignored:
+            return
+        unmutated = replace(spec, version=None)
+        shown = signs_of(unmutated)
+        if shown:
+            self.unmutated_failures.append((unmutated, shown[0]))
+        if self.is_of_base:
+            shown = signs_of(replace(spec, version=self.original))
+        self.ignored.update(shown)
+        if sign not in shown:
+            self.noticed = sign

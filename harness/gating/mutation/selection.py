@@ -1,0 +1,186 @@
+"""Chooses the mutants of a change, or of a whole protocol."""
+
+from __future__ import annotations
+
+import ast
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from difflib import SequenceMatcher
+from pathlib import Path
+from typing import NamedTuple, get_args
+
+from harness.gating.answers import Place
+from harness.gating.change import Change
+from harness.gating.edits import Edit, Statement, by_function, edits
+from harness.gating.mutation.operators import Kind, Mutant, mutants_of
+from harness.planning import versions
+from harness.planning.checks import FIELDS, Checks
+from harness.planning.reach import Definition, Reach
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import described, with_groups
+from nodes.description import System
+from splitbrain_loader.names import ROOT
+
+Name = tuple[Path, str]
+"""a file, and a class or function at its top level"""
+
+
+class Target(NamedTuple):
+    """A mutant, and the place in the working tree that it says something about."""
+
+    mutant: Mutant
+    place: Place
+    base: Path | None = None
+    """for code that the change has removed: the directory of the base, which is mutated instead"""
+
+
+def of_protocol(spec: RunSpec) -> list[Target]:
+    """Return the mutants of all code in the protocol's repository that its nodes can run, except planted bugs."""
+    system = _system(spec)
+    root = versions.root_of(versions.source_of(spec))
+    names = _names(Checks(system).protocol.definitions) - _planted(spec)
+    files = sorted({file for file, _ in names if file.is_relative_to(root)})
+    return [
+        _in_place(one) for file in files for one in mutants_of(file) if _name(file, one.function) in names
+    ]
+
+
+def of_change(spec: RunSpec, change: Change, changed: Sequence[Edit], *, has_base: bool) -> list[Target]:
+    """Return the mutants of the changed statements, and of the guards that the change has moved or removed.
+
+    Every line gets its first mutant before any gets a second, because the time may not suffice for all.
+    """
+    root = versions.root_of(versions.source_of(spec))  # which may be a submodule
+    mutable = [edit for edit in _mutable(spec, changed) if Path(edit.file).is_relative_to(root)]
+    files = dict.fromkeys(Path(edit.file) for edit in mutable)
+    written = {text for file in files for text in _written(file, mutable)}
+    found: list[Target] = []
+    for file in files:
+        own = {edit.function: edit for edit in mutable if Path(edit.file) == file}
+        if has_base and change.before(file):
+            found += (Target(*one, change.old(root)) for one in _removed(change, file, own, written))
+        found += map(_in_place, _changed(change, file, own))
+    found.sort(key=lambda target: get_args(Kind).index(target.mutant.kind))
+    seen: Counter[Place] = Counter()
+    turns = {}
+    for target in found:
+        turns[target] = seen[target.place]
+        seen[target.place] += 1
+    return sorted(turns, key=turns.__getitem__)
+
+
+def _mutable(spec: RunSpec, changed: Sequence[Edit]) -> list[Edit]:
+    """Leave out the edits to checks, to planted bugs, and to the modules that all versions in a process share."""
+    system = _system(spec)
+    checks = Checks(system).reach([getattr(system, name) for name in FIELDS])
+    excluded = _names(checks.definitions) | _planted(spec)
+    shared = {ROOT.joinpath(*name.split(".")).with_suffix(".py") for name in versions.SHARED}
+    return [
+        edit
+        for edit in changed
+        if edit.function and Path(edit.file).is_file() and Path(edit.file) not in shared
+        if _name(Path(edit.file), edit.function) not in excluded
+    ]
+
+
+def _system(spec: RunSpec) -> System:
+    system = described(spec)
+    assert system is not None
+    return system
+
+
+def _planted(spec: RunSpec) -> set[Name]:
+    """Return the classes that only planted bugs use."""
+    system, nodes = _system(spec), with_groups(spec).member_names()
+    used = []
+    with suppress(Exception):  # the runs will report why no core can be built
+        used = [type(system.core(node, nodes, (), None, spec.options.get("config", {}))) for node in nodes]
+    classes = [kind for bug in system.bugs.values() for kind in (bug.core, bug.log)]
+    return _names(Reach(classes, Reach(used).definitions).definitions) if used else set()
+
+
+def _names(definitions: Iterable[Definition]) -> set[Name]:
+    return {(one.file.resolve(), one.name) for one in definitions}
+
+
+def _name(file: Path, function: str) -> Name:
+    return file, function.partition(".")[0]
+
+
+def _in_place(mutant: Mutant) -> Target:
+    return Target(mutant, Place(mutant.trigger.file, mutant.line, mutant.line))
+
+
+def _is_within(line: int, spans: Iterable[tuple[int, int]]) -> bool:
+    return any(first <= line <= last for first, last in spans)
+
+
+def _changed(change: Change, file: Path, own: dict[str, Edit]) -> Iterator[Mutant]:
+    old, new = by_function(change.before(file), str(file)), by_function(file.read_bytes(), str(file))
+    moved = {name: _reordered(old.get(name, []), new.get(name, [])) for name in own}
+    for mutant in mutants_of(file):
+        if edit := own.get(mutant.function):
+            guards = moved[mutant.function] if mutant.kind == "condition" else []
+            if _is_within(mutant.line, (*edit.changed, *guards)):
+                yield mutant
+
+
+def _reordered(old: Sequence[Statement], new: Sequence[Statement]) -> list[tuple[int, int]]:
+    """Return the lines of the statements that have swapped places. A diff shows only one of each pair as moved."""
+    before, after = [one.syntax for one in old], [one.syntax for one in new]
+    kept = [one for one in new if before.count(one.syntax) == after.count(one.syntax) == 1]
+    order = [before.index(one.syntax) for one in kept]
+    return [
+        (one.first, one.last)
+        for index, one in enumerate(kept)
+        if not max(order[: index + 1]) == order[index] == min(order[index:])
+    ]
+
+
+def _written(file: Path, changed: Sequence[Edit]) -> Iterator[str]:
+    """Yield the code of every statement and expression that the change has written in a file."""
+    spans = [span for edit in changed if Path(edit.file) == file for span in edit.changed]
+    for node in ast.walk(ast.parse(file.read_bytes())):
+        if isinstance(node, ast.expr | ast.stmt) and _is_within(node.lineno, spans):
+            yield ast.unparse(node)
+
+
+def _removed(
+    change: Change, file: Path, own: dict[str, Edit], written: set[str]
+) -> Iterator[tuple[Mutant, Place]]:
+    """Yield the mutants of the base that drop what the change has dropped or rewritten, but not just moved."""
+    before, after = change.before(file), file.read_bytes()
+    gone = {edit.function: edit.changed for edit in edits(str(file), after, before)}
+    old, new = by_function(before, str(file)), by_function(after, str(file))
+    mutants = mutants_of(change.old(file))
+    lost_waits = _waits(mutants) - _waits(mutants_of(file))
+    for mutant in mutants:
+        name = mutant.function
+        if name not in own or name not in new or not _is_within(mutant.line, gone.get(name, ())):
+            continue
+        line, is_deleted = _counterpart(mutant.line, old[name], new[name])
+        drops = mutant.kind in ("condition", "bound") or (mutant.kind == "statement" and is_deleted)
+        is_lost_wait = mutant.kind == "wait" and name in lost_waits
+        if is_lost_wait or (drops and written.isdisjoint(_with_operands(mutant))):
+            yield mutant, Place(str(file), line, line)
+
+
+def _waits(mutants: Iterable[Mutant]) -> Counter[str]:
+    """Count each function's waits for the disk."""
+    return Counter(mutant.function for mutant in mutants if mutant.kind == "wait")
+
+
+def _with_operands(mutant: Mutant) -> list[str]:
+    """Return the code that a mutant replaces. If an operand of a condition stays, only the others were removed."""
+    node = ast.parse(mutant.original, mode="eval").body if mutant.kind == "condition" else None
+    return [mutant.original, *map(ast.unparse, node.values if isinstance(node, ast.BoolOp) else ())]
+
+
+def _counterpart(line: int, old: Sequence[Statement], new: Sequence[Statement]) -> tuple[int, bool]:
+    """Return the line that has taken the place of an old one, and whether the old one was only deleted."""
+    index = next(n for n, one in enumerate(old) if one.first <= line <= one.last)
+    matcher = SequenceMatcher(None, [one.syntax for one in old], [one.syntax for one in new], autojunk=False)
+    action, first, _, start, stop = next(code for code in matcher.get_opcodes() if index < code[2])
+    position = min(start + index - first, max(start, stop - 1), len(new) - 1)
+    return new[position].first, action == "delete"
