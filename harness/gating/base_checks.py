@@ -20,7 +20,7 @@ from harness.gating.change import Change
 from harness.gating.check_edits import CheckEdits, checker_edits, harness_edits
 from harness.gating.edits import Edit
 from harness.gating.origin import signs_of
-from harness.planning.checks import transfer
+from harness.planning.checks import INVARIANTS, transfer
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from harness.planning.version_loader import system_at
@@ -87,6 +87,8 @@ class BaseChecks:
         found = correctness.answer(inquiry, hunter, changed, Store(inquiry.directory))
         if is_relaxed:
             found.findings[0].text += " Only the base's checks report it."
+        # Declarations also choose a run's faults and time limits, which the change may have withdrawn.
+        if is_relaxed or (run and self._transfer.fields.keys() - {*INVARIANTS, "monitors"}):
             found.findings[0].key = RELAXED
         found.summary = f"{answer.summary} The new code was run under the base's checks. {found.summary}"
         found.findings += answer.findings

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterable, Iterator
-from importlib.util import find_spec
 from pathlib import Path
 
 from checkers import registry as checkers
@@ -64,7 +63,7 @@ class CheckEdits:
 
     def _add_definition(self, old: Definition, new: Definition | None) -> None:
         if new is None:
-            self._warn(f"The checks no longer use {old.name} of {old.file.name}.", [])
+            self._warn(f"The checks no longer use `{old.name}` of {old.file.name}.", [])
             return
         whole = [Place(str(new.file.resolve()), one.lineno, one.end_lineno or 0) for one in new.statements]
         inside = [
@@ -72,7 +71,7 @@ class CheckEdits:
             for place in _places(self._edits_in(new))
             if any(one.first <= place.first <= one.last for one in whole)
         ]
-        self._warn(f"The change edits {new.name}, which is part of the checks.", inside or whole)
+        self._warn(f"The change edits `{new.name}`, which is part of the checks.", inside or whole)
 
     def _add_methods(self, names: set[str], protocol: Reach) -> None:
         """List the edited methods of the protocol's classes that have these names, which only the checks call."""
@@ -127,7 +126,7 @@ def checker_edits(change: Change, system: System | None = None) -> list[Finding]
     """List the edits to Splitbrain's checkers, and to the plug-ins among a protocol's monitors."""
     files = set(_changed_in(change, "checkers"))
     for point in checkers.entry_points(group=checkers.GROUP):
-        if system is not None and point.name in system.monitors and find_spec(point.module):
+        if system is not None and point.name in system.monitors:
             used = Reach(point.load()).sources.values()
             files |= {Path(namespace["__file__"]).resolve() for namespace, _ in used} & change.sources
     return [

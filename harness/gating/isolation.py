@@ -100,6 +100,8 @@ def generator_inputs(change: Change, files: Collection[Path]) -> list[Path]:
     Git ignores a generated module, so both versions share it.
     """
     generated = [one for one in files if one not in change.sources and versions.is_ignored(change.root, one)]
+    if not generated:
+        return []
     texts = {one.stem: one.read_text("utf-8", "replace") for one in generated if one.is_file()}
     return [
         file

@@ -28,7 +28,6 @@ Namespace = dict[str, Any]
 Function = ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda
 Named = ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef
 Import = ast.Import | ast.ImportFrom
-Collection = tuple | list | set | frozenset
 
 
 class Source:
@@ -132,7 +131,7 @@ class Reach:
         elif name in source.statements:
             self._add(Definition(key[0], name, namespace, source))
         else:
-            for statement in source.imports.get(name) or source.imports.get("*", ()):
+            for statement in source.imports.get(name) or source.imports.get("*", []):
                 self._follow_import(namespace, statement, path)
 
     def _add(self, definition: Definition) -> None:
@@ -183,7 +182,7 @@ def parts(value: Any) -> list[Any]:
         return [value.func, value.args, value.keywords]
     if isinstance(value, MethodType):
         return [value.__func__, value.__self__]
-    if isinstance(value, Collection | Mapping):
+    if isinstance(value, tuple | list | set | frozenset | Mapping):
         return [part for item in value.items() for part in item] if isinstance(value, Mapping) else [*value]
     if isinstance(value, msgspec.Struct):
         return [type(value), *msgspec.structs.astuple(value)]

@@ -19,7 +19,7 @@ from checkers.requests import resolved
 from checkers.result import UNREADABLE, Result
 from checkers.stepwise import Stepwise
 from harness import old_imports
-from harness.errors import HarnessError, one_line
+from harness.errors import HarnessError, UsageError, one_line
 from harness.planning.plan import Plan
 from harness.planning.spec import RunSpec
 from harness.planning.version_loader import checker_at
@@ -81,6 +81,8 @@ def with_other_version(
     for own in results:
         checker = None if own.verdict == "invalid" else checker_at(spec, spec.checks_from, own.checker)
         other = judged(own.checker, partial(_checked, checker, input_of(own.checker))) if checker else own
+        if other.reason == UNREADABLE != own.reason:
+            raise UsageError(f"checks_from: that version of the checker {own.checker} {other.why}")
         found.append(other if other.verdict == "invalid" else own)
     return found
 

@@ -18,6 +18,7 @@ from harness.hunting.simulated_scheduler import SimulatedScheduler
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
+from harness.storage.provenance import PACKAGES
 from harness.storage.store import Store
 from splitbrain_loader.names import ROOT
 from tests.command_line import refused
@@ -206,15 +207,17 @@ def test_the_headline_says_why_a_pass_is_weak(project, monkeypatch, source, shar
 def test_code_that_only_real_nodes_run_is_reported_as_not_tested(tmp_path, monkeypatch):
     monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Skipped."))
     monkeypatch.setattr(versions, "commit_for", lambda *_: str(tmp_path))
-    for package in ("nodes", "fleet", "checkers", "splitbrain_io", "splitbrain_loader"):
+    for package in PACKAGES:
         shutil.copytree(
-            ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__", "*.so")
+            ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__", "*.so", "*.c")
         )
-    with (tmp_path / "nodes/tcp/seal.py").open("a") as source:
-        source.write("REMOVED = 1\n")
+    for file in ("nodes/tcp/seal.py", "checkers/liveness/startup.py"):
+        with (tmp_path / file).open("a") as source:
+            source.write("REMOVED = 1\n")
     change = Change(ROOT, tmp_path)
     gate = Gate(change, "", 1, 1, 1, {}, False, Store(tmp_path), tmp_path, print)
     answers = {one.question: one.answer for one in gate.run(list(affected(change, [RunSpec()])))}
+    assert [one.places[0].file for one in answers[CHECKED].findings] == ["checkers/liveness/startup.py"]
     assert answers[SLOWER].skipped
     assert answers[TESTED].weak
     assert answers[TESTED].findings[0].places[0].file == "nodes/tcp/seal.py"
@@ -225,3 +228,19 @@ def test_a_decision_of_the_previous_release_opens():
     stored = {"format": 1, "ref": "main", "base": "a", "head": "b", "is_dirty": False, "command": "gate"}
     found = msgspec.json.decode(json.dumps({**stored, "sections": [section]}), type=Decision)
     assert (found.verdict, found.weaknesses, found.sections[0].word) == ("valid", [], "no")
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("only_the_hunt")
+def test_a_withdrawn_promise_can_be_accepted(project):
+    stale = CORRECT.replace(
+        "if self.id == self.primary:", "if self.id == self.primary or self.data.is_read(body):"
+    )
+    promised = with_checks(
+        "from splitbrain import Promises", 'promises=Promises(consistency="read-uncommitted")', stale
+    )
+    project.edit(promised.replace('"cas"', '"cas", "txn"'))
+    called = project.gate("--minutes=30")
+    assert called.code == 1, called
+    [section] = (one for one in decision(project).sections if one.question == CHECKED)
+    assert section.answer.findings[0].key == base_checks.RELAXED

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import shutil
 import sys
+from importlib.metadata import EntryPoint
 
 import pytest
 
+from checkers import registry
 from harness.cli.init_templates import PROTOCOL
 from harness.diagnosis.severity import signs
 from harness.planning.checks import transfer
@@ -112,6 +114,24 @@ def test_declarations_come_from_the_old_version(versions):
     assert (system.recovery_s({}), system.unpromised, system.tolerates) == (0.1, (), {"disk:lost"})
 
 
+def test_a_plug_in_checker_runs_in_its_old_version_too(versions, tmp_path, monkeypatch):
+    checker = """from checkers.result import Anomaly, Result
+class Strict:
+    name = "strict"
+    def check(self, record):
+        return Result({})
+"""
+    source = with_checks("", 'monitors=("strict",)')
+    fields = versions(source, source)
+    (tmp_path / "old/strict_plugin.py").write_text(
+        checker.format("'invalid', 'strict', [Anomaly('old', [0], [], 'no')]")
+    )
+    (tmp_path / "new/strict_plugin.py").write_text(checker.format("'unknown', 'strict'"))
+    point = EntryPoint("strict", "strict_plugin:Strict", registry.GROUP)
+    monkeypatch.setattr(registry, "entry_points", lambda **_: [point])
+    assert failures(**fields) == ["strict:old"]
+
+
 @pytest.fixture
 def ours(tmp_path):
     for package in ("nodes", "fleet", "checkers"):
@@ -125,7 +145,7 @@ def ours(tmp_path):
 def test_an_old_checker_reports_what_the_new_one_accepts(ours):
     with (ours / "checkers/liveness/startup.py").open("a") as source:
         source.write(
-            "Startup.observe_trace = lambda self, event: self._report('old', [], [event.index], 'rejected')\n"
+            "Startup.result = lambda self: self._verdict({}, '', [Anomaly('old', [], [0], 'rejected')])\n"
         )
     assert failures(checks_from=str(ours)) == ["startup:old"]
 
