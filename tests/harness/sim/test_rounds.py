@@ -166,3 +166,21 @@ def test_a_failure_shrinks_to_steps_that_are_all_needed(tmp_path):
     assert outcome.sign in shown(run_path(str(directory / "test_shrunk.py"))["RUN"])
     for file in ("test_shrunk.py", "report.html"):
         assert str(steps[-1]) in (directory / file).read_text()
+
+
+OPTIMIST = """
+from msgspec.structs import replace
+
+from nodes.systems import RAFT
+
+SYSTEM = replace(RAFT, name="optimist", may_fail=lambda n: n - 2, membership=None)
+"""
+
+
+def test_a_protocol_that_tolerates_less_than_it_claims_fails_after_the_rounds(tmp_path):
+    (tmp_path / "optimist.py").write_text(OPTIMIST)
+    space = prepare(RunSpec(system=str(tmp_path / "optimist.py"), nodes=4)).space
+    specs = [generated(replace(space, stated=frozenset({"nodes"})), seed) for seed in range(30)]
+    by_losses = {len(spec.faults[-1].target): spec for spec in specs if spec.faults[-1].permanent}
+    assert not shown(by_losses[1])
+    assert any(sign.startswith("progress:") for sign in shown(by_losses[2]))
