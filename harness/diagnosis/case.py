@@ -73,6 +73,11 @@ class Case(msgspec.Struct, kw_only=True):
     def size(self) -> str:
         """Return the run's size, as in ``3 operations, 2 nodes and no faults``."""
         faults = prose.count(len(self.schedule), "fault") if self.schedule else "no faults"
+        if steps := sum(len(fault.get("steps") or ()) for fault in self.schedule):
+            others = len(self.schedule) - 1
+            faults = prose.count(steps, "step") + (
+                f" beside {prose.count(others, 'fault')}" if others else ""
+            )
         spares = f" (plus {prose.count(self.spares, 'spare')})" if self.spares else ""
         return prose.listing(
             [

@@ -23,6 +23,9 @@ def cause(case: Case, found: Findings, listed: int) -> str:
         return malformed
     if not any(fault.start is not None for fault in found.faults):
         return "No fault was injected." if case.is_run else ""
+    if case.is_smallest and (steps := sum(len(fault.steps) for fault in found.faults)):
+        which = f"any one of its {steps:,} steps" if steps > 1 else "its step"
+        return f"Without {which}, the minimized run does not fail in this way."
     before = preceding(found.faults, worst)
     if case.experiments is not None:
         before = [fault for fault in before if fault.type in case.experiments.remaining]

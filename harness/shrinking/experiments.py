@@ -21,6 +21,7 @@ from harness.diagnosis.nearby_faults import fault_types
 from harness.diagnosis.severity import signs
 from harness.errors import HarnessError, UsageError
 from harness.planning.plan import make_plan
+from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.running.replay import SCHEDULE_FILE, in_original_directory, load_spec
 from harness.running.run import Recording
@@ -62,6 +63,8 @@ def experiment(directory: Path) -> bool:
         return False
     spec, made_by = load_spec(directory)
     if not spec.simulated or not (directory / SCHEDULE_FILE).is_file():
+        return False
+    if rounds_of(spec) is not None:  # a replay without its steps would lack the requests too
         return False
     case = of_run(run_reader.read(directory))
     if case.verdict != "invalid" or not signs(case.results):
