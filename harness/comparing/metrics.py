@@ -11,7 +11,11 @@ from harness.errors import UsageError, nearest
 
 TOLERANCE, WIDE_TOLERANCE = 0.1, 0.25
 """Values that differ by less than this share count as equal. The wide one is for tail latency and recovery times."""
+WIDEST_TOLERANCE = 0.5
+"""for amounts that a new helper function, index or field raises noticeably"""
 PERCENT_MAX = 1000
+RESOURCES = ("work", "work_growth", "memory", "memory_growth", "snapshot_bytes", "disk_bytes")
+"""the metrics of the gate's long runs"""
 COSTS = ("messages", "bytes", "syncs")
 """the metrics per operation. With the prefix ``idle_`` they are per second without requests"""
 
@@ -66,9 +70,17 @@ METRICS = {
         Metric("quorum_recovery", "time to recover from a lost quorum", "s", 0.05, WIDE_TOLERANCE),
         Metric("convergence", "time to converge", "s", 0.05, WIDE_TOLERANCE),
         Metric("repair_bytes", "bytes to repair a node", "number", 1000, WIDE_TOLERANCE),
+        Metric("work", "units of computation", "number", 100, WIDEST_TOLERANCE),
+        Metric("work_growth", "units of computation that a large state adds", "number", 15, WIDEST_TOLERANCE),
+        Metric("memory", "bytes in memory", "number", 100_000, WIDEST_TOLERANCE),
+        Metric("memory_growth", "bytes of memory that each operation leaves", "number", 2, WIDEST_TOLERANCE),
+        Metric("snapshot_bytes", "bytes in snapshots", "number", 1000, WIDE_TOLERANCE),
+        Metric("disk_bytes", "bytes in the data directories", "number", 10_000, WIDEST_TOLERANCE),
     )
 }
-OF_CAMPAIGNS = tuple(name for name in METRICS if name not in ("stalls", "detection", "repair_bytes"))
+OF_CAMPAIGNS = tuple(
+    name for name in METRICS if name not in ("stalls", "detection", "repair_bytes", *RESOURCES)
+)
 OF_THE_GATE = tuple(name for name in METRICS if name not in ("invalid", "unknown", "recovery", "gap"))
 
 

@@ -18,7 +18,8 @@ from harness.planning.spec import MS, SECOND
 from harness.running import phases, requests
 from harness.running.client_threads import TXN, Interpreter
 from harness.running.online_checking import Until
-from harness.sim.cluster import SimCluster
+from harness.sim.cluster import SimCluster, link_maker
+from harness.sim.node import SimNode
 from nodes import panics
 from workloads.generators import Context, Emission, Gen, Pending
 
@@ -98,7 +99,7 @@ class _Paced(Struct, frozen=True):
 class LoadedCluster:
     """The cluster of a plan. ``recovery_ns`` is the scale of all waits, and is the same for both versions."""
 
-    def __init__(self, planned: Plan) -> None:
+    def __init__(self, planned: Plan, make_node: Callable[..., SimNode] = SimNode) -> None:
         spec = planned.spec
         self.planned = planned
         self.recovery_ns = int((spec.recovery_s or 1.0) * SECOND)
@@ -111,12 +112,14 @@ class LoadedCluster:
             replace(planned.sut, invariants=(), step_invariants=()),
             planned.streams,
             observers=[self._observe],
+            parts=(make_node, link_maker(spec)),
         )
         self._gen = planned.workload.generator(planned.workload_options)
         self._key, self._number = planned.streams.stream("operations").bits(), 0
         self._began: dict[int | str, Op] = {}
         self._done: list[Done] = []
         self._written_ns: int | None = None
+        self._generation = 0
         self._clients = self._interpreter(0, CLIENTS)
         self._probes = self._interpreter(10**6, CLIENTS, sessions=False)
         self._readers = self._interpreter(2 * 10**6, len(planned.served), sessions=False)
@@ -134,6 +137,11 @@ class LoadedCluster:
             lambda p: caller(process=first + p),
             stream,
         )
+
+    def replace_clients(self) -> None:
+        """Let clients with new names make the further load."""
+        self._generation += 1
+        self._clients = self._interpreter((2 + self._generation) * 10**6, CLIENTS)
 
     def _observe(self, _index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         if kind == "synced":

@@ -23,7 +23,10 @@ from harness.comparing.metrics import parse_tolerances as parse_tolerances  # no
 from harness.comparing.sequential import LOOKS
 from harness.errors import UsageError, one_line
 from harness.gating.answers import Answer, Finding, Inquiry
-from harness.gating.scenarios import REPAIR_MESSAGES, Key, Measurements, measure
+from harness.gating.resources import comparison as resources
+from harness.gating.resources.comparison import LongTrial
+from harness.gating.resources.long_runs import Usage, long_setups, measure_pair
+from harness.gating.scenarios import REPAIR_MESSAGES, SCENARIOS, Key, Measurements, measure
 from harness.gating.setups import Setup, setups
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
@@ -114,10 +117,27 @@ def answer(inquiry: Inquiry, tolerances: Mapping[str, float]) -> Answer:
         return Answer(summary="Performance was not measured.", undecided=why)
     has_new_field = _fields(inquiry.spec) > _fields(replace(inquiry.spec, version=inquiry.base))
     rule = _Rule(tolerances, FIELD_BYTES * has_new_field, sequential.level(SERIES_MAX * len(trials)))
-    running: dict[str, tuple[_Trial, int]] = {}
+    long = [LongTrial(setup) for setup in long_setups([trial.setup for trial in trials], inquiry.base)]
+    inquiry.note(f"measuring both versions in {count(len(trials) + len(long), 'setup')}")
+    _run_pairs(inquiry, trials, long, rule)
+    for trial in trials:
+        if trial.pairs and (trial.wanted or trial.error):
+            trial.look(rule, last=True)
+    return Answer(
+        summary=_summary(trials, long),
+        findings=[*_slowdowns(trials), *resources.findings(long), *_unmeasured([*trials, *long])],
+        undecided=_undecided(trials) or resources.undecided(long),
+        table=[HEADINGS, *_rows(trials), *resources.rows(long)],
+    )
+
+
+def _run_pairs(inquiry: Inquiry, trials: list[_Trial], long: list[LongTrial], rule: _Rule) -> None:
+    """Give the trials the pairs that they want, while there is time."""
+    running: dict[str, tuple[_Trial | LongTrial, int]] = {}
+    everything: list[_Trial | LongTrial] = [*long, *trials]
 
     def next_pair() -> Batch | None:
-        waiting = [trial for trial in trials if trial.begun < trial.wanted]
+        waiting = [trial for trial in everything if trial.begun < trial.wanted]
         if not waiting or inquiry.left_s() <= 0:
             return None
         trial = min(waiting, key=lambda trial: trial.urgency)
@@ -127,32 +147,30 @@ def answer(inquiry: Inquiry, tolerances: Mapping[str, float]) -> Answer:
         spec = replace(trial.setup.spec, seed=Streams(inquiry.seed).stream(name).bits() >> 1)
         return Batch(name, partial(_pair, spec, trial.setup.scenario, inquiry.base, inquiry.left_s()), spec)
 
-    inquiry.note(f"measuring both versions in {count(len(trials), 'setup')}, each with several pairs of runs")
     with LocalPool(inquiry.jobs) as pool:
         for batch, pair in results(pool, next_pair):
             trial, number = running.pop(batch.name)
+            if pair is None:
+                continue
             if isinstance(pair, Failure):
                 trial.error, trial.wanted = pair.message, 0
-            elif pair is not None:
+            elif isinstance(trial, LongTrial):
+                trial.add(pair[0], pair[1], rule.tolerances)
+            else:
                 trial.pairs[number] = pair
                 if len(trial.pairs) == trial.wanted:
                     trial.look(rule)
-    for trial in trials:
-        if trial.pairs and (trial.wanted or trial.error):
-            trial.look(rule, last=True)
-    return Answer(
-        summary=_summary(trials),
-        findings=[*_slowdowns(trials), *_unmeasured(trials)],
-        undecided=_undecided(trials),
-        table=[HEADINGS, *_rows(trials)],
-    )
 
 
-def _pair(spec: RunSpec, scenario: str, base: str, left_s: float) -> Pair | Failure | None:
+def _pair(
+    spec: RunSpec, scenario: str, base: str, left_s: float
+) -> Pair | tuple[Usage, Usage] | Failure | None:
     """In a worker, run a scenario on the base and on the working tree. Return None if time runs out."""
     end = time.monotonic() + left_s
     try:
         with within(Limits(real_s=math.ceil(max(left_s, 1)))):
+            if scenario not in SCENARIOS:
+                return measure_pair(spec, scenario, base)
             return measure(replace(spec, version=base), scenario), measure(spec, scenario)
     except SpentError as e:
         return None if time.monotonic() >= end else Failure(str(e), "")
@@ -252,7 +270,7 @@ def _slowdowns(trials: list[_Trial]) -> Iterator[Finding]:
             )
 
 
-def _unmeasured(trials: list[_Trial]) -> Iterator[Finding]:
+def _unmeasured(trials: list[_Trial | LongTrial]) -> Iterator[Finding]:
     """Warn of the scenarios that the base does not get through."""
     stalled = [trial for trial in trials if trial.pairs and all(old.stall for old, _ in trial.pairs.values())]
     if stalled:
@@ -305,14 +323,19 @@ def _rows(trials: list[_Trial]) -> Iterator[list[str]]:
             ]
 
 
-def _summary(trials: list[_Trial]) -> str:
+def _summary(trials: list[_Trial], long: list[LongTrial]) -> str:
     pairs = [pair for trial in trials for pair in trial.pairs.values()]
-    measured = _by_metric(trials)
+    measured = [*_by_metric(trials), *resources.worst(long)]
+    total = len(pairs) + sum(len(trial.pairs) for trial in long)
     sizes = listing([str(size) for size in sorted({trial.setup.spec.nodes for trial in trials})])
     absent = [name for name in OF_THE_GATE if name not in measured]
     return (
-        f"Compared {count(len(measured), 'metric')} in {count(len(pairs), 'pair')} of simulated runs, "
-        f"spread over {count(len(trials), 'setup')} on {sizes} nodes"
-        + ("; both versions measured the same" if pairs and all(old == new for old, new in pairs) else "")
+        f"Compared {count(len(measured), 'metric')} in {count(total, 'pair')} of simulated runs, "
+        f"spread over {count(len(trials) + len(long), 'setup')} on {sizes} nodes"
+        + (
+            "; traffic, syncs and times were the same"
+            if pairs and all(old == new for old, new in pairs)
+            else ""
+        )
         + (f"; not measured: {', '.join(absent)}." if pairs and absent else ".")
     )

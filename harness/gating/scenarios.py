@@ -19,6 +19,7 @@ from harness.planning.plan import Plan, looked_up
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.sim import probes
 from harness.sim.environment import seldom_collecting
+from harness.sim.node import SimNode
 from nemeses.port import LinkRule
 
 Key = tuple[str, str]
@@ -48,10 +49,26 @@ class Measurements(msgspec.Struct):
 class Run(LoadedCluster):
     """A cluster with the measurements so far. Repeated measurements are averaged."""
 
-    def __init__(self, planned: Plan) -> None:
-        super().__init__(planned)
+    def __init__(self, planned: Plan, make_node: Callable[..., SimNode] = SimNode) -> None:
+        probes.attach()
+        super().__init__(planned, make_node)
         self.values: dict[Key, list[float]] = defaultdict(list)
         self.settle_ns = int(planned.sut.settle_s * SECOND)
+
+    def perform(self, scenario: Callable[[], Awaitable[None]]) -> str:
+        """Start the cluster and run a scenario. Return why it stalled; "" if it did not."""
+
+        async def whole() -> None:
+            await self.start()
+            await scenario()
+            self.check()
+
+        try:
+            with seldom_collecting():
+                self.cluster.drive(whole())
+        except StallError as e:
+            return str(e)
+        return ""
 
     def scaled(self, operations: int) -> int:
         return int(operations * BYZANTINE_SHARE) if self.cluster.may_lie else operations
@@ -282,19 +299,7 @@ SCENARIOS: dict[str, Callable[[Run], Awaitable[None]]] = {
 
 def measure(spec: RunSpec, scenario: str) -> Measurements:
     """Run a scenario. Raises UsageError if the protocol cannot be loaded."""
-    planned = looked_up(spec)
-    probes.attach()
-    run, stall = Run(planned), ""
-
-    async def whole() -> None:
-        await run.start()
-        await SCENARIOS[scenario](run)
-        run.check()
-
-    try:
-        with seldom_collecting():
-            run.cluster.drive(whole())
-    except StallError as e:
-        stall = str(e)
+    run = Run(looked_up(spec))
+    stall = run.perform(lambda: SCENARIOS[scenario](run))
     values = {} if stall else {key: fmean(repeated) for key, repeated in run.values.items()}
     return Measurements(values, stall, run.cluster.world.hash)

@@ -63,7 +63,7 @@ def setups(spec: RunSpec, base: str) -> list[Setup]:
 
     def served(names: Iterable[str]) -> Iterator[RunSpec]:
         for name in names:
-            one = _with_workload(replace(spec, nodes=sizes[0]), name)
+            one = with_workload(replace(spec, nodes=sizes[0]), name)
             if is_claimed(new, name) and is_valid(one) and is_valid(replace(one, version=base)):
                 yield one
 
@@ -102,9 +102,9 @@ def setups(spec: RunSpec, base: str) -> list[Setup]:
     return found
 
 
-def _with_workload(spec: RunSpec, name: str) -> RunSpec:
+def with_workload(spec: RunSpec, name: str, **overrides: int) -> RunSpec:
     """Return ``spec`` with this workload, and with those of the user's workload options that it takes."""
     taken = {option.name for option in workloads.get(name).options}
-    wanted = {**WORKLOAD_OPTIONS.get(name, {}), **spec.options.get("workload", {})}
+    wanted = {**WORKLOAD_OPTIONS.get(name, {}), **spec.options.get("workload", {}), **overrides}
     options = {option: value for option, value in wanted.items() if option in taken}
     return replace(spec, workload=name, options={**spec.options, "workload": options})

@@ -94,7 +94,7 @@ def check_options(spec: RunSpec) -> None:
         option(spec, name)
 
 
-def _link_maker(spec: RunSpec) -> Callable[..., SimLink]:
+def link_maker(spec: RunSpec) -> Callable[..., SimLink]:
     bytes_s = LINK_BYTES_S.of(spec)
     return partial(NarrowLink, bytes_s) if bytes_s else SimLink
 
@@ -131,7 +131,7 @@ class SimCluster:
         *,
         on_step: Callable[..., None] | None = None,
     ) -> None:
-        make_node, make_link = parts or (SimNode, _link_maker(spec))
+        make_node, make_link = parts or (SimNode, link_maker(spec))
         self.nodes = spec.node_names()
         self.capabilities = capabilities(spec, system)
         self.size, self._system = spec.nodes, system

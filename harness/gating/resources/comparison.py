@@ -1,0 +1,136 @@
+"""Decides from pairs of long runs whether the change needs more computation, memory or disk space.
+
+Each value is a total over many operations and varies little between seeds, so a few pairs replace a rank test.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from harness.comparing.metrics import METRICS, RESOURCES
+from harness.gating.answers import Finding
+from harness.gating.resources.differences import Difference, differences
+from harness.gating.resources.long_runs import Usage
+from harness.gating.setups import Setup
+from nemeses.phrases import count
+
+LEAD, PAIRS_MAX = 3, 7
+"""A metric is worse once the pairs beyond its tolerance outnumber the others by ``LEAD``, or do so to the end."""
+OUTCOMES = NOT_WORSE, UNDECIDED, WORSE = ("not worse", "undecided", "worse")
+
+
+class Result(NamedTuple):
+    setup: Setup
+    median: Difference
+    tolerance: float
+    pairs: int
+    outcome: str
+
+    @property
+    def where(self) -> str:
+        return f"{self.median.when} on {self.setup.cluster}"
+
+    @property
+    def badness(self) -> tuple[int, float]:
+        return OUTCOMES.index(self.outcome), self.median.change
+
+    @property
+    def figures(self) -> tuple[str, str, str]:
+        """The two values and their difference."""
+        median, shown = self.median, METRICS[self.median.metric].shown
+        difference = f"{round(100 * median.change):+,d} %"
+        if median.old < median.least:
+            difference = f"{difference} from" if median.change else "below"
+            difference += f" the floor of {shown(median.least)}"
+        return shown(median.old), shown(median.new), difference
+
+    def __str__(self) -> str:
+        old, new, difference = self.figures
+        return f"{METRICS[self.median.metric].words} {self.where} went from {old} to {new}: {difference}"
+
+
+@dataclass
+class LongTrial:
+    """The pairs of long runs of one setup, which are made one after the other."""
+
+    setup: Setup
+    pairs: dict[int, tuple[Usage, Usage]] = field(default_factory=dict)
+    begun: int = 0
+    wanted: int = 1
+    results: dict[tuple[str, str], Result] = field(default_factory=dict)
+    error: str = ""
+    _series: dict[tuple[str, str], list[Difference]] = field(default_factory=dict)
+
+    @property
+    def urgency(self) -> tuple[int, int]:
+        """Lower comes first. The first pair precedes all short runs, so that no worker waits for it at the end."""
+        return 0, self.wanted
+
+    def add(self, old: Usage, new: Usage, tolerances: Mapping[str, float]) -> None:
+        """Take a pair, and decide whether another is wanted."""
+        self.pairs[len(self.pairs)] = old, new
+        for difference in () if old.stall or new.stall else differences(old, new, self.setup.scenario):
+            key = difference.metric, difference.when
+            if key not in self.results or self.results[key].outcome == UNDECIDED:
+                self._series.setdefault(key, []).append(difference)
+                tolerance = METRICS[difference.metric].allowed(tolerances)
+                self.results[key] = self._result(self._series[key], tolerance, old.digest == new.digest)
+        is_open = any(result.outcome == UNDECIDED for result in self.results.values())
+        only_new_stalls = not self.results and not old.stall
+        if only_new_stalls and len(self.pairs) >= LEAD:
+            self.error = f"unlike the base, the change stalled: {new.stall}"
+        elif (is_open or only_new_stalls) and len(self.pairs) < PAIRS_MAX:
+            self.wanted += 1
+
+    def _result(self, series: list[Difference], tolerance: float, has_same_steps: bool) -> Result:
+        """If both versions took the same steps at the same times, a difference is not due to chance."""
+        lead = sum(1 if one.change > tolerance else -1 for one in series)
+        is_clear = has_same_steps or lead >= LEAD or len(series) >= PAIRS_MAX
+        outcome = NOT_WORSE if lead <= 0 else WORSE if is_clear else UNDECIDED
+        median = sorted(series, key=lambda one: one.change)[(len(series) - 1) // 2]
+        return Result(self.setup, median, tolerance, len(series), outcome)
+
+    def stall(self, side: int) -> str:
+        """Return why the first run of a version that stalled did so."""
+        return next((pair[side].stall for pair in self.pairs.values() if pair[side].stall), "")
+
+
+def worst(trials: Sequence[LongTrial]) -> dict[str, Result]:
+    """Return the worst result of each metric that was measured."""
+    results = sorted((one for trial in trials for one in trial.results.values()), key=lambda one: one.badness)
+    by_metric = {result.median.metric: result for result in results}
+    return {name: by_metric[name] for name in RESOURCES if name in by_metric}
+
+
+def findings(trials: Sequence[LongTrial]) -> Iterator[Finding]:
+    for name, result in worst(trials).items():
+        if result.outcome == WORSE:
+            median = result.median
+            yield Finding(
+                text=f"The {result}. The tolerance is {100 * result.tolerance:.4g} %.",
+                key=name,
+                percent=round(100 * median.change, 1),
+                details=[f"The largest increase is in {median.source}."] if median.source else [],
+                places=[median.place] if median.place else [],
+            )
+
+
+def undecided(trials: Sequence[LongTrial]) -> str:
+    """Say what is still open; "" if nothing is."""
+    for trial in trials:
+        if trial.error:
+            return f"{trial.setup} was not measured: {trial.error}"
+        if not trial.results and len(trial.pairs) < trial.wanted:
+            return f"time ran out before {trial.setup} was measured; allow more minutes"
+    for result in worst(trials).values():
+        if result.outcome == UNDECIDED:
+            return f"the {result}. That is undecided after {count(result.pairs, 'pair')} of runs; allow more minutes"
+    return ""
+
+
+def rows(trials: Sequence[LongTrial]) -> Iterator[list[str]]:
+    for name, result in worst(trials).items():
+        tolerance = f"{100 * result.tolerance:.4g} %"
+        yield [name, result.where, *result.figures, tolerance, str(result.pairs), result.outcome]

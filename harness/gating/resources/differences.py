@@ -1,0 +1,106 @@
+"""Turns a pair of long runs into the values of the metrics, and says where an increase comes from."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from pathlib import Path
+from statistics import fmean
+from typing import NamedTuple
+
+from harness.comparing.metrics import METRICS
+from harness.gating.answers import Place
+from harness.gating.resources.leaks import leaks
+from harness.gating.resources.long_runs import BOUNDED, HEAVY, IDLE, RESTART, SINGLE, Usage
+from harness.gating.resources.work import Work
+
+WITH_LIMITS = "with small limits"
+GROWTH_SHARE = 0.15
+"""the floor for added work, as a share of the base's work"""
+IDLE_OPERATIONS = 10
+"""the floor for the work of an idle second, in operations"""
+
+
+class Difference(NamedTuple):
+    """One metric in both runs of a pair. A value below ``floor``, or below the metric's own, counts as that."""
+
+    metric: str
+    when: str
+    old: float
+    new: float
+    floor: float = 0.0
+    source: str = ""
+    """the function or attribute whose part has grown most"""
+    place: Place | None = None
+
+    @property
+    def least(self) -> float:
+        return max(self.floor, METRICS[self.metric].least)
+
+    @property
+    def change(self) -> float:
+        return max(self.new, self.least) / max(self.old, self.least) - 1
+
+
+def differences(old: Usage, new: Usage, scenario: str) -> Iterator[Difference]:
+    """Yield all that both runs have measured."""
+    if old.small and new.small:
+        yield from _of_work(old, new)
+    if not (old.sizes and new.sizes):
+        return
+    yield from _of_sizes(old, new, WITH_LIMITS if scenario == BOUNDED else "with a large state")
+    if scenario == BOUNDED:
+        found = leaks(old.sizes, new.sizes, new.limited)
+        source = str(found.suspects[0]) if found.suspects else ""
+        yield Difference("memory_growth", WITH_LIMITS, found.old, found.new, source=source)
+
+
+def _of_work(old: Usage, new: Usage) -> Iterator[Difference]:
+    operation = min(sum(old.small[when].values()) for when in (SINGLE, HEAVY))
+    # A restart may take as much as the node's operations once did, before an increase matters.
+    floors = {IDLE: IDLE_OPERATIONS * operation, RESTART: old.sizes[-1].operations * operation / 4}
+    for when, work in new.small.items():
+        yield _in_code("work", f"{when} with a small state", old.small[when], work, floors.get(when, 0))
+    for when in sorted(old.large.keys() & new.large.keys()):
+        floor = floors.get(when, 0)
+        yield _in_code("work", f"{when} with a large state", old.large[when], new.large[when], floor)
+        if when in new.small:
+            floor = GROWTH_SHARE * max(floor, sum(old.small[when].values()))
+            yield _in_code("work_growth", when, _added(old, when), _added(new, when), floor)
+
+
+def _added(usage: Usage, when: str) -> Work:
+    small, large = usage.small[when], usage.large[when]
+    return {line: large.get(line, 0) - small.get(line, 0) for line in small | large}
+
+
+def _in_code(metric: str, when: str, old: Work, new: Work, floor: float) -> Difference:
+    """Compare work. Functions are matched by name, because the versions' paths and line numbers differ."""
+    found = Difference(metric, when, max(0, sum(old.values())), max(0, sum(new.values())), floor)
+    if not new:
+        return found
+    more: defaultdict[tuple[str, str], float] = defaultdict(float)
+    for sign, work in ((-1, old), (1, new)):
+        for line, units in work.items():
+            more[Path(line.file).name, line.function] += sign * units
+    worst = max(new, key=lambda line: (more[Path(line.file).name, line.function], new[line]))
+    place = Place(str(Path(worst.file).resolve()), worst.number, worst.number)
+    return found._replace(source=worst.function, place=place)
+
+
+def _of_sizes(old: Usage, new: Usage, when: str) -> Iterator[Difference]:
+    """Compare the means over the second half of the samples, because each compaction makes the sizes drop."""
+    runs = [usage.sizes[len(usage.sizes) // 2 :] for usage in (old, new)]
+    more = new.sizes[-1].memory - old.sizes[-1].memory
+    source = str(more.most_common(1)[0][0]) if more else ""
+    before, after = (fmean(one.memory.total() for one in run) for run in runs)
+    if when == WITH_LIMITS:  # any new cache is large beside a state this small
+        after -= sum(
+            fmean(b.memory[one] - a.memory[one] for a, b in zip(*runs, strict=True)) for one in new.limited
+        )
+    yield Difference("memory", when, before, after, source=source)
+    before, after = (fmean(one.disk for one in run) for run in runs)
+    yield Difference("disk_bytes", when, before, after)
+    if all(one.snapshots for run in runs for one in run):
+        before, after = (fmean(one.snapshots for one in run) for run in runs)
+        yield Difference("snapshot_bytes", when, before, after)

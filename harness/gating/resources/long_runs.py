@@ -1,0 +1,221 @@
+"""The two long scenarios: work is counted in a state that grows, and leaks show in one that should not."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Awaitable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.comparing.metrics import METRICS, TOLERANCE
+from harness.gating.loaded_cluster import CLIENTS, StallError
+from harness.gating.resources.leaks import Sizes, has_levelled_off, leaks
+from harness.gating.resources.memory import LIMITED, Holder, held
+from harness.gating.resources.old_log import log_of
+from harness.gating.resources.work import Work, WorkCounter
+from harness.gating.scenarios import GAP_NS, Run
+from harness.gating.setups import Setup, with_workload
+from harness.planning.plan import is_valid, looked_up
+from harness.planning.spec import SECOND, RunSpec
+from harness.planning.system_registry import under_test
+from harness.sim.event_loop import World
+from harness.sim.node import Program, SimNode
+from nodes.wal import SUMMARY, Wal
+
+GROWING, BOUNDED = "growing state", "small limits"
+SINGLE, HEAVY, IDLE, RESTART = (
+    "per single write",
+    "per operation under heavy load",
+    "per idle second",
+    "of a restart",
+)
+SINGLE_WRITES, HEAVY_OPERATIONS = 20, 2 * CLIENTS
+FILLS, FILL_WRITES = 4, 250
+"""between the two sizes"""
+ROUNDS, ROUND_OPERATIONS, ROUND_CLIENTS = 16, 36, 4
+EXTENSIONS = 8
+"""how often the rounds are repeated while an attribute seems to leak"""
+LITTLE_DATA = {"keys": 4, "ops_per_key": 0, "remove_percent": 65}
+"""workload options with which the data stay small"""
+TRIP_MS, SYNC_MS = 2, 2
+"""at least the simulator's default delays"""
+HOPELESS = 4
+"""A run is cut short once its work or its snapshots are this many times the base's. It could take very long."""
+
+
+@dataclass
+class Usage:
+    """What one run measured. ``stall`` and ``digest`` are as in ``Measurements``."""
+
+    small: dict[str, Work] = field(default_factory=dict)
+    large: dict[str, Work] = field(default_factory=dict)
+    """circumstances -> the work of all nodes together"""
+    sizes: list[Sizes] = field(default_factory=list)
+    limited: set[Holder] = field(default_factory=lambda: {LIMITED})
+    """the attributes that may grow throughout ``sizes``, but stop later"""
+    stall: str = ""
+    digest: int = 0
+
+
+class _Least:
+    """Makes the smallest choice each time (``Draws``)."""
+
+    def between(self, low: int, _high: int, /) -> int:
+        return low
+
+    def choice(self, items: Sequence[int], /) -> int:
+        return min(items)
+
+
+def long_setups(short: Sequence[Setup], base: str) -> Iterator[Setup]:
+    """Yield the long scenarios for the workloads of the steady load, on the smallest cluster."""
+    steady = [setup.spec for setup in short if setup.scenario == "steady load"]
+    specs = {spec.workload: spec for spec in steady if spec.nodes == steady[0].nodes}
+    if len(specs) > 1:  # its data always grow, and its replication is that of the simple workload
+        specs.pop("txn-list-append", None)
+    for spec in specs.values():
+        yield Setup(GROWING, spec)
+    if richest := next(iter(specs.values()), None):
+        yield Setup(
+            BOUNDED, _with_small_limits(with_workload(richest, richest.workload, **LITTLE_DATA), base)
+        )
+
+
+def _with_small_limits(spec: RunSpec, base: str) -> RunSpec:
+    """Add the base's shortest timeouts and smallest limits, so that whatever expires does so within the run."""
+    old, stated = under_test(replace(spec, version=base)), spec.options.get("config", {})
+    tuned = old.tuned(_Least(), TRIP_MS, SYNC_MS) | stated
+    least = tuned | old.small(_Least(), tuned) | stated
+
+    def configured(config: dict[str, Any]) -> RunSpec:
+        return replace(spec, options={**spec.options, "config": config})
+
+    def fits(config: dict[str, Any]) -> bool:
+        return is_valid(configured(config)) and is_valid(replace(configured(config), version=base))
+
+    config = least if fits(least) else dict(stated)
+    for name, value in least.items():  # the change may have removed a setting
+        if name not in config and fits(config | {name: value}):
+            config[name] = value
+    return replace(
+        configured(config), recovery_s=old.recovery_s(config) if old.recovery_s else spec.recovery_s
+    )
+
+
+class _LongRun(Run):
+    def __init__(self, spec: RunSpec, of_base: Usage | None) -> None:
+        self.usage = Usage()
+        self._of_base = of_base
+        self._nodes: list[SimNode] = []
+        self._log = log_of(spec)
+        self._operations = 0
+        super().__init__(looked_up(spec), self._node)
+
+    def _node(self, world: World, name: str, program: Program, *args: Any, **named: Any) -> SimNode:
+        own = replace(program, wal=self._log) if program.wal is Wal else program
+        self._nodes.append(SimNode(world, name, own, *args, **named))
+        return self._nodes[-1]
+
+    async def growing(self) -> None:
+        """Count the work before and after many writes, and then that of a restart."""
+        await self._serve(self.scaled(SINGLE_WRITES))
+        await self.sleep(self.recovery_ns)
+        counter = WorkCounter([self._log, *(node.honest_core for node in self._nodes)])
+        self.usage.small = await self._work(counter)
+        if self._is_hopeless():
+            return
+        for _ in range(FILLS):
+            self.replace_clients()
+            await self._serve(FILL_WRITES, only_writes=True)
+        await self.sleep(self.recovery_ns)
+        self.usage.sizes.append(self._sizes())
+        self.usage.large = await self._work(counter)
+        if self.planned.sut.may_fail(self.cluster.size):
+            node = self.follower()
+            await self.cluster.kill(node)
+            self.usage.large[RESTART] = await _counted(counter, self._restart(node), 1)
+
+    async def bounded(self) -> None:
+        """Serve clients that come and go."""
+        for _ in range(ROUNDS):
+            await self._round()
+            self.usage.sizes.append(self._sizes())
+        self.usage.digest = self.cluster.world.hash  # the base makes no further steps
+        if self._of_base and not self._of_base.stall:
+            await self._follow_leaks(self._of_base.sizes)
+
+    async def _round(self) -> None:
+        self.replace_clients()
+        await self._serve(self.scaled(ROUND_OPERATIONS), clients=ROUND_CLIENTS)
+        await self.sleep(self.recovery_ns)
+
+    async def _follow_leaks(self, of_base: Sequence[Sizes]) -> None:
+        """Go on while an attribute seems to leak, because it may be a cache that is not full yet."""
+        sizes, limited = self.usage.sizes, self.usage.limited
+        later = sizes[-1]
+        for _ in range(EXTENSIONS):
+            found = leaks(of_base, sizes, limited)
+            is_harmless = found.new <= max((1 + TOLERANCE) * found.old, METRICS["memory_growth"].least)
+            # Snapshots are so frequent here that large ones would use up the gate's time.
+            if is_harmless or later.snapshots > HOPELESS * of_base[-1].snapshots > 0:
+                return
+            for _ in range(ROUNDS):
+                await self._round()
+            earlier, later = later, self._sizes()
+            limited.update(one for one in found.suspects if has_levelled_off(sizes, one, earlier, later))
+
+    def _is_hopeless(self) -> bool:
+        base = self._of_base.small.get(SINGLE) if self._of_base else None
+        return bool(base and sum(self.usage.small[SINGLE].values()) > HOPELESS * sum(base.values()))
+
+    async def _serve(self, operations: int, gap_ns: int = 0, **how: Any) -> None:
+        done = await self.load(operations, gap_ns, **how)
+        if not any(one.served for one in done):
+            raise StallError("no operation succeeded")
+        self._operations += len(done)
+        await self.sleep(
+            min(self.settle_ns / 5, self.recovery_ns) or GAP_NS
+        )  # replication may follow the reply
+
+    async def _restart(self, node: str) -> None:
+        await self.cluster.start(node)
+        await self.sleep(self.recovery_ns)
+
+    async def _work(self, counter: WorkCounter) -> dict[str, Work]:
+        writes, idle_ns = self.scaled(SINGLE_WRITES), 2 * self.recovery_ns
+        return {
+            IDLE: await _counted(counter, self.sleep(idle_ns), idle_ns / SECOND),
+            SINGLE: await _counted(counter, self._serve(writes, GAP_NS, only_writes=True), writes),
+            HEAVY: await _counted(counter, self._serve(HEAVY_OPERATIONS), HEAVY_OPERATIONS),
+        }
+
+    def _sizes(self) -> Sizes:
+        memory: Counter[Holder] = Counter()
+        snapshots = disk = 0
+        for node in self._nodes:
+            memory += held(node.honest_core)
+            files = {name: len(node.storage.files.read(name)) for name in node.storage.files.list()}
+            snapshots += max((size for name, size in files.items() if name.startswith(SUMMARY)), default=0)
+            disk += sum(files.values())
+        return Sizes(self._operations, memory, snapshots, disk)
+
+
+async def _counted(counter: WorkCounter, activity: Awaitable[None], per: float) -> Work:
+    with counter.counting() as work:
+        await activity
+    return {line: units / per for line, units in work.items()}
+
+
+def measure_pair(spec: RunSpec, scenario: str, base: str) -> tuple[Usage, Usage]:
+    """Run a scenario on the base and on the working tree. Raises UsageError if one cannot be loaded."""
+    old = _measure(replace(spec, version=base), scenario, None)
+    return old, _measure(spec, scenario, old)
+
+
+def _measure(spec: RunSpec, scenario: str, of_base: Usage | None) -> Usage:
+    run = _LongRun(spec, of_base)
+    run.usage.stall = run.perform(run.growing if scenario == GROWING else run.bounded)
+    run.usage.digest = run.usage.digest or run.cluster.world.hash
+    return run.usage

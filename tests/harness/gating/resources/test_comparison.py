@@ -1,0 +1,118 @@
+"""The gate's long runs, on edited copies of protocols."""
+
+import shutil
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from harness.gating.resources import comparison, long_runs
+from harness.gating.resources.comparison import LongTrial
+from harness.gating.resources.leaks import Sizes
+from harness.gating.resources.long_runs import BOUNDED, GROWING, Usage, long_setups, measure_pair
+from harness.gating.setups import Setup, setups
+from harness.planning.spec import RunSpec
+from splitbrain_loader.names import ROOT
+from tests.text import mentions
+
+DELTA_SET = "benchmarks/protocols/delta_set.py"
+JOIN, FIELD = "self.set.join(news)\n", "self.token = 0\n"
+NEW_FIELD = FIELD, f"{FIELD}        self.recent = []\n"
+
+
+def after_join(statement):
+    return JOIN, f"{JOIN}        {statement}\n"
+
+
+@pytest.fixture
+def compare(tmp_path):
+    """Return a function that edits a copy of a file, and returns the findings by their keys."""
+
+    def run(scenario, *edits, file=DELTA_SET, system=None, **tolerances):
+        text = (ROOT / file).read_text()
+        for old, new in edits:
+            assert old in text
+            text = text.replace(old, new)
+        if system:
+            shutil.copytree(ROOT / "nodes", tmp_path / "nodes", ignore=shutil.ignore_patterns("__pycache__"))
+        (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / file).write_text(text)
+        if system:
+            spec, base = RunSpec(system=system, version=str(tmp_path)), str(ROOT)
+        else:
+            spec, base = (
+                RunSpec(system=str(tmp_path / file)),
+                str(Path(shutil.copy(ROOT / file, tmp_path)).parent),
+            )
+        trial = LongTrial(
+            next(one for one in long_setups(setups(spec, base), base) if one.scenario == scenario)
+        )
+        while len(trial.pairs) < trial.wanted:
+            trial.add(*measure_pair(replace(trial.setup.spec, seed=trial.wanted), scenario, base), tolerances)
+        assert trial.results
+        assert not comparison.undecided([trial])
+        return {finding.key: finding for finding in comparison.findings([trial])}
+
+    return run
+
+
+@pytest.fixture
+def brief(monkeypatch):
+    monkeypatch.setattr(long_runs, "FILL_WRITES", 100)
+    monkeypatch.setattr(long_runs, "ROUND_OPERATIONS", 8)
+    monkeypatch.setattr(long_runs, "EXTENSIONS", 2)
+
+
+@pytest.mark.usefixtures("brief")
+def test_copies_of_the_state_are_found_at_their_line(compare):
+    found = compare(GROWING, after_join("repr(sorted(self.set.store.copy().items()))"))["work_growth"]
+    (place,) = found.places
+    assert "sorted" in Path(place.file).read_text().splitlines()[place.first - 1]
+    assert mentions(found.details[0], "Replica.record")
+
+
+@pytest.mark.usefixtures("brief")
+def test_a_leak_is_found_and_named(compare):
+    found = compare(BOUNDED, NEW_FIELD, after_join("self.recent.append(self.sequence)"))
+    assert mentions(found["memory_growth"].details[0], "Replica.recent")
+
+
+@pytest.mark.usefixtures("brief")
+def test_a_cache_that_fills_late_is_no_leak(compare):
+    assert not compare(BOUNDED, NEW_FIELD, after_join("self.recent = [*self.recent[-100:], news]"))
+
+
+@pytest.mark.usefixtures("brief")
+def test_each_version_has_its_own_log(compare):
+    keeps_segments = "(kind and number <", "(kind == SUMMARY and number <"
+    assert list(compare(BOUNDED, keeps_segments, file="nodes/wal.py", system="raft")) == ["disk_bytes"]
+
+
+def disk(size, digest):
+    return Usage(sizes=[Sizes(1, Counter(), 0, size * 100_000)], digest=digest)
+
+
+@pytest.mark.parametrize(
+    ("sizes", "digest", "tolerances", "outcome"),
+    [
+        ([2], 0, {}, "worse"),
+        ([2], 0, {"disk_bytes": 150}, "not worse"),
+        ([2, 2], 1, {}, "undecided"),
+        ([2, 2, 2], 1, {}, "worse"),
+        ([2, 1], 1, {}, "not worse"),
+    ],
+)
+def test_an_increase_must_recur_unless_the_steps_were_the_same(sizes, digest, tolerances, outcome):
+    trial = LongTrial(Setup(GROWING, RunSpec()))
+    for size in sizes:
+        trial.add(disk(1, 0), disk(size, digest), tolerances)
+    assert comparison.worst([trial])["disk_bytes"].outcome == outcome
+    assert bool(comparison.undecided([trial])) == (trial.wanted > len(sizes)) == (outcome == "undecided")
+
+
+def test_a_change_that_stalls_does_not_pass():
+    trial = LongTrial(Setup(GROWING, RunSpec()))
+    while len(trial.pairs) < trial.wanted:
+        trial.add(disk(1, 0), Usage(stall="n1 crashed"), {})
+    assert mentions(comparison.undecided([trial]), "n1 crashed")
