@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,8 +16,8 @@ from harness.gating.resources.long_runs import BOUNDED, HEAVY, IDLE, RESTART, SI
 from harness.gating.resources.work import Work
 
 WITH_LIMITS = "with small limits"
-GROWTH_SHARE = 0.15
-"""the floor for added work, as a share of the base's work"""
+GROWTH_SHARE, EXACT_GROWTH_SHARE = 0.15, 0.03
+"""the floor for added work, as a share of the base's work; the second if both versions took the same steps"""
 IDLE_OPERATIONS = 10
 """the floor for the work of an idle second, in operations"""
 
@@ -57,16 +58,17 @@ def differences(old: Usage, new: Usage, scenario: str) -> Iterator[Difference]:
 
 def _of_work(old: Usage, new: Usage) -> Iterator[Difference]:
     operation = min(sum(old.small[when].values()) for when in (SINGLE, HEAVY))
-    # A restart may take as much as the node's operations once did, before an increase matters.
+    # A restart is rare, so it may take about one node's part of all earlier work before an increase matters.
     floors = {IDLE: IDLE_OPERATIONS * operation, RESTART: old.sizes[-1].operations * operation / 4}
+    share = EXACT_GROWTH_SHARE if old.digest == new.digest else GROWTH_SHARE
     for when, work in new.small.items():
         yield _in_code("work", f"{when} with a small state", old.small[when], work, floors.get(when, 0))
     for when in sorted(old.large.keys() & new.large.keys()):
         floor = floors.get(when, 0)
         yield _in_code("work", f"{when} with a large state", old.large[when], new.large[when], floor)
         if when in new.small:
-            floor = GROWTH_SHARE * max(floor, sum(old.small[when].values()))
-            yield _in_code("work_growth", when, _added(old, when), _added(new, when), floor)
+            floor = share * max(floor, sum(old.large[when].values()))
+            yield _in_code("work_growth", when, *_differing(_added(old, when), _added(new, when)), floor)
 
 
 def _added(usage: Usage, when: str) -> Work:
@@ -74,16 +76,29 @@ def _added(usage: Usage, when: str) -> Work:
     return {line: large.get(line, 0) - small.get(line, 0) for line in small | large}
 
 
+def _by_function(work: Work) -> defaultdict[str, float]:
+    """Sum by name, because the versions' paths and line numbers differ."""
+    sums: defaultdict[str, float] = defaultdict(float)
+    for line, units in work.items():
+        sums[line.function] += units
+    return sums
+
+
+def _differing(old: Work, new: Work) -> tuple[Work, Work]:
+    """Leave out the functions with equal work in both versions, which would hide an increase in another."""
+    before, after = _by_function(old), _by_function(new)
+    equal = {name for name, units in before.items() if math.isclose(units, after[name])}
+    old, new = ({line: work[line] for line in work if line.function not in equal} for work in (old, new))
+    return old, new
+
+
 def _in_code(metric: str, when: str, old: Work, new: Work, floor: float) -> Difference:
-    """Compare work. Functions are matched by name, because the versions' paths and line numbers differ."""
+    """Compare work, and find the costliest line of the function with the largest increase."""
     found = Difference(metric, when, max(0, sum(old.values())), max(0, sum(new.values())), floor)
     if not new:
         return found
-    more: defaultdict[tuple[str, str], float] = defaultdict(float)
-    for sign, work in ((-1, old), (1, new)):
-        for line, units in work.items():
-            more[Path(line.file).name, line.function] += sign * units
-    worst = max(new, key=lambda line: (more[Path(line.file).name, line.function], new[line]))
+    before, after = _by_function(old), _by_function(new)
+    worst = max(new, key=lambda line: (after[line.function] - before[line.function], new[line]))
     place = Place(str(Path(worst.file).resolve()), worst.number, worst.number)
     return found._replace(source=worst.function, place=place)
 

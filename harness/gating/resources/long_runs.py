@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Iterator, Sequence
+from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -25,12 +25,8 @@ from harness.sim.node import Program, SimNode
 from nodes.wal import SUMMARY, Wal
 
 GROWING, BOUNDED = "growing state", "small limits"
-SINGLE, HEAVY, IDLE, RESTART = (
-    "per single write",
-    "per operation under heavy load",
-    "per idle second",
-    "of a restart",
-)
+SINGLE, HEAVY = "per single write", "per operation under heavy load"
+IDLE, RESTART = "per idle second", "for a restart"
 SINGLE_WRITES, HEAVY_OPERATIONS = 20, 2 * CLIENTS
 FILLS, FILL_WRITES = 4, 250
 """between the two sizes"""
@@ -39,6 +35,8 @@ EXTENSIONS = 8
 """how often the rounds are repeated while an attribute seems to leak"""
 LITTLE_DATA = {"keys": 4, "ops_per_key": 0, "remove_percent": 65}
 """workload options with which the data stay small"""
+EVER_GROWING = "txn-list-append"
+"""a workload that has no such options"""
 TRIP_MS, SYNC_MS = 2, 2
 """at least the simulator's default delays"""
 HOPELESS = 4
@@ -69,18 +67,12 @@ class _Least:
         return min(items)
 
 
-def long_setups(short: Sequence[Setup], base: str) -> Iterator[Setup]:
-    """Yield the long scenarios for the workloads of the steady load, on the smallest cluster."""
+def long_setups(short: Sequence[Setup], base: str) -> list[Setup]:
+    """Return the long scenarios for the first steady load, which has the richest workload and the fewest nodes."""
     steady = [setup.spec for setup in short if setup.scenario == "steady load"]
-    specs = {spec.workload: spec for spec in steady if spec.nodes == steady[0].nodes}
-    if len(specs) > 1:  # its data always grow, and its replication is that of the simple workload
-        specs.pop("txn-list-append", None)
-    for spec in specs.values():
-        yield Setup(GROWING, spec)
-    if richest := next(iter(specs.values()), None):
-        yield Setup(
-            BOUNDED, _with_small_limits(with_workload(richest, richest.workload, **LITTLE_DATA), base)
-        )
+    spec = next((one for one in steady if one.workload != EVER_GROWING), steady[0])
+    bounded = _with_small_limits(with_workload(spec, spec.workload, **LITTLE_DATA), base)
+    return [Setup(GROWING, spec), Setup(BOUNDED, bounded)]
 
 
 def _with_small_limits(spec: RunSpec, base: str) -> RunSpec:
@@ -119,22 +111,25 @@ class _LongRun(Run):
         return self._nodes[-1]
 
     async def growing(self) -> None:
-        """Count the work before and after many writes, and then that of a restart."""
+        """Count the work before and after many writes, and then that of a restart with writes to catch up on."""
         await self._serve(self.scaled(SINGLE_WRITES))
         await self.sleep(self.recovery_ns)
         counter = WorkCounter([self._log, *(node.honest_core for node in self._nodes)])
         self.usage.small = await self._work(counter)
         if self._is_hopeless():
             return
+        # The seed shifts the second count, so that no periodic task falls into it in every pair.
+        writes = FILL_WRITES * self.planned.streams.stream("fills").between(85, 115) // 100
         for _ in range(FILLS):
             self.replace_clients()
-            await self._serve(FILL_WRITES, only_writes=True)
-        await self.sleep(self.recovery_ns)
+            await self._serve(writes, only_writes=True)
+        await self.pause(3)
         self.usage.sizes.append(self._sizes())
         self.usage.large = await self._work(counter)
         if self.planned.sut.may_fail(self.cluster.size):
             node = self.follower()
             await self.cluster.kill(node)
+            await self.load(FILL_WRITES, away=[node], only_writes=True)
             self.usage.large[RESTART] = await _counted(counter, self._restart(node), 1)
 
     async def bounded(self) -> None:

@@ -22,8 +22,8 @@ NAME = "__splitbrain_meter__"
 ELEMENT, BYTE = 1 / 4, 1 / 64
 """the units for reading or copying one"""
 
-_VALUES = type({}.values())
-_SIZED = (*COLLECTIONS, dict, _VALUES, type({}.keys()), type({}.items()))
+_VALUES: type[Any] = type({}.values())
+_SIZED: tuple[type[Any], ...] = (*COLLECTIONS, dict, _VALUES, type({}.keys()), type({}.items()))
 _UNINDEXED = (list, tuple, deque, _VALUES)
 _READS_ARGUMENTS = frozenset(
     {

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 from harness.gating.resources.memory import attributes, elements
 from harness.gating.resources.meter import NAME, Meter
-from harness.planning.version_loader import _PROTOCOLS as PROTOCOL_PACKAGES
+from harness.planning.version_loader import PROTOCOL_PACKAGES
 from harness.planning.versions import is_installed
 from splitbrain_loader.names import PACKAGES, ROOT
 

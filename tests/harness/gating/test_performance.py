@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from harness.comparing.metrics import RESOURCES
 from harness.errors import UsageError
 from harness.gating import performance
 from harness.gating.answers import Answer, Inquiry
@@ -36,6 +37,7 @@ def ask(tmp_path, monkeypatch):
             monkeypatch.setattr(
                 performance, "setups", lambda *a: [s for s in setups(*a) if s.scenario == only][:1]
             )
+            monkeypatch.setattr(performance, "long_setups", lambda *_: [])
         spec, until = RunSpec(system=str(tmp_path / "change" / file)), time.monotonic() + seconds
         inquiry = Inquiry(spec, str(tmp_path / "base"), seed, 1, tmp_path / "runs", until, lambda _: None)
         return performance.answer(inquiry, tolerances)
@@ -94,6 +96,13 @@ def test_tolerances_are_validated() -> None:
 def test_a_tolerance_replaces_the_room_for_a_new_field(ask) -> None:
     found = ask(ACK, f"{ACK}    priority: int = 0\n", "steady load", bytes=2)
     assert [finding.key for finding in found.findings] == ["bytes"]
+
+
+@pytest.mark.nightly
+def test_computation_that_grows_with_the_state_is_found(ask) -> None:
+    found = ask("self.set.join(news)", "self.set.join(news); self.set.dump()", work=1000)
+    assert [finding.key for finding in found.findings] == ["work_growth"]
+    assert {row[0] for row in found.table} >= set(RESOURCES)
 
 
 @pytest.mark.nightly
