@@ -60,15 +60,22 @@ def _of_work(old: Usage, new: Usage) -> Iterator[Difference]:
     operation = min(sum(old.small[when].values()) for when in (SINGLE, HEAVY))
     # A restart is rare, so it may take about one node's part of all earlier work before an increase matters.
     floors = {IDLE: IDLE_OPERATIONS * operation, RESTART: old.sizes[-1].operations * operation / 4}
-    share = EXACT_GROWTH_SHARE if old.digest == new.digest else GROWTH_SHARE
     for when, work in new.small.items():
         yield _in_code("work", f"{when} with a small state", old.small[when], work, floors.get(when, 0))
     for when in sorted(old.large.keys() & new.large.keys()):
         floor = floors.get(when, 0)
         yield _in_code("work", f"{when} with a large state", old.large[when], new.large[when], floor)
         if when in new.small:
-            floor = share * max(floor, sum(old.large[when].values()))
+            floor = _growth_floor(old, when, floor, is_exact=old.digest == new.digest)
             yield _in_code("work_growth", when, *_differing(_added(old, when), _added(new, when)), floor)
+
+
+def _growth_floor(base: Usage, when: str, least: float, *, is_exact: bool) -> float:
+    """If the steps differ, chance decides how much background work, such as collecting garbage, is in a count."""
+    small, large = sum(base.small[when].values()), sum(base.large[when].values())
+    if is_exact:
+        return EXACT_GROWTH_SHARE * max(least, large)
+    return max(GROWTH_SHARE * max(least, large), 2 * (large - small))
 
 
 def _added(usage: Usage, when: str) -> Work:
