@@ -227,11 +227,13 @@ def test_protocols_do_not_import_one_another(protocol: str) -> None:
 
 
 def test_nothing_decides_by_address_or_hash() -> None:
+    # These only ask whether they have met an object before, so no result depends on its address.
+    walk_object_graphs = ("gating/resources/memory.py", "gating/resources/work.py")
     found = [
         f"{path}:{line}: {name}()"
         for path in sources_that_call(UNSTABLE, *DECIDING)
         for name, line in calls(parsed(path))
-        if name in UNSTABLE
+        if name in UNSTABLE and not (name == "id" and path.as_posix().endswith(walk_object_graphs))
     ]
     assert found == []
 

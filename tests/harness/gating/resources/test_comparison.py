@@ -61,7 +61,7 @@ def compare(tmp_path):
 def brief(monkeypatch):
     monkeypatch.setattr(long_runs, "FILL_WRITES", 100)
     monkeypatch.setattr(long_runs, "ROUND_OPERATIONS", 8)
-    monkeypatch.setattr(long_runs, "EXTENSIONS", 2)
+    monkeypatch.setattr(long_runs, "EXTENSIONS", 4)
 
 
 @pytest.mark.usefixtures("brief")
