@@ -14,7 +14,7 @@ import msgspec
 from harness.campaigns.markdown_summary import escaped, markdown_table
 from harness.gating import acceptance
 from harness.gating.answers import Finding
-from harness.gating.decision import ANNOTATIONS_MAX, NOTICED, Decision, Section
+from harness.gating.decision import ANNOTATIONS_MAX, CHECKED, NOTICED, Decision, Section
 from harness.report import assets
 from harness.storage.store import write_atomic
 from splitbrain_io.printable import printable
@@ -51,8 +51,13 @@ def _worst_first(section: Section) -> list[Finding]:
     return sorted(section.answer.findings, key=lambda finding: not finding.stops)
 
 
+def _shown(section: Section) -> list[Finding]:
+    """Return the findings for the summary. No edit to a check may hide behind others."""
+    return _worst_first(section)[: None if section.question == CHECKED else FINDINGS_MAX]
+
+
 def _omitted(section: Section) -> list[str]:
-    more = len(section.answer.findings) - FINDINGS_MAX
+    more = len(section.answer.findings) - len(_shown(section))
     return [f"The report has {more} more."] if more > 0 else []
 
 
@@ -89,7 +94,7 @@ def _tone(section: Section) -> str:
 def console_lines(section: Section) -> Iterator[str]:
     """Yield the lines of an answer. Each begins with our own text, so a CI server takes none for a command."""
     yield f"{section.title} {section.word.capitalize()}. {_outcome(section)}"
-    for finding in _worst_first(section)[:FINDINGS_MAX]:
+    for finding in _shown(section):
         heading, *rest = _described(section, finding)
         yield f"  - {heading}"
         yield from (f"    | {line}" for line in rest)
@@ -113,7 +118,7 @@ def markdown(decision: Decision) -> str:
         if not section.answer.findings:
             continue
         lines += [f"### {escaped(section.title)}", ""]
-        for finding in _worst_first(section)[:FINDINGS_MAX]:
+        for finding in _shown(section):
             lines.append(
                 f"- **{escaped(_heading(finding))}**" if finding.stops else f"- {escaped(_heading(finding))}"
             )
