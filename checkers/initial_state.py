@@ -9,7 +9,6 @@ from typing import Any
 import numpy as np
 
 from checkers.answers import COUNTERS
-from checkers.collections.counters import SIGNS
 from checkers.columns import BOOL, FAIL, INT, INVOKE, NEMESIS, NIL, OK, STR, History
 from checkers.formatting import canonical
 from checkers.linearizability.descriptions import value as shown
@@ -18,7 +17,7 @@ from checkers.models.values import beginning
 from checkers.operations import pair
 from checkers.options import declared
 from checkers.result import Result
-from checkers.synonyms import usual
+from checkers.synonyms import SIGNS, usual
 from checkers.unused import ANY, INVALID, Then, Unused
 
 TRANSACTIONS = {"list-append": "append", "rw-register": "w"}

@@ -23,6 +23,9 @@ SYNONYMS = (
 )
 """Names that mean the same on any object that has one of them. The first of each is its usual name."""
 
+SIGNS = {"add": 1, "increment": 1, "inc": 1, "decrement": -1, "dec": -1}
+"""the direction in which each update changes a counter"""
+
 LIKELY = {
     **dict.fromkeys(("trylock", "tryacquire"), "acquire"),
     "tryrelease": "release",

@@ -35,8 +35,8 @@ from checkers.lost_disks import EXCUSES
 from checkers.result import Result, Tolerated, partly_checked
 from checkers.running import Findings, Running, conclude
 from checkers.scope import tolerating
+from checkers.synonyms import SIGNS
 
-SIGNS = {"add": 1, "increment": 1, "inc": 1, "decrement": -1, "dec": -1}
 SPAN_MAX = 1 << 22
 """The widest range of sums that is tracked as a bitmap."""
 SPARSE_MAX = 4096

@@ -29,10 +29,11 @@ from typing import Any
 
 import msgspec
 
-from checkers.collections.counters import SIGNS, Sums
+from checkers.collections.counters import Sums
 from checkers.formatting import canonical, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.stepwise import MS
+from checkers.synonyms import SIGNS
 
 
 class Update(msgspec.Struct, gc=False):

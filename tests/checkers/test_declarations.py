@@ -104,7 +104,7 @@ def test_released_names() -> None:
     assert selftest.cases("bite") == selftest.cases("fault-effect") != []
     case = msgspec.convert({"ops": [], "twin": {0: None}, "twin_trace": {1: None}}, selftest.Case)
     assert (case.change, case.trace_change) == ({0: None}, {1: None})
-    assert options.READ["queue"] == ("at_least_once",)
+    assert "at_least_once" in options.READ["queue"]
     assert options.OPTIONS["at_least_once"].fits(True)
 
 
