@@ -155,6 +155,42 @@ class Anomalies(tuple[str, ...]):  # noqa: SLOT001 (a tuple cannot have slots)
         return self.types
 
 
+class Requires(msgspec.Struct, frozen=True):
+    """What a workload's checker requires of the system (docs/promises.md)."""
+
+    level: str | None = None
+    """the weakest consistency model or isolation level under which it applies"""
+    transactional: bool = False
+    """whether a promised ``isolation`` counts; its option ``model``, if any, is then set to the promised level"""
+    agree_s: float | None = None
+    """if replicas must agree in the final reads, for how many seconds a run waits for that by default"""
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.level, str | None):
+            raise TypeError(f"Requires: level: expected a name, got {self.level!r}")
+        if self.agree_s is not None and not (NUMBER.fits(self.agree_s) and self.agree_s <= FOREVER_S):
+            raise TypeError(f"Requires: agree_s: expected a number of seconds, got {self.agree_s!r}")
+
+
+class Detects(msgspec.Struct, frozen=True):
+    """How well a checker detects each kind of defect. Hunts prefer the workload with the highest number.
+
+    The built-in checkers have up to 4, and up to 20 for ``conflicts``.
+    """
+
+    lost_writes: int = 0
+    """0 unless it accounts for every acknowledged write, so that no later write can hide a loss"""
+    stale_reads: int = 0
+    isolation: int = 0
+    conflicts: int = 0
+    """errors among a few concurrent requests; this is the workload's weight in dense simulated runs"""
+
+    def __post_init__(self) -> None:
+        for field, value in msgspec.structs.asdict(self).items():
+            if not isinstance(value, int) or value < 0:
+                raise TypeError(f"Detects: {field}: expected a whole number of at least 0, got {value!r}")
+
+
 class Description(NamedTuple):
     """All that a checker declares, with defaults filled in. ``options`` includes the hidden ones.
 
@@ -167,6 +203,11 @@ class Description(NamedTuple):
     severity: Severity
     options: tuple[Option, ...] | None
     anomalies: tuple[AnomalyType, ...]
+    requires: Requires = Requires()
+    detects: Detects = Detects()
+
+    def has_option(self, name: str) -> bool:
+        return any(option.name == name for option in self.options or ())
 
     @property
     def visible_options(self) -> tuple[Option, ...]:
@@ -192,8 +233,10 @@ def description(checker: Any) -> Description:
         declared("summary", str, ""),
         guarantee,
         severity,
-        tuple(options or ()) if are_options(options) and not _borrows_options(checker) else None,
+        tuple(options or ()) if are_options(options) and not _borrows(checker, "accepts") else None,
         tuple(replace(t, severity=t.severity or severity, guarantee=t.guarantee or guarantee) for t in types),
+        Requires() if _borrows(checker, "requires") else declared("requires", Requires, Requires()),
+        Detects() if _borrows(checker, "detects") else declared("detects", Detects, Detects()),
     )
 
 
@@ -214,10 +257,10 @@ def are_options(value: Any) -> bool:
     return LIST.fits(value) and all(isinstance(o, Option) and isinstance(o.type, OptionType) for o in value)
 
 
-def _borrows_options(checker: Any) -> bool:
-    """Return whether a third-party checker only inherits a built-in one's options. It may well read others."""
+def _borrows(checker: Any, name: str) -> bool:
+    """Return whether a third-party checker only inherits a built-in one's declaration, which may not fit it."""
     kind = checker if isinstance(checker, type) else type(checker)
-    owner = next((base for base in kind.__mro__ if "accepts" in vars(base)), kind)
+    owner = next((base for base in kind.__mro__ if name in vars(base)), kind)
     return owner.__module__.startswith("checkers.") and not kind.__module__.startswith("checkers.")
 
 

@@ -57,6 +57,7 @@ class Checker(Protocol):
     | ``guarantee_for(options)`` | the property that it tests under these options, if that varies |
     | ``accepts`` | its options (checkers/declarations.py) |
     | ``severity`` | that of its anomalies, unless they declare their own |
+    | ``requires``, ``detects`` | the promise under which it applies; the defects for which hunts choose it |
     | ``functions``, ``bearing`` | the operations that it understands (checkers/functions.py) |
     | ``checked_results`` | the updates whose results it checks (checkers/answers.py); True for all |
     | ``initial_state`` | the state that it assumes at the start, in words |

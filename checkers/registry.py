@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
+from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -117,8 +118,13 @@ def create(name: str) -> Checker:
 def describe(name: str) -> Description:
     """Return what the checker of this name declares, importing no other checker. Raises what ``create`` raises."""
     if is_built_in(name):
-        return description(_factory(name))._replace(name=RELEASED_NAMES.get(name, name))
+        return _describe_built_in(RELEASED_NAMES.get(name, name))
     return description(create(name))
+
+
+@cache
+def _describe_built_in(name: str) -> Description:
+    return description(_factory(name))._replace(name=name)
 
 
 def with_declarations(result: Result, checker: object, options: Mapping[str, Any] | None = None) -> Result:

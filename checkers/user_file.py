@@ -13,7 +13,16 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from checkers.declarations import TEXT, Anomalies, Option, OptionType, Severity, are_options
+from checkers.declarations import (
+    TEXT,
+    Anomalies,
+    Detects,
+    Option,
+    OptionType,
+    Requires,
+    Severity,
+    are_options,
+)
 from checkers.operations import operations
 from checkers.record import Checker, Record
 from checkers.result import Anomaly, Result
@@ -26,6 +35,8 @@ DECLARATIONS = {
     "severity": OptionType("a Severity", lambda value: isinstance(value, Severity)),
     "accepts": OptionType("a list of Option objects", are_options),
     "anomalies": OptionType("Anomalies(AnomalyType(...), ...)", lambda value: isinstance(value, Anomalies)),
+    "requires": OptionType("Requires(...)", lambda value: isinstance(value, Requires)),
+    "detects": OptionType("Detects(...)", lambda value: isinstance(value, Detects)),
 }
 
 

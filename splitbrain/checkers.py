@@ -15,9 +15,11 @@ with own_packages():
         TEXTS,
         Anomalies,
         AnomalyType,
+        Detects,
         Evidence,
         Option,
         OptionType,
+        Requires,
         Severity,
     )
     from checkers.formatting import moment, seconds
@@ -41,6 +43,7 @@ __all__ = [
     "Anomaly",
     "AnomalyType",
     "Checker",
+    "Detects",
     "Evidence",
     "MalformedHistoryError",
     "Model",
@@ -48,6 +51,7 @@ __all__ = [
     "Option",
     "OptionType",
     "Record",
+    "Requires",
     "Result",
     "Running",
     "Severity",

@@ -39,7 +39,7 @@ BARE_NAMES = frozenset(
 
 SETTINGS = (
     BARE_NAMES
-    | {"summary", "guarantee", "severity", "accepts", "anomalies"}
+    | {"summary", "guarantee", "severity", "accepts", "anomalies", "requires", "detects"}
     | {"max_clusters", "unknown_errors", "groups", "needs", "promises", "may_fail", "recovery_s", "tolerates"}
     | {"workloads", "version", "membership", "maintenance", "compose"}
 )

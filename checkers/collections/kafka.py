@@ -38,7 +38,16 @@ from checkers.collections.kafka_log import (
     messages,
     uncommitted_polls,
 )
-from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Evidence, Option, option_value
+from checkers.declarations import (
+    BOOLEAN,
+    TEXTS,
+    Anomalies,
+    AnomalyType,
+    Detects,
+    Evidence,
+    Option,
+    option_value,
+)
 from checkers.faults import phase_of
 from checkers.formatting import canonical, identity, listing, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
@@ -80,6 +89,7 @@ class Kafka(Running):
     """
 
     name = "kafka"
+    detects = Detects(lost_writes=2)
     functions = MESSAGE_FUNCTIONS | {
         "assign",
         "subscribe",

@@ -20,7 +20,16 @@ from typing import Any
 
 import msgspec
 
-from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Evidence, Option, OptionType, Severity
+from checkers.declarations import (
+    BOOLEAN,
+    Anomalies,
+    AnomalyType,
+    Detects,
+    Evidence,
+    Option,
+    OptionType,
+    Severity,
+)
 from checkers.formatting import canonical, how_often, identity, moment, plural, who
 from checkers.history import MalformedHistoryError, Op
 from checkers.options import PREFILLED
@@ -240,6 +249,7 @@ class TotalQueue(Queue):
     """
 
     name = "total-queue"
+    detects = Detects(lost_writes=1)
     summary = "Does a drained queue return every enqueued value exactly once?"
     guarantee = (
         "A queue delivers everything that was enqueued and nothing else. It does not exceed the allowed "

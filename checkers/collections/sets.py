@@ -32,7 +32,7 @@ from checkers.collections import set_explanations
 from checkers.collections.set_columns import NEVER, REMOVES, Sets
 from checkers.collections.set_explanations import ADDS, UNACKNOWLEDGED, UNDURABLE
 from checkers.columns import Int64, columnar
-from checkers.declarations import Anomalies, AnomalyType, Evidence, Severity, option_value
+from checkers.declarations import Anomalies, AnomalyType, Detects, Evidence, Severity, option_value
 from checkers.formatting import quantiles_ms
 from checkers.operations import Operation
 from checkers.record import Record
@@ -43,6 +43,7 @@ from checkers.scope import tolerating
 
 class SetFull:
     name = "set-full"
+    detects = Detects(lost_writes=4)
     functions = ADDS | REMOVES | {"read"}
     summary = "Does every acknowledged element of a set or broadcast become visible and stay visible?"
     guarantee = "Every acknowledged element is visible to every later read."

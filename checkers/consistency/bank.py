@@ -21,7 +21,18 @@ import math
 from typing import Any
 
 from checkers.consistency.accounts import ExpectedBalances
-from checkers.declarations import AMOUNT, BOOLEAN, LIST, Anomalies, AnomalyType, Evidence, Option, Severity
+from checkers.declarations import (
+    AMOUNT,
+    BOOLEAN,
+    LIST,
+    Anomalies,
+    AnomalyType,
+    Detects,
+    Evidence,
+    Option,
+    Requires,
+    Severity,
+)
 from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
@@ -45,6 +56,9 @@ class Bank(Running):
     """Compares account names as strings, like JSON keys. Memory grows with the transfers of unknown outcome."""
 
     name = "bank"
+    # Databases replicate over one TCP connection, which may stay silent after a partition for as long as that lasted.
+    requires = Requires("snapshot-isolation", transactional=True, agree_s=30.0)
+    detects = Detects(isolation=2)
     functions = READS | {"transfer"}
     summary = "Do the account balances add up to the same total in every read?"
     guarantee = (

@@ -17,7 +17,7 @@ from collections.abc import Hashable
 from typing import Any, NamedTuple
 
 from checkers import options as shared
-from checkers.declarations import Anomalies, AnomalyType, Evidence
+from checkers.declarations import Anomalies, AnomalyType, Detects, Evidence, Requires
 from checkers.faults import FINAL, phase_of
 from checkers.formatting import canonical, identity, listing, moment, who
 from checkers.history import MalformedHistoryError, Op
@@ -41,6 +41,8 @@ class LongFork(Running):
     """
 
     name = "long-fork"
+    requires = Requires("snapshot-isolation", transactional=True)
+    detects = Detects(isolation=1)
     functions = frozenset({"read", "write", "txn"})
     summary = "Do two readers see two independent writes in opposite orders?"
     guarantee = f"{SAME_ORDER} {NONE_LOST}"

@@ -12,7 +12,7 @@ from time import perf_counter
 from typing import Any
 
 from checkers import options as shared
-from checkers.declarations import BOOLEAN, TEXT, Anomalies, AnomalyType, Option, OptionType
+from checkers.declarations import BOOLEAN, TEXT, Anomalies, AnomalyType, Detects, Option, OptionType, Requires
 from checkers.history import Op
 from checkers.linearizability.absent_keys import with_absent_keys
 from checkers.linearizability.budget import Budget, effort
@@ -91,6 +91,8 @@ class Linearizability:
     """
 
     name = NAME
+    requires = Requires("linearizable")
+    detects = Detects(stale_reads=1, conflicts=4)
     summary = "Is there one order of all operations that respects real time and the model?"
     guarantee = (
         "Linearizability: every operation appears to take effect atomically between "

@@ -30,7 +30,15 @@ from typing import Any
 import msgspec
 
 from checkers import options as shared
-from checkers.declarations import BOOLEAN, Anomalies, AnomalyType, Evidence, Option, Severity
+from checkers.declarations import (
+    BOOLEAN,
+    Anomalies,
+    AnomalyType,
+    Evidence,
+    Option,
+    Requires,
+    Severity,
+)
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import FINAL, PHASE, away, faults
 from checkers.formatting import (
@@ -85,6 +93,7 @@ class _Elements(msgspec.Struct):
 
 class Convergence(Running):
     name = "convergence"
+    requires = Requires(agree_s=10.0)
     summary = "Do the replicas agree once the faults are over, and how soon?"
     guarantee = "Once every fault is healed, all nodes converge to the same state."
     accepts = (

@@ -21,7 +21,7 @@ import numpy as np
 
 from checkers import options as shared
 from checkers.columns import FAIL, Int32, columnar
-from checkers.declarations import option_value
+from checkers.declarations import Detects, Requires, option_value
 from checkers.formatting import canonical
 from checkers.kernels import lists as kernel
 from checkers.kernels import view
@@ -52,6 +52,9 @@ class ListAppend:
     """
 
     name = "list-append"
+    requires = Requires("read-uncommitted", transactional=True)
+    # A list keeps every write in view, whereas the next write to a register hides a lost or repeated one.
+    detects = Detects(lost_writes=3, isolation=4, conflicts=20)
     functions = frozenset({"txn"})
     summary = "Do transactions on append-only lists satisfy an isolation level?"
     guarantee = "Transactions satisfy their isolation level."

@@ -20,7 +20,7 @@ import numpy as np
 
 from checkers import options as shared
 from checkers.columns import FAIL, Int64, columnar
-from checkers.declarations import BOOLEAN, Option
+from checkers.declarations import BOOLEAN, Detects, Option, Requires
 from checkers.formatting import how_often, perhaps_initial
 from checkers.options import PREFILLED
 from checkers.record import Record
@@ -69,6 +69,8 @@ class RwRegister:
     """
 
     name = "rw-register"
+    requires = Requires("read-uncommitted", transactional=True)
+    detects = Detects(isolation=3)
     functions = frozenset({"txn"})
     summary = "Do transactions on read-write registers satisfy an isolation level?"
     guarantee = "Transactions satisfy their isolation level."

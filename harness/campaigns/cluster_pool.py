@@ -61,7 +61,12 @@ class _Pool(Clusters):
         except DiedError:
             shown = None
         shared = self._pace.end(name, None if shown is None else use)
-        if shown and shared and is_overloaded(use) and is_timing(shown[0], self._spec.eventually):
+        if (
+            shown
+            and shared
+            and is_overloaded(use)
+            and is_timing(shown[0], self._spec.eventually, self.timing)
+        ):
             self.starved = True
         return cast("Shown", shown)
 

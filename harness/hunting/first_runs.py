@@ -10,15 +10,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from itertools import cycle
 
+from checkers import registry as checkers
 from harness.hunting.space import SearchSpace
 from nemeses import disk
 from workloads import registry as workloads
 
-SEE_LOSSES = ("set-full", "list-append", "kafka", "total-queue")
-"""checkers that account for every acknowledged write; with the others, a later write can hide a loss"""
-SEE_STALE_READS = ("linearizability",)
-SEE_ISOLATION = ("list-append", "rw-register", "bank", "long-fork")
-"""checkers of transactions, those that see the most anomalies first"""
 OPENING = (
     (0, "partition:isolated-leader"),
     (1, "partition:isolated-leader"),
@@ -34,18 +30,26 @@ HEAD_START = 2
 """how many runs a workload may have while another has had none"""
 
 
+def sensitivity(workload: str, defect: str) -> int:
+    """Return how well a workload's checkers detect a kind of defect, which is a field of ``Detects``."""
+    declared = (checkers.describe(name).detects for name in workloads.get(workload).checkers)
+    return max((getattr(detects, defect) for detects in declared), default=0)
+
+
+def _detecting(names: Sequence[str], defect: str) -> list[str]:
+    scores = {name: score for name in names if (score := sensitivity(name, defect))}
+    return sorted(scores, key=lambda name: -scores[name])
+
+
 def telling(names: Sequence[str]) -> list[str]:
     """Return the best of these workloads for lost writes, then the best for stale reads; else just the first."""
-    found = []
-    for checkers in (SEE_LOSSES, SEE_STALE_READS):
-        found += [name for one in checkers for name in names if one in workloads.get(name).checkers][:1]
+    found = _detecting(names, "lost_writes")[:1] + _detecting(names, "stale_reads")[:1]
     return found or list(names[:1])
 
 
 def isolating(names: Sequence[str]) -> list[str]:
     """Return those of these workloads that test the isolation of transactions, the best first."""
-    found = (name for checker in SEE_ISOLATION for name in names if checker in workloads.get(name).checkers)
-    return list(dict.fromkeys(found))
+    return _detecting(names, "isolation")
 
 
 def first_runs(space: SearchSpace) -> list[tuple[str, str]]:

@@ -14,6 +14,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from harness.hunting.first_runs import sensitivity
 from harness.hunting.generate_short_run import (
     DELAY_US_MAX,
     KEY_OPTIONS,
@@ -37,10 +38,6 @@ LENGTHS = (3, 4, 6)
 OPERATIONS = (20, 35, 50)
 FOLLOW_UPS = 24
 """the most requests that each ``request`` fault sends"""
-WORKLOADS = {"list-append": 20, "linearizability": 4}
-"""The weight of a workload with this checker; the system's usual workload has at least 8, and any other 1. A list
-keeps every write in view, whereas the next write to a register hides a lost or repeated one.
-"""
 RESTARTS = (6, 20, 40)
 """about how often a fault restarts nodes in one run"""
 OUTAGES = ((step.ISOLATE, 3), (step.PAUSE, 3), (step.CRASH_ON_SEND, 1))
@@ -98,8 +95,8 @@ def dense_run(space: SearchSpace, seed: int, rates: Mapping[str, float]) -> RunS
 
 def sensitive_workload(draws: Stream, space: SearchSpace) -> str:
     names = writing_workloads(space)
-    weights = [max(WORKLOADS.get(checker, 1) for checker in workloads.get(name).checkers) for name in names]
-    weights[0] = max(8, weights[0])
+    weights = [max(1, sensitivity(name, "conflicts")) for name in names]
+    weights[0] = max(8, weights[0])  # the system's usual workload
     return weighted(draws, list(zip(names, weights, strict=True)))
 
 

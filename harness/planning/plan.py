@@ -461,6 +461,7 @@ def _check_checkers(planned: Plan) -> None:
             "histories: this setting needs a client file to write the histories; use --system ./FILE.py"
         )
     places = {
+        "workload: checkers": [name for name in planned.workload.checkers if not checkers.is_built_in(name)],
         "checkers": spec.checkers,
         **{f"histories.{name}": [judge] for name, judge in spec.histories.items()},
     }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from checkers import registry as checkers
 from checkers.liveness import quorums
 from checkers.liveness.elections import SETTLE_S
 from harness.planning import run_options
@@ -31,10 +32,6 @@ FINAL_S, FINAL_RECOVERIES = 10.0, PATIENCE + 2
 which the system may recover, and 2 in which it must then serve a read.
 """
 AGREE_S = 10.0
-AGREEING = {"convergence": AGREE_S, "bank": 30.0}
-"""Checkers that expect replicas to agree in the final reads, with the default of ``agree_s``. Databases replicate
-over one TCP connection, which may stay silent after a partition for as long as the partition lasted.
-"""
 FAILOVER_S = 90.0
 """A third-party system's failover is taken for normal up to this length, unless its recovery time is known."""
 CATCH_UP_S, PROTOCOL_CATCH_UP_S = 10.0, 2.0
@@ -118,9 +115,15 @@ def quiet_s(subject: Subject) -> float:
     return max(spec.quiet, promised + start_s if promised else 0.0)
 
 
+def agreement_waits(subject: Subject) -> list[float]:
+    """Return the ``agree_s`` of each of the workload's checkers that expects replicas to agree in the final reads."""
+    waits = (checkers.describe(name).requires.agree_s for name in subject.workload.checkers)
+    return [wait for wait in waits if wait is not None]
+
+
 def agree_s(subject: Subject) -> float:
     """Return the seconds that the replicas of a third-party system get to agree after the quiet period."""
-    usual_s = max((AGREEING.get(name, AGREE_S) for name in subject.workload.checkers), default=AGREE_S)
+    usual_s = max(agreement_waits(subject), default=AGREE_S)
     usual_s = max(usual_s, 2 * (subject.spec.recovery_s or 0.0))  # a deposed leader may have to be rebuilt
     stated_s = run_options.AGREE_S.of(subject.spec)
     return float(usual_s if stated_s is None else stated_s)

@@ -22,7 +22,7 @@ from harness.planning.environment import Cluster
 from harness.planning.run_options import BURST
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
-from harness.planning.timeouts import AGREEING, SET_UP_S, agree_s, final_reads_ns
+from harness.planning.timeouts import SET_UP_S, agree_s, agreement_waits, final_reads_ns
 from harness.running.client_threads import Interpreter
 from harness.runtime import Runtime
 from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
@@ -144,7 +144,7 @@ async def settle(
     subject: Subject, runtime: Runtime, interpreter: Interpreter, away: Collection[str] = ()
 ) -> None:
     """Repeat the workload's final reads until all nodes agree or the ``agree_s`` timeout expires."""
-    if subject.workload.final is None or AGREEING.keys().isdisjoint(subject.workload.checkers):
+    if subject.workload.final is None or not agreement_waits(subject):
         return
     deadline = _agree_by(subject, runtime)
     while runtime.now() < deadline:

@@ -10,7 +10,7 @@ import math
 import shutil
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from dataclasses import dataclass, field
 from functools import partial
@@ -53,6 +53,8 @@ class Clusters:
 
     starved = False
     """whether the other runs may have caused the anomaly of one, by overloading the machine"""
+    timing: Container[str] = ()
+    """the signs of the original run that a slow machine can cause"""
     _is_busy = False
 
     def has_room(self) -> bool:

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 
 from checkers.history import Op, read
 from checkers.result import Anomaly
-from harness.diagnosis.severity import signs, worst_first
+from harness.diagnosis.severity import signs, timing_signs, worst_first
 from harness.errors import HarnessError, UsageError
 from harness.live.leftovers import run_scratch
 from harness.planning.plan import make_plan
@@ -216,15 +216,17 @@ def shrink(
         best = None if found is None else _smallest(found, sign, search)
         outcome = Shrunk(sign=sign, tried=search.tried, complete=not search.over)
     if best is None:
+        clusters = clusters or Clusters()
+        clusters.timing = timing_signs(recorded_results(folder))
         with run_scratch() as kept:
             real = RealSearch(as_played(spec, folder), folder, sign, Path(kept), until)
-            real.run(fails, clusters or Clusters(), on_progress, lambda: ends() or real.tried >= tries)
+            real.run(fails, clusters, on_progress, lambda: ends() or real.tried >= tries)
             if real.best.folder != folder:
                 best = real.best.spec
                 shutil.rmtree(smallest, ignore_errors=True)
                 shutil.copytree(real.best.folder, smallest)
         outcome = real.outcome()
-        outcome.starved = clusters is not None and clusters.starved
+        outcome.starved = clusters.starved
     if best is None or best == spec:
         if report:
             report_with_messages(folder)

@@ -68,7 +68,7 @@ def test_a_stored_result_is_ranked_and_explained_without_the_checker(tmp_path: P
     assert [anomaly.type for _, anomaly in worst_first([result, lost])] == ["lost", "slow"]
 
 
-@pytest.mark.parametrize("setting", ["accepts", "anomalies", "severity", "guarantee"])
+@pytest.mark.parametrize("setting", ["accepts", "anomalies", "severity", "guarantee", "requires", "detects"])
 def test_a_malformed_declaration_is_named(tmp_path: Path, setting: str) -> None:
     with pytest.raises(UserFileError, match=setting):
         registry.create(

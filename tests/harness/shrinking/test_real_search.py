@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from checkers.declarations import AnomalyType
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
 from harness.campaigns.cluster_pool import clusters_for
@@ -57,6 +58,8 @@ class Lossy:
         self, monkeypatch: pytest.MonkeyPatch, folder: Path, cause: Cause, *, dated: bool = True
     ) -> None:
         self.runs: list[RunSpec] = []
+        self.checker = "list-append"
+        self.types: list[AnomalyType] = []
         self._folder, self._cause, self._dated = folder, cause, dated
         (folder / "db.py").write_text(CLIENT)
         monkeypatch.setattr("harness.running.run.execute", self._execute)
@@ -72,9 +75,9 @@ class Lossy:
         written_ms = cause.start_ms if cause and self._dated else 0
         for ms in (written_ms, int(spec.time_limit * 1_000) + 1):
             ops.append(Op(len(ops), ms * MS, 0, "ok", "txn", node="n0"))
-        kind = "G0-process" if len(self.runs) == 1 else "G-single-process"
+        kind = "G0-process" if len(self.runs) == 1 or self.types else "G-single-process"
         found = [Anomaly(kind, [len(ops) - 2, len(ops) - 1], data={"txns": [], "key": 7})] if cause else []
-        results = [Result("invalid" if found else "valid", "list-append", found)]
+        results = [Result("invalid" if found else "valid", self.checker, found, anomaly_types=self.types)]
         (folder / "run.yaml").write_bytes(msgspec.yaml.encode(spec))
         (folder / "history.jsonl").write_bytes(msgspec.json.Encoder().encode_lines(ops))
         (folder / "trace.jsonl").touch()
@@ -168,3 +171,15 @@ def test_runs_that_cannot_win_any_more_are_stopped(monkeypatch: pytest.MonkeyPat
     assert best is not None
     assert len(best.faults) == 1
     assert any(len(spec.faults) == 2 for spec in system.runs)
+
+
+@pytest.mark.parametrize("timing", [True, False])
+def test_overload_casts_doubt_on_a_users_timing_anomaly(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, *, timing: bool
+) -> None:
+    monkeypatch.setattr("harness.campaigns.cluster_pool.LocalPool", ThreadPool)
+    monkeypatch.setattr("harness.campaigns.cluster_pool.is_overloaded", lambda _: True)
+    monkeypatch.setattr("harness.campaigns.side_by_side.GAP_S", (0.0, 0.0))
+    system = Lossy(monkeypatch, tmp_path, at("sync 1"))
+    system.checker, system.types = "mine", [AnomalyType("G0-process", "late", timing=timing)]
+    assert system.shrunk(SWEEP[:2], jobs=2)[1].starved is timing
