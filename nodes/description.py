@@ -419,6 +419,7 @@ def builder(
             chosen = classes[node_id]
         return chosen(node_id, node_ids, resolved)
 
+    build.config_type = config  # type: ignore[attr-defined]  # hunts read the settings from it
     return build
 
 

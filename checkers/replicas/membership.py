@@ -30,7 +30,7 @@ from typing import Any
 import msgspec
 
 from checkers import options as shared
-from checkers.declarations import NUMBER, TEXTS, Anomalies, AnomalyType, Evidence, Option, Severity
+from checkers.declarations import BOOLEAN, NUMBER, TEXTS, Anomalies, AnomalyType, Evidence, Option, Severity
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import EXECUTION, HONESTY, LIFE, MESSAGES, STABILITY, TIMELY_MESSAGES, Fault, away
 from checkers.formatting import how_often, listing, seconds
@@ -143,6 +143,13 @@ class Membership(FaultAware):
             NUMBER,
             "how many members a node must know for `standstill_s` to apply",
             0,
+            hidden=True,
+        ),
+        Option(
+            "trusts_suspicions",
+            BOOLEAN,
+            "whether one node's suspicion may make others declare a member dead, as in SWIM without Lifeguard",
+            default=False,
             hidden=True,
         ),
         shared.FOUNDERS,
@@ -394,7 +401,8 @@ class Membership(FaultAware):
         if relayed := len(deaths) - len(bystanders):
             coverage["deaths_excused_by_relay"] = relayed
         coverage["deaths_between_connected"] = len(bystanders)
-        if len(bystanders) > (self._allowed or 0):
+        trusted = len(bystanders) if self.option("trusts_suspicions") and self._allowed is None else 0
+        if len(bystanders) - trusted > (self._allowed or 0):
             found.append(self._bystanders(bystanders))
         if self._allowed is not None and len(wrong[DEAD]) > self._allowed:
             found.append(self._false_positives(wrong[DEAD]))
@@ -408,6 +416,7 @@ class Membership(FaultAware):
             ),
             death(paused, why="false deaths after a pause, in a cluster too small to prevent them"),
             death(relayed, why="false deaths while a relay was cut off"),
+            death(trusted, why="false deaths on the suspicion of a node that was cut off"),
             death(by_fault, why="false deaths that a fault on the two nodes may have caused"),
         )
 

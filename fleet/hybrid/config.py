@@ -13,6 +13,7 @@ from nodes.gossip.config import GossipConfig
 from nodes.raft import changes
 from nodes.raft import config as raft
 from nodes.raft.config import RaftConfig
+from nodes.unusual_settings import unusual
 
 Span = Annotated[int, msgspec.Meta(ge=0, le=30 * 86_400_000)]
 
@@ -71,6 +72,18 @@ class HybridConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return self.poll_ms(nodes) + 2 * self.raft.election_ms_max
 
 
+FlatConfig = msgspec.defstruct(
+    "FlatConfig",
+    [
+        (field.name, field.type, getattr(part, field.name))
+        for part in (RaftConfig(), GossipConfig(), HybridConfig(RaftConfig(), GossipConfig()))
+        for field in msgspec.structs.fields(part)
+        if field.name not in (*FIXED, *PARTS)
+    ],
+)
+"""the settings as users give them, with their defaults"""
+
+
 def _part(given: Mapping[str, Any], part: str) -> dict[str, Any]:
     return {name: given[name] for name in PARTS[part] if name in given}
 
@@ -119,7 +132,7 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     """Choose both protocols' smallest limits, and waiting times that fit into a short run."""
     drawn = {**raft.small(draws, config), **gossip.small(draws, config)}
     del drawn["session_ms"]  # nodes outside the core repeat requests for as long as their clients wait
-    del drawn["overlay"]
+    drawn = {name: value for name, value in drawn.items() if name not in FIXED}
     del drawn["waiting_bytes_max"]  # it suits three clients; with more, one of them may never get its turn
     election_ms = config["election_ms_max"]
     return {
@@ -127,6 +140,7 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
         "reconnect_interval_ms": 2 * config["probe_interval_ms"],
         "replace_after_ms": election_ms,
         "healthy_after_ms": election_ms // draws.choice((1, 4)),
+        **unusual(draws, session_ms=(2 * RaftConfig().session_ms,), waiting_bytes_max=(2000,)),
     }
 
 

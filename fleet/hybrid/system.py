@@ -42,6 +42,7 @@ def build(node_id: str, node_ids: tuple[str, ...], bug: str | None, given: dict[
     return made
 
 
+build.config_type = config.FlatConfig  # type: ignore[attr-defined]
 assert GOSSIP.membership is not None
 SYSTEM = System(
     name="hybrid",

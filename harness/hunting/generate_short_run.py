@@ -6,6 +6,7 @@ All times are multiples of the system's recovery time. The faults are part of th
 from __future__ import annotations
 
 from collections.abc import Iterator
+from copy import copy
 from functools import cache
 from typing import Any, get_args
 
@@ -55,6 +56,8 @@ FAMILIES = {
     "resource": 1,
 }
 """weights of the families of lasting faults; any other has 2"""
+TWO_BYZANTINE_PPM = 40_000
+"""the share of the runs whose cluster tolerates two Byzantine nodes, if any does. Each costs several usual runs"""
 SPARES = 2
 CHANGING_PPM = 330_000
 """the share of the runs in which members change, if they can"""
@@ -194,7 +197,11 @@ def cluster_size(draws: Stream, space: SearchSpace, *, changing: bool = False) -
     fewest = next((n for n in range(least, NODES_MAX) if system.may_fail(n)), least)
     # A cluster whose members change also passes through the smallest sizes, where each member matters most.
     sizes = [(fewest, 2), (1, 1), (2, 1)] if changing else [(fewest, 20), (fewest + 1, 1), (fewest + 2, 1)]
-    return weighted(draws, sizes)
+    size = weighted(draws, sizes)
+    aside = Streams(copy(draws).bits()).stream("size")  # leaves the seed's other choices as they are
+    if not changing and aside.chance(TWO_BYZANTINE_PPM):
+        return next((n for n in range(size, NODES_MAX) if system.may_lie(n) > 1), size)
+    return size
 
 
 def _workload(draws: Stream, space: SearchSpace) -> str:

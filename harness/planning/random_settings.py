@@ -72,6 +72,8 @@ BURSTS = ((1, 3), (8, 1), (20, 1))
 
 TUNINGS_MAX = 20
 """how often settings are drawn in search of some that tolerate clock drift"""
+TUNINGS_SAMPLED = 100
+"""how often settings are drawn to learn their names, including those that few runs set"""
 
 
 def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
@@ -138,7 +140,7 @@ def drawn_settings(spec: RunSpec) -> set[str]:
     """Return the names of the node settings that ``tuned_config`` may draw for this run's system."""
     system, names = under_test(spec), set[str]()
     draws = Streams(0).stream("vary")
-    for _ in range(TUNINGS_MAX):
+    for _ in range(TUNINGS_SAMPLED):
         drawn = system.tuned(draws, 1, 1)
         names.update(drawn, system.small(draws, drawn))
     return names

@@ -8,6 +8,7 @@ from typing import Annotated, Any
 import msgspec
 
 from nodes.description import Draws
+from nodes.unusual_settings import unusual
 
 Count = Annotated[int, msgspec.Meta(ge=1)]
 Millis = Annotated[int, msgspec.Meta(ge=1, le=3_600_000)]
@@ -62,6 +63,7 @@ def small(draws: Draws, _config: Mapping[str, Any]) -> dict[str, Any]:
         "snapshot_heights": draws.choice((1, 1, 2, 3)),
         "chunk_chars": draws.choice((64, 200, 1 << 20, 1 << 20)),
         "page_heights": draws.choice((1, 2, 4, 16)),
+        **unusual(draws, chain=("other-chain.1",)),
     }
 
 

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from nodes.description import Draws
+from nodes.unusual_settings import unusual
 
 Count = Annotated[int, msgspec.Meta(ge=1, le=1000)]
 Limit = Annotated[int, msgspec.Meta(ge=1)]
@@ -111,7 +112,7 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     tombstones and return within one fault.
     """
     interval_ms = config["probe_interval_ms"]
-    return {
+    limits = {
         "suspicion_mult": 1,
         "reconnect_interval_ms": interval_ms * draws.choice((2, 4, 5)),
         "gossip_interval_ms": max(1, interval_ms // draws.choice((1, 2))),
@@ -124,6 +125,22 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
         "repair_messages_max": draws.choice((8, 16, 500)),
         "idle_records_max": draws.choice((0, 0, 1000)),
     }
+    others = unusual(
+        draws,
+        indirect_checks=(0, 1),
+        suspicion_max_timeout_mult=(4, 8),
+        awareness_max_multiplier=(1, 2),
+        lifeguard=(False,),
+        reap_after_s=(1,),
+        clock_off_max_ms=(config.get("probe_timeout_ms", interval_ms), 60_000),
+        aligned=(True,),
+        tags=({"zone": "a"},),
+        discover=(limits["overlay"] == "mesh",),
+        new_writer=(True,),
+    )
+    if "suspicion_max_timeout_mult" in others:
+        limits["suspicion_mult"] = 3  # the least with which Lifeguard lengthens a suspicion
+    return limits | others
 
 
 def recovery_s(config: Mapping[str, Any]) -> float:
@@ -174,9 +191,12 @@ def checker_options(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
 
     Lifeguard lengthens a suspicion only while it waits for ``suspicion_mult`` - 2 other members to confirm it. If it
     waits for none, no cluster of these ``n`` nodes is large enough.
+
+    Without Lifeguard nobody tells a suspect directly, so another node's suspicion may expire before it is refuted.
     """
     mult = config.get("suspicion_mult", GossipConfig().suspicion_mult)  # a subclass may have more settings
-    return {"standstill_nodes": mult if mult > 2 else n + 1}
+    plain = {} if config.get("lifeguard", True) else {"trusts_suspicions": True}
+    return {"standstill_nodes": mult if mult > 2 else n + 1, **plain}
 
 
 judging = checker_options  # released name

@@ -135,6 +135,11 @@ class _Node:
             self._add(record)
         cluster.made.forget(self._logged.origin, self._logged.have.get(self._logged.origin, 0))
         self._now_stored(dict(self._logged.have))
+        if recovered and core.config.new_writer:
+            origin = self._replica.origin
+            is_new = origin != self._logged.origin and (origin, 1) not in cluster.made.updates
+            _require(is_new, "the node restarted with `new_writer`, but reused a writer ID")
+            self._logged.origin = origin
 
     def step(self, event: Any, effects: Sequence[Effect], now: Now) -> None:
         kind, wrote = type(event), False

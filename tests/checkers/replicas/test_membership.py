@@ -216,6 +216,8 @@ def test_what_is_out_of_date_is_believed_after_a_restart_only() -> None:
         ("n0", "n1", "link", {}, []),
         ("n0", "n1", None, {"relays": ["n0"]}, []),
         ("n0", "n1", None, {"false_positives_max": 1}, []),
+        ("n0", "n1", None, {"trusts_suspicions": True}, []),
+        ("n0", "n1", None, {"trusts_suspicions": True, "false_positives_max": 0}, ["false-positive"]),
     ],
 )
 def test_connected_members_do_not_give_up_one_another_on_the_word_of_one_that_was_cut_off(
