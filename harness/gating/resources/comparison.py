@@ -76,7 +76,7 @@ class LongTrial:
             if key not in self.results or self.results[key].outcome == UNDECIDED:
                 self._series.setdefault(key, []).append(difference)
                 tolerance = METRICS[difference.metric].allowed(tolerances)
-                self.results[key] = self._result(self._series[key], tolerance, old.digest == new.digest)
+                self.results[key] = self._result(self._series[key], tolerance, old.has_same_steps(new))
         is_open = any(result.outcome == UNDECIDED for result in self.results.values())
         only_new_stalls = not self.results and not old.stall
         if only_new_stalls and len(self.pairs) >= LEAD:

@@ -66,7 +66,7 @@ def _of_work(old: Usage, new: Usage) -> Iterator[Difference]:
         floor = floors.get(when, 0)
         yield _in_code("work", f"{when} with a large state", old.large[when], new.large[when], floor)
         if when in new.small:
-            floor = _growth_floor(old, when, floor, is_exact=old.digest == new.digest)
+            floor = _growth_floor(old, when, floor, is_exact=old.has_same_steps(new))
             yield _in_code("work_growth", when, *_differing(_added(old, when), _added(new, when)), floor)
 
 

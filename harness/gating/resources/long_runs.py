@@ -45,7 +45,7 @@ HOPELESS = 4
 
 @dataclass
 class Usage:
-    """What one run measured. ``stall`` and ``digest`` are as in ``Measurements``."""
+    """What one run measured. ``stall`` says why it ended early."""
 
     small: dict[str, Work] = field(default_factory=dict)
     large: dict[str, Work] = field(default_factory=dict)
@@ -54,7 +54,12 @@ class Usage:
     limited: set[Holder] = field(default_factory=lambda: {LIMITED})
     """the attributes that may grow throughout ``sizes``, but stop later"""
     stall: str = ""
-    digest: int = 0
+    digests: list[int] = field(default_factory=list)
+    """for each stage of the run, a hash of the times of all steps so far"""
+
+    def has_same_steps(self, other: Usage) -> bool:
+        """Compare the stages that both runs have reached."""
+        return all(mine == theirs for mine, theirs in zip(self.digests, other.digests, strict=False))
 
 
 class _Least:
@@ -115,7 +120,7 @@ class _LongRun(Run):
         await self._serve(self.scaled(SINGLE_WRITES))
         await self.sleep(self.recovery_ns)
         counter = WorkCounter([self._log, *(node.honest_core for node in self._nodes)])
-        self.usage.small = await self._work(counter)
+        await self._count_work(counter, self.usage.small)
         if self._is_hopeless():
             return
         # The seed shifts the second count, so that no periodic task falls into it in every pair.
@@ -125,19 +130,19 @@ class _LongRun(Run):
             await self._serve(writes, only_writes=True)
         await self.pause(3)
         self.usage.sizes.append(self._sizes())
-        self.usage.large = await self._work(counter)
-        if self.planned.sut.may_fail(self.cluster.size):
+        await self._count_work(counter, self.usage.large)
+        if self.planned.sut.may_fail(self.cluster.size) and not self._is_hopeless():
             node = self.follower()
             await self.cluster.kill(node)
             await self.load(FILL_WRITES, away=[node], only_writes=True)
-            self.usage.large[RESTART] = await _counted(counter, self._restart(node), 1)
+            self.usage.large[RESTART] = await self._counted(counter, self._restart(node), 1)
 
     async def bounded(self) -> None:
         """Serve clients that come and go."""
         for _ in range(ROUNDS):
             await self._round()
             self.usage.sizes.append(self._sizes())
-        self.usage.digest = self.cluster.world.hash  # the base makes no further steps
+        self.usage.digests.append(self.cluster.world.hash)
         if self._of_base and not self._of_base.stall:
             await self._follow_leaks(self._of_base.sizes)
 
@@ -162,8 +167,14 @@ class _LongRun(Run):
             limited.update(one for one in found.suspects if has_levelled_off(sizes, one, earlier, later))
 
     def _is_hopeless(self) -> bool:
-        base = self._of_base.small.get(SINGLE) if self._of_base else None
-        return bool(base and sum(self.usage.small[SINGLE].values()) > HOPELESS * sum(base.values()))
+        if self._of_base is None:
+            return False
+        sizes = (self._of_base.small, self.usage.small), (self._of_base.large, self.usage.large)
+        return any(
+            sum(new[SINGLE].values()) > HOPELESS * max(sum(old[SINGLE].values()), METRICS["work"].least)
+            for old, new in sizes
+            if SINGLE in old and SINGLE in new
+        )
 
     async def _serve(self, operations: int, gap_ns: int = 0, **how: Any) -> None:
         done = await self.load(operations, gap_ns, **how)
@@ -178,13 +189,18 @@ class _LongRun(Run):
         await self.cluster.start(node)
         await self.sleep(self.recovery_ns)
 
-    async def _work(self, counter: WorkCounter) -> dict[str, Work]:
+    async def _count_work(self, counter: WorkCounter, into: dict[str, Work]) -> None:
         writes, idle_ns = self.scaled(SINGLE_WRITES), 2 * self.recovery_ns
-        return {
-            IDLE: await _counted(counter, self.sleep(idle_ns), idle_ns / SECOND),
-            SINGLE: await _counted(counter, self._serve(writes, GAP_NS, only_writes=True), writes),
-            HEAVY: await _counted(counter, self._serve(HEAVY_OPERATIONS), HEAVY_OPERATIONS),
-        }
+        into[IDLE] = await self._counted(counter, self.sleep(idle_ns), idle_ns / SECOND)
+        into[SINGLE] = await self._counted(counter, self._serve(writes, GAP_NS, only_writes=True), writes)
+        if not self._is_hopeless():
+            into[HEAVY] = await self._counted(counter, self._serve(HEAVY_OPERATIONS), HEAVY_OPERATIONS)
+
+    async def _counted(self, counter: WorkCounter, activity: Awaitable[None], per: float) -> Work:
+        with counter.counting() as work:
+            await activity
+        self.usage.digests.append(self.cluster.world.hash)
+        return {line: units / per for line, units in work.items()}
 
     def _sizes(self) -> Sizes:
         memory: Counter[Holder] = Counter()
@@ -197,12 +213,6 @@ class _LongRun(Run):
         return Sizes(self._operations, memory, snapshots, disk)
 
 
-async def _counted(counter: WorkCounter, activity: Awaitable[None], per: float) -> Work:
-    with counter.counting() as work:
-        await activity
-    return {line: units / per for line, units in work.items()}
-
-
 def measure_pair(spec: RunSpec, scenario: str, base: str) -> tuple[Usage, Usage]:
     """Run a scenario on the base and on the working tree. Raises UsageError if one cannot be loaded."""
     old = _measure(replace(spec, version=base), scenario, None)
@@ -212,5 +222,4 @@ def measure_pair(spec: RunSpec, scenario: str, base: str) -> tuple[Usage, Usage]
 def _measure(spec: RunSpec, scenario: str, of_base: Usage | None) -> Usage:
     run = _LongRun(spec, of_base)
     run.usage.stall = run.perform(run.growing if scenario == GROWING else run.bounded)
-    run.usage.digest = run.usage.digest or run.cluster.world.hash
     return run.usage

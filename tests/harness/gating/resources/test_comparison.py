@@ -90,7 +90,7 @@ def test_each_version_has_its_own_log(compare):
 
 
 def disk(size, digest):
-    return Usage(sizes=[Sizes(1, Counter(), 0, size * 100_000)], digest=digest)
+    return Usage(sizes=[Sizes(1, Counter(), 0, size * 100_000)], digests=[digest])
 
 
 @pytest.mark.parametrize(
