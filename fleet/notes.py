@@ -41,6 +41,7 @@ from nodes.gossip.overlay import places
 from nodes.gossip.replica import Replica
 from nodes.gossip.validation import unstorable
 from nodes.kv import NESTED_MAX
+from nodes.promises import Promises
 
 Body = dict[str, Any]
 REGISTER = "lww-register"
@@ -232,9 +233,6 @@ SYSTEM = System(
     records=GossipRecord,
     requests=frozenset({"put", "get", "list", "members", "add", "read"}),
     translate=translate,
-    unpromised=(
-        "linearizability",
-        "membership",
-        "pn-counter",
-    ),  # ``read`` and ``add`` serve neither members nor counters
+    # ``read`` and ``add`` serve neither members nor counters
+    promises=Promises(unclaimed=["linearizability", "membership", "pn-counter"]),
 )

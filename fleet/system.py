@@ -8,6 +8,7 @@ from fleet.invariants import BoardState
 from fleet.member import Member
 from fleet.requests import TYPES
 from nodes.description import System, builder
+from nodes.promises import Promises
 from nodes.raft import changes
 from nodes.raft.config import RaftConfig
 from nodes.raft.invariants import RaftState
@@ -22,7 +23,8 @@ SYSTEM = System(
     requests=frozenset(TYPES) | REQUESTS | {*changes.FIELDS, MEMBERS},
     translate=translate,
     sessions=True,
-    unpromised=("membership", "pn-counter"),  # the ``add`` request does not support counters
+    # the ``add`` request does not support counters
+    promises=Promises(unclaimed=["membership", "pn-counter"]),
     bugs=BUGS,
     step_invariants=(RaftState, BoardState),
 )

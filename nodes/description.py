@@ -204,7 +204,7 @@ class System(msgspec.Struct, frozen=True):
     monitors: tuple[str, ...] = ()
     """names of the checkers that check the trace of the protocol's nodes"""
     unpromised: tuple[str, ...] = ()
-    """the older form of ``Promises.skip``. Hunts leave out the workloads that use these checkers. It turns off
+    """the older form of ``Promises.unclaimed``. Hunts leave out the workloads that use these checkers. It turns off
     ``progress`` and the monitors that Splitbrain adds, but not those in ``monitors`` or a workload's own checks"""
     bears: frozenset[str] = frozenset()
     """the older name of ``tolerates``"""
@@ -339,6 +339,18 @@ class System(msgspec.Struct, frozen=True):
         for name in (*counts, "recovery_s", "lease_s", "drift_ppm", "replacement_s"):
             if type(value := getattr(self, name)) in (int, float):  # a number stands for a constant
                 msgspec.structs.force_setattr(self, name, constant(value))
+        self._move_unclaimed()
+
+    def _move_unclaimed(self) -> None:
+        """Keep the unclaimed checkers in ``unpromised`` alone, so that both spellings give equal systems.
+
+        A copy with other promises thus keeps them. A value of the wrong type stays, and is rejected later.
+        """
+        names = getattr(self.promises, "unclaimed", None)
+        if isinstance(names, list | tuple) and all(isinstance(name, str) for name in names):
+            others = msgspec.structs.replace(self.promises, unclaimed=None)
+            msgspec.structs.force_setattr(self, "unpromised", tuple(names))
+            msgspec.structs.force_setattr(self, "promises", others)
 
     def core(
         self,

@@ -114,3 +114,8 @@ class Promises(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """whether every read of a set or counter is up to date; None: if ``consistency`` is ``linearizable``, or in a
     hunt that holds the system's registers to linearizability
     """
+    unclaimed: Sequence[str] | None = None
+    """the checkers whose workloads run only if they are named, and then with these checkers. Listing ``progress`` or
+    a monitor that Splitbrain adds turns it off; those in ``monitors`` stay. A ``System`` moves the list to its
+    ``unpromised``
+    """

@@ -18,6 +18,7 @@ from nodes.bft.messages import BftRecord
 from nodes.bft.system import SYSTEM as BFT
 from nodes.bft.system import sign
 from nodes.description import builder, constant
+from nodes.promises import Promises
 
 NAME = "fleet-bft"
 
@@ -28,7 +29,8 @@ SYSTEM = replace(
     records=BftRecord | Conflict,
     requests=(frozenset(TYPES) | REQUESTS) - {"turn"},  # no workload sends it, and consensus never sees it
     translate=translate,
-    unpromised=("membership", "pn-counter"),  # the ``add`` request does not support counters
+    # the ``add`` request does not support counters
+    promises=Promises(unclaimed=["membership", "pn-counter"]),
     bugs=BUGS,
     step_invariants=(*BFT.step_invariants, BoardBlocks),
     tuned=config.tuned,

@@ -16,6 +16,7 @@ from fleet.hybrid.requests import GOSSIPED, STATUS
 from fleet.requests import TYPES
 from nodes.description import System, minority, planted
 from nodes.gossip.system import SYSTEM as GOSSIP
+from nodes.promises import Promises
 from nodes.raft.system import SYSTEM as RAFT
 
 DEFAULTS = {
@@ -67,7 +68,7 @@ SYSTEM = System(
         "catch-up",
     ),
     checker_options=config.checker_options,
-    unpromised=("linearizability", "membership", "pn-counter"),
+    promises=Promises(unclaimed=["linearizability", "membership", "pn-counter"]),
     bugs=BUGS,
     step_invariants=(PartsState, CoreChanges, Contact),
     defaults=DEFAULTS,

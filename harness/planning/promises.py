@@ -54,8 +54,9 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
         fields["isolation"] = None  # a run's consistency model replaces all that the system says
     for name in fields.keys() - Promises.__struct_fields__:
         raise ValueError(f"promises: unknown promise {name!r}{nearest(name, Promises.__struct_fields__)}")
-    if isinstance(fields["skip"], str):
-        fields["skip"] = fields["skip"].split(",")
+    for name in ("skip", "unclaimed"):
+        if isinstance(fields[name], str):
+            fields[name] = fields[name].split(",")
     try:
         promises = msgspec.convert(fields, Promises)
     except msgspec.ValidationError as e:
@@ -64,13 +65,14 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
     _transaction_level(promises)
     for problem in _problems(tuple(promises.skip), sut.monitors):
         raise ValueError(f"promises: skip: {problem}")
+    sut = msgspec.structs.replace(sut, promises=promises)  # which updates ``unpromised``
     _warn(sut.name, tuple(sut.unpromised), sut.monitors)
-    # The released spelling leaves a monitor that the protocol asks for, and keeps only its workload out of hunts.
+    # An unclaimed monitor stays if the protocol asks for it. Only its workload is kept out of hunts.
     listed = sut.protocol.monitors if sut.protocol is not None else ()
     skipped = {*promises.skip, *(name for name in sut.unpromised if name not in listed)}
     monitors = tuple(name for name in sut.monitors if name not in skipped)
     left_out = tuple(name for name in sut.monitors if name in skipped)
-    return msgspec.structs.replace(sut, promises=promises, monitors=monitors, skipped_monitors=left_out)
+    return msgspec.structs.replace(sut, monitors=monitors, skipped_monitors=left_out)
 
 
 @cache
@@ -91,9 +93,9 @@ def _problems(skipped: tuple[str, ...], monitors: tuple[str, ...]) -> list[str]:
 
 @cache
 def _warn(system: str, unpromised: tuple[str, ...], monitors: tuple[str, ...]) -> None:
-    """Warn once of each mistake in the released spelling, which earlier releases accepted."""
+    """Warn once of each mistake among the unclaimed checkers, which earlier releases accepted."""
     for problem in _problems(unpromised, monitors):
-        sys.stderr.write(f"splitbrain: warning: {system}: unpromised: {problem}\n")
+        sys.stderr.write(f"splitbrain: warning: {system}: unclaimed or unpromised: {problem}\n")
 
 
 def _level(promises: Promises) -> str | None:
@@ -141,13 +143,13 @@ def is_level_stated(promises: Promises, chosen: Collection[str]) -> bool:
 
 
 def is_weak(system: System) -> bool:
-    """Return whether a system disclaims linearizability, by its promises or by the older ``unpromised``."""
+    """Return whether a system disclaims linearizability, by any of its promises."""
     is_disclaimed = "linearizability" in system.unpromised and system.promises.consistency is None
     return is_disclaimed or not _is_promised(system.promises, "linearizability")
 
 
 def is_claimed(system: System, workload: str) -> bool:
-    """Return whether ``unpromised`` leaves this workload to be chosen without being named."""
+    """Return whether the unclaimed checkers leave this workload to be chosen without being named."""
     return GENERAL.issuperset(set(system.unpromised).intersection(workloads.get(workload).checkers))
 
 

@@ -17,6 +17,7 @@ from nodes.gossip.lies import LIES
 from nodes.gossip.messages import GossipMessage, GossipRecord
 from nodes.gossip.overlay import cuts
 from nodes.gossip.requests import FIELDS
+from nodes.promises import Promises
 
 
 def all_but_one(n: int) -> int:
@@ -37,7 +38,7 @@ SYSTEM = System(
     # ``mv-register`` and ``or-sets`` are not request types, but capabilities that workloads of those names require.
     requests=frozenset({*FIELDS, "mv-register", "or-sets"}),
     # members answer from their own data: reads may be stale
-    unpromised=("linearizability",),
+    promises=Promises(unclaimed=["linearizability"]),
     tolerates=frozenset({"disk:lost", "clock:far", "kill:leave", "partition:expelled"}),
     bugs=BUGS,
     membership=Membership(

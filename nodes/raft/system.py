@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from nodes.description import GAUGES, Membership, Roles, System, builder
 from nodes.kv import FIELDS
+from nodes.promises import Promises
 from nodes.raft import changes, config
 from nodes.raft.bugs import BUGS
 from nodes.raft.config import RaftConfig
@@ -36,7 +37,7 @@ SYSTEM = System(
         "growth",
     ),
     # The "membership" checker expects failure detection, but Raft only reports the configured members.
-    unpromised=("membership",),
+    promises=Promises(unclaimed=["membership"]),
     bugs=BUGS,
     step_invariants=(RaftState,),
     tuned=config.tuned,

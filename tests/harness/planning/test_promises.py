@@ -11,7 +11,7 @@ from harness.hunting.generate_short_run import short_run
 from harness.hunting.space import search_space
 from harness.planning.checker_options import options_of
 from harness.planning.plan import make_plan
-from harness.planning.promises import check_workload, with_assumptions
+from harness.planning.promises import check_workload, is_claimed, with_assumptions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from nodes.systems import RAFT, SYSTEMS
@@ -69,6 +69,7 @@ def test_a_hunt_leaves_out_such_workloads():
         ("linearizability", Promises(consistency="eventual")),
         ("linearizability", Promises(skip=["linearizability"])),
         ("progress", Promises(skip=["progress"])),
+        *((name, Promises(unclaimed=[name])) for name in ("linearizability", "membership", "pn-counter")),
     ],
 )
 def test_both_spellings_give_the_same_hunt(monkeypatch, checker, promises):
@@ -79,6 +80,26 @@ def test_both_spellings_give_the_same_hunt(monkeypatch, checker, promises):
         space = search_space(RunSpec(system="gossip"))
         hunts.append([make(space, seed) for seed in range(30) for make in (short_run, drawn)])
     assert hunts[0] == hunts[1]
+
+
+def test_an_unclaimed_workload_is_not_hunted_but_is_checked_when_named():
+    spec = RunSpec(system="gossip", promises={"unclaimed": "pn-counter,membership"})
+    space = search_space(spec)
+    assert {"g-counter", "pn-counter", "membership"}.isdisjoint(space.workloads)
+    assert "membership" in space.system.monitors
+    assert "pn-counter" in make_plan(replace(spec, workload="g-counter")).checkers
+
+
+def test_other_promises_leave_the_unclaimed_checkers_alone(monkeypatch):
+    monkeypatch.setitem(SYSTEMS, "raft", replace(RAFT, promises=Promises(skip=["takeover"])))
+    assert "membership" not in search_space(RunSpec(promises={"skip": "rest"})).workloads
+    assert "membership" in search_space(RunSpec(promises={"unclaimed": []})).workloads
+
+
+def test_a_client_file_may_leave_checkers_unclaimed(tmp_path):
+    declared = "{'promises': Promises(unclaimed=['pn-counter'])}"
+    sut = client_file(tmp_path, f"from splitbrain import Promises\n__splitbrain__ = {declared}")
+    assert (is_claimed(sut, "g-set"), is_claimed(sut, "g-counter")) == (True, False)
 
 
 @pytest.mark.parametrize(
@@ -101,6 +122,7 @@ def test_skipped_checkers_do_not_run_and_are_listed(tmp_path, spelling):
         ({"skip": ["takeovr"]}, "takeover"),
         ({"skip": ["raft-invariants"]}, "effect"),
         ({"skip": ["bite"]}, "skipped"),
+        ({"unclaimed": 3}, "unclaimed"),
     ],
 )
 def test_a_misspelt_or_ineffective_promise_is_an_error(promises, word):
