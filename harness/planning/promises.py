@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from checkers import registry as checkers
+from checkers.declarations import Description
 from checkers.result import Result
 from checkers.txn import isolation
 from harness.errors import UsageError, nearest
@@ -23,19 +24,6 @@ from workloads.port import Workload
 LINEARIZABLE, EVENTUAL = "linearizable", "eventual"
 LEVELS = {LINEARIZABLE: "strict-serializable", "sequential": "strong-session-serializable"}
 """consistency model -> the isolation level that says the same about transactions"""
-REQUIRES = {
-    "linearizability": "strict-serializable",
-    "bank": "snapshot-isolation",
-    "long-fork": "snapshot-isolation",
-    "list-append": "read-uncommitted",
-    "rw-register": "read-uncommitted",
-}
-"""checker -> the weakest level under which it applies"""
-TRANSACTIONAL = frozenset({"bank", "long-fork", "list-append", "rw-register"})
-"""the checkers to which a promised ``isolation`` applies"""
-AT_ANY_LEVEL = frozenset({"list-append", "rw-register"})
-MAY_BE_STALE = frozenset({"set-full", "pn-counter"})
-"""the checkers that demand up-to-date reads only under a promise"""
 GENERAL = frozenset({"stats", "availability", "progress"})
 """the checkers of every workload, which do not look at what requests return"""
 
@@ -123,21 +111,33 @@ def _transaction_level(promises: Promises) -> str | None:
         ) from e
 
 
+def _described(checker: str) -> Description:
+    """Return a checker's declarations. Raises UsageError, because promises are applied before a run is validated."""
+    try:
+        return checkers.describe(checker)
+    except (LookupError, ValueError) as e:
+        raise UsageError(f"checkers: {e}") from e
+
+
 def _is_promised(promises: Promises, checker: str) -> bool:
     if checker in promises.skip:
         return False
-    if checker in TRANSACTIONAL and promises.isolation is not None:
-        level = _transaction_level(promises)
-    elif promises.consistency is None or checker not in REQUIRES:
+    if promises.consistency is None and promises.isolation is None:
+        return True  # without importing the checker
+    requires = _described(checker).requires
+    if requires.level is None or requires.level == EVENTUAL or not is_level_stated(promises, [checker]):
         return True
-    else:
-        level = _level(promises)
-    return level is not None and isolation.FORBIDDEN[level] >= isolation.FORBIDDEN[REQUIRES[checker]]
+    try:
+        required = isolation.known(LEVELS.get(requires.level, requires.level))
+    except ValueError as e:
+        raise UsageError(f"{checker}: requires: {e}") from e
+    level = _transaction_level(promises) if requires.transactional else _level(promises)
+    return level is not None and isolation.FORBIDDEN[level] >= isolation.FORBIDDEN[required]
 
 
 def is_level_stated(promises: Promises, chosen: Collection[str]) -> bool:
     """Return whether the promises say which consistency model or isolation level the ``chosen`` checkers demand."""
-    if promises.isolation is not None and not TRANSACTIONAL.isdisjoint(chosen):
+    if promises.isolation is not None and any(_described(name).requires.transactional for name in chosen):
         return True
     return promises.consistency is not None
 
@@ -212,7 +212,8 @@ def promised_options(promises: Promises, chosen: Collection[str]) -> dict[str, A
     """Return the options that make the ``chosen`` checkers demand what is promised."""
     level, options = _level(promises), dict[str, Any]()
     model = _transaction_level(promises)
-    if model is not None and not AT_ANY_LEVEL.isdisjoint(chosen):
+    transactional = (one for one in map(_described, chosen) if one.requires.transactional)
+    if model is not None and any(one.has_option("model") for one in transactional):
         options["model"] = model
     if level == LEVELS[LINEARIZABLE]:
         options["linearizable"] = True
@@ -235,23 +236,28 @@ def with_fresh_reads(spec: RunSpec, sut: SystemUnderTest, hunted: Iterable[str])
         or sut.promises.fresh_reads is not None
         or "linearizable" in {**own, **spec.options.get("checker", {})}
     )
-    if is_stated or "linearizability" not in chosen or MAY_BE_STALE.isdisjoint(chosen):
+    if is_stated or "linearizability" not in chosen:
+        return spec
+    if not any(_described(name).has_option(LINEARIZABLE) for name in sorted(chosen)):
         return spec
     return msgspec.structs.replace(spec, promises={**spec.promises, "fresh_reads": True})
 
 
-def with_assumptions(results: Iterable[Result], assumed: Collection[str]) -> list[Result]:
+def with_assumptions(
+    results: Iterable[Result], assumed: Collection[str], chosen: Collection[str]
+) -> list[Result]:
     """Add to each failure that rests on an ``assumed`` consistency model how to state another."""
     return [
         msgspec.structs.replace(result, why=f"{result.why}; {hint}" if result.why else hint)
-        if result.verdict == "invalid" and (hint := _hint(result, assumed))
+        if result.verdict == "invalid" and (hint := _hint(result, assumed, chosen))
         else result
         for result in results
     ]
 
 
-def _hint(failure: Result, assumed: Collection[str]) -> str:
-    if failure.checker in REQUIRES and "consistency" in assumed:
+def _hint(failure: Result, assumed: Collection[str], chosen: Collection[str]) -> str:
+    demanding = (one.name for one in map(_described, chosen) if one.requires.level)
+    if "consistency" in assumed and failure.checker in demanding:
         return "if the system promises less, state that with Promises(consistency=...) or --promise consistency=..."
     may_be_stale = failure.checker == "pn-counter" or any(one.type == "stale" for one in failure.anomalies)
     if may_be_stale and "fresh_reads" in assumed:

@@ -233,7 +233,7 @@ class Recording:
             results = [with_rejected_cas(result, input_of(result.checker)) for result in results]
             results += own_histories(planned.spec, self._folder) + antithesis.check_run(self._folder)
             results += dropped_output(self._world.get("garbage", {}), self._folder)
-        results = with_assumptions(results, self._options.get("assumed", ()))
+        results = with_assumptions(results, self._options.get("assumed", ()), names)
         if self._cut_short:
             results = [Result("unknown", "run", why=self._cut_short), *results]
         return storm_results(results, record) if self._tally.kinds.get(Storm.name) else results

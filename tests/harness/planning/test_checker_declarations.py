@@ -3,11 +3,14 @@
 import pytest
 from msgspec.structs import replace
 
+from checkers.result import Result
 from harness.errors import UsageError
 from harness.hunting.first_runs import isolating, telling
 from harness.hunting.generate_dense_run import dense_run
 from harness.hunting.space import search_space
+from harness.planning.checker_options import options_of
 from harness.planning.plan import check_spec, make_plan
+from harness.planning.promises import with_assumptions, with_fresh_reads
 from harness.planning.spec import RunSpec
 from harness.planning.timeouts import agree_s, agreement_waits
 
@@ -32,6 +35,34 @@ def plan(name, **promises):
     return make_plan(RunSpec(bin="true", env="process", workload=name, promises=promises))
 
 
+@pytest.mark.parametrize("transactional", [True, False])
+def test_it_applies_only_under_its_promise(workload, transactional):
+    name = workload(f"requires=Requires('serializable', transactional={transactional})")
+    assert name in plan(name).checkers
+    assert name in plan(name, consistency="linearizable").checkers
+    assert name not in plan(name, consistency="eventual").checkers
+    assert (name not in plan(name, isolation="read-committed").checkers) is transactional
+    [result] = with_assumptions([Result("invalid", "mine")], ["consistency"], [name])
+    assert "--promise" in result.why
+
+
+def test_a_subclass_of_a_built_in_checker_still_applies_under_any_promise(workload):
+    name = workload("", "from checkers.consistency.bank import Bank\nclass CHECKER(Bank): name = 'mine'")
+    assert name in plan(name, consistency="eventual").checkers
+
+
+def test_it_is_given_the_promised_level(workload):
+    name = workload("requires=Requires(transactional=True), accepts=[Option('model', TEXT, '')]")
+    assert options_of(plan(name, isolation="read-committed"))["model"] == "read-committed"
+
+
+def test_a_hunt_demands_fresh_reads_of_it(workload):
+    name = workload("accepts=[Option('linearizable', BOOLEAN, '')]")
+    planned = plan(name)
+    assert with_fresh_reads(planned.spec, planned.sut, ["register", name]).promises == {"fresh_reads": True}
+    assert not with_fresh_reads(planned.spec, planned.sut, ["register"]).promises
+
+
 def test_replicas_get_its_time_to_agree(workload):
     assert agree_s(plan(workload("requires=Requires(agree_s=45)"))) == 45
     assert not agreement_waits(plan("register"))
@@ -44,6 +75,21 @@ def test_hunts_prefer_it_for_what_it_detects(workload):
     assert isolating(names) == ["txn-list-append", name, "bank"]
     space = replace(search_space(RunSpec(system="raft")), workloads=("register", name))
     assert {dense_run(space, seed, {"append": 5.0}).workload for seed in range(5)} == {name}
+
+
+@pytest.mark.parametrize(
+    ("declaration", "named"),
+    [
+        ("requires=Requires('serialisable')", "serializable"),
+        ("requires=Requires(3)", "level"),
+        ("requires=Requires(agree_s=float('inf'))", "agree_s"),
+        ("detects=Detects(conflicts=0.5)", "conflicts"),
+        ("checkers=['bnak']", "bank"),
+    ],
+)
+def test_a_mistake_is_named(workload, declaration, named):
+    with pytest.raises(UsageError, match=named):
+        plan(workload(declaration), consistency="sequential")
 
 
 def test_a_workloads_unknown_checker_is_rejected_before_the_run(workload):

@@ -169,6 +169,8 @@ def test_the_only_check_of_a_stack_cannot_be_skipped():
 
 @pytest.mark.parametrize(("why", "first"), [("", "if"), ("stale read", "stale")])
 def test_the_hint_about_an_assumed_model_follows_any_reason(why, first):
-    [result] = with_assumptions([Result("invalid", "linearizability", [], why)], ["consistency"])
+    [result] = with_assumptions(
+        [Result("invalid", "linearizability", [], why)], ["consistency"], ["linearizability"]
+    )
     assert result.why.split()[0] == first
     assert "--promise" in result.why
