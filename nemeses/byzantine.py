@@ -33,6 +33,7 @@ from nemeses.targets import resolve
 
 PPM = 1_000_000
 SPAN_MS_MAX = 60_000
+TAMPER = "tamper"
 
 
 @asynccontextmanager
@@ -88,6 +89,7 @@ _LIES = {
     "amnesia": "forgot recently sent messages",
     "twin": "ran as two instances, one of which talked to {}",
     "improvise": "fabricated messages",
+    TAMPER: "falsified single fields of messages",
 }
 
 
@@ -144,6 +146,13 @@ FAMILY = Family(
             "improvise",
             "a node replaces messages with new ones that it builds from earlier traffic",
             12,
+            _SHARE,
+            by_name=True,
+        ),
+        _shape(
+            TAMPER,
+            "a node forges, swaps or replays one field of a message, such as a signature",
+            4,
             _SHARE,
             by_name=True,
         ),

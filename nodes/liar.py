@@ -17,6 +17,7 @@ the harness applies a ``Liar`` to their traffic (harness/live/members/router.py)
 | ``censor`` | ignores half of the clients, even when peers forward their requests |
 | ``twin`` | runs two instances: one talks to its victims, the other to all others |
 | ``improvise`` | recombines the fields of messages that it has sent and heard, and sends them to random peers |
+| ``tamper`` | forges, swaps or replays one field of a message that it has sent or heard (nodes/tampering.py) |
 
 The victims are the members that the harness selects, plus a fixed half of the clients.
 """
@@ -46,7 +47,8 @@ from nodes.kernel import (
     Timer,
     Trace,
 )
-from nodes.rewriting import damaged, otherwise, recombined, renamed
+from nodes.rewriting import damaged, otherwise, recombined, renamed, type_of
+from nodes.tampering import tampered
 from nodes.twin import MARK, Twin
 
 GROUP = "splitbrain.lies"
@@ -54,6 +56,8 @@ PPM = 1_000_000
 MS = 1_000_000
 REMEMBERED = 64
 """a liar that repeats old messages chooses among this many of its latest ones"""
+REMEMBERED_OF_TYPE = 8
+"""one that tampers with messages keeps this many of each type"""
 LATE = "late "
 """a delayed message has a timer whose name is this prefix and a number"""
 
@@ -273,6 +277,34 @@ def _improvise(liar: Liar, word: Word) -> list[Effect]:
     return [Send(liar.pick([*liar.memory["peers"]]), made_up, word.after)]
 
 
+def tampering(consistent: Callable[[Liar, Any, Any], Any] = lambda _liar, _true, false: false) -> Way:
+    """Return the behaviour ``tamper``, which replaces messages, as ``improvise`` does.
+
+    ``consistent(liar, true, false)`` recomputes what depends on the false field of a message, such as a digest.
+    """
+
+    def note(liar: Liar, message: Any) -> None:
+        liar.memory.setdefault(type_of(message), deque(maxlen=REMEMBERED_OF_TYPE)).append(message)
+
+    def hear(liar: Liar, event: Event, now: Now) -> list[Effect]:
+        if isinstance(event, Receive):
+            note(liar, event.message)
+        return liar.core.handle(event, now)
+
+    def say(liar: Liar, word: Word) -> list[Effect]:
+        if isinstance(word, Reply):
+            return [word]
+        note(liar, word.message)
+        if not liar.chance():
+            return [word]
+        # Half of the lies start from the latest message of any type, so that rare types get their share.
+        alike = liar.memory[liar.pick([*liar.memory]) if liar.choices.below(2) else type_of(word.message)]
+        false = tampered(alike[-1], [liar.pick(alike)], liar.choices)
+        return [replace(word, message=consistent(liar, alike[-1], false))]
+
+    return Way(say, hear)
+
+
 def censors(liar: Liar, client: str) -> bool:
     """Return whether the Byzantine node censors this client, and if so increment ``liar.lies``.
 
@@ -351,4 +383,5 @@ WAYS: dict[str, Way] = {
     "censor": Way(hear=_censor),
     "twin": Way(hear=_run_twins),
     "improvise": Way(_improvise, _listen),
+    "tamper": tampering(),
 }

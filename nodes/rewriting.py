@@ -42,7 +42,7 @@ def recombined(message: M, others: Iterable[Any], choices: Choices) -> M:
     """Return a copy of the message in which about half of the fields come from ``others`` of the same type."""
     if not isinstance(message, msgspec.Struct | dict):
         return message
-    donors = [_fields(other) for other in others if _type_of(other) == _type_of(message)]
+    donors = [_fields(other) for other in others if type_of(other) == type_of(message)]
 
     def change(name: str, part: Any) -> Any:
         if name in FIXED or not donors or choices.below(2):
@@ -52,7 +52,7 @@ def recombined(message: M, others: Iterable[Any], choices: Choices) -> M:
     return _possible(message, _parts(message, change))
 
 
-def _type_of(message: Any) -> object:
+def type_of(message: Any) -> object:
     return (dict, message.get("type")) if isinstance(message, dict) else type(message)
 
 

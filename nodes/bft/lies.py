@@ -6,6 +6,7 @@ communicating. ``improvise`` chooses them at random.
 
 from __future__ import annotations
 
+from typing import Any
 from zlib import crc32
 
 from msgspec.structs import replace
@@ -25,7 +26,7 @@ from nodes.bft.messages import (
     value_of,
 )
 from nodes.kernel import Effect, Event, Now, Receive, Send
-from nodes.liar import WAYS, Liar, Way, Word, censors
+from nodes.liar import WAYS, Liar, Way, Word, censors, tampering
 
 FALSE_STATE = "[[[],[],[],null,[{},{}],0],{}]"
 """the false snapshot for members that ask for one: a state in which nothing was ever executed"""
@@ -183,7 +184,23 @@ def _listen(liar: Liar, event: Event, now: Now) -> list[Effect]:
     return liar.core.handle(event, now)
 
 
+def _consistent(liar: Liar, true: Any, false: Any) -> Any:
+    """Have the node sign its own false statement, and in half of the cases fit a digest to the false content."""
+    if isinstance(false, Statement):
+        is_outdated = false.by == liar.name and false.signature == true.signature
+        return replace(false, signature="") if is_outdated else false
+    if not isinstance(false, Proposal | Certificate):
+        return false
+    said = false.statement if isinstance(false, Proposal) else false
+    if content_of(false) != content_of(true) and liar.choices.below(2):
+        said = replace(said, value=value_of(*content_of(false)))
+    if isinstance(false, Certificate):
+        return said
+    return replace(false, statement=_consistent(liar, true.statement, said))
+
+
 LIES = {
+    "tamper": tampering(_consistent),
     "improvise": Way(_improvise, _listen),
     "equivocate": Way(_equivocate, _learn),
     "amnesia": Way(hear=_forget),
