@@ -34,6 +34,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     ``failures`` counts the invalid runs by their worst anomaly, and ``unknowns`` the unknown ones by checker.
     ``telling`` counts the runs in which a fault took effect and a write was acknowledged. ``messages`` counts what
     was sent of each type, ``points`` the faults at each message point, and ``recipes`` the runs of each recipe.
+    ``settings`` counts the runs in which each of the protocol's settings differed from its default.
     """
 
     valid: int = 0
@@ -50,6 +51,12 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     dense: int = 0  # released field
     recipes: dict[str, int] = {}
     by_workload: dict[str, WorkloadTotals] = {}
+    settings: dict[str, int] = {}
+
+    @property
+    def unvaried(self) -> list[str]:
+        """The settings that kept their defaults in all runs."""
+        return [name for name, runs in self.settings.items() if not runs]
 
     @property
     def invalid(self) -> int:
@@ -91,7 +98,7 @@ class ShortRuns(msgspec.Struct, kw_only=True):
     def add(self, other: ShortRuns) -> None:
         for name in ("valid", "telling", "operations", "leader_changes", "cpu_s"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
-        for name in ("failures", "workloads", "shapes", "messages", "points", "recipes"):
+        for name in ("failures", "workloads", "shapes", "messages", "points", "recipes", "settings"):
             add_counts(getattr(self, name), getattr(other, name))
         self.dense = self.recipes.get("dense", 0)
         add_totals(self.by_workload, other.by_workload)

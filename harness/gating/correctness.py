@@ -20,13 +20,16 @@ from harness.gating import cause
 from harness.gating.answers import Answer, Finding, Inquiry, headline
 from harness.gating.edits import Edit
 from harness.gating.origin import Origins
+from harness.gating.read_settings import read_settings
 from harness.hunting.display import HuntProgress
 from harness.hunting.execute_short_runs import ABORTED
 from harness.hunting.orchestration import open_runner
 from harness.hunting.preparation import prepare
 from harness.hunting.recipe import Generated
 from harness.hunting.scheduler import Bounds, Goal
+from harness.hunting.settings import open_settings
 from harness.hunting.simulated_scheduler import SimulatedScheduler
+from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import load_spec
@@ -47,12 +50,25 @@ SHRINK_S, EXPLAIN_S = 12.0, 30.0
 class ChangeHunter:
     """A hunt that ends at the first failure that the base does not have too."""
 
-    def __init__(self, inquiry: Inquiry, store: Store, *, base_is_complete: bool, is_new: bool) -> None:
+    def __init__(
+        self,
+        inquiry: Inquiry,
+        store: Store,
+        *,
+        base_is_complete: bool,
+        is_new: bool,
+        changed: Sequence[Edit] = (),
+    ) -> None:
         """Known failures come from ``store``.
 
         Without ``base_is_complete``, every failure counts as new. With ``is_new``, the base lacks the protocol.
         """
         prepared = prepare(inquiry.spec, inquiry.until)
+        space = prepared.space
+        self.settings = read_settings(changed, open_settings(space))
+        """the settings that the change reads"""
+        focused = tuple(sorted(drawn_settings(space.base).intersection(self.settings)))
+        prepared = replace(prepared, space=replace(space, focused_settings=focused))
         self.origins = Origins(inquiry.base, base_is_complete=base_is_complete and not is_new)
         self.is_new = is_new
         self.aborted = ""
@@ -94,9 +110,16 @@ class _Progress(HuntProgress):
         super().finished(entry, remaining)
 
 
-def hunt(inquiry: Inquiry, store: Store, *, base_is_complete: bool, is_new: bool = False) -> ChangeHunter:
+def hunt(
+    inquiry: Inquiry,
+    store: Store,
+    *,
+    base_is_complete: bool,
+    is_new: bool = False,
+    changed: Sequence[Edit] = (),
+) -> ChangeHunter:
     """Retry the known failures in ``store``, then hunt until the time is up or a new failure is found."""
-    hunter = ChangeHunter(inquiry, store, base_is_complete=base_is_complete, is_new=is_new)
+    hunter = ChangeHunter(inquiry, store, base_is_complete=base_is_complete, is_new=is_new, changed=changed)
     try:
         hunter.runner.run(inquiry.jobs)
     except KeyboardInterrupt:
@@ -148,6 +171,8 @@ def _weaknesses(hunter: ChangeHunter, jobs: int) -> Iterator[str]:
         yield "no run reached a difference from the base, which is expected only of a refactoring"
     elif hunter.origins.base_is_complete and differing < DIFFERING_MIN:
         yield f"only {differing} of {count(hunter.scheduler.runs, 'run')} reached a difference from the base"
+    if unvaried := [name for name in hunter.settings if name in hunter.short.unvaried]:
+        yield f"the change reads settings that no short run varied ({', '.join(unvaried)})"
     workers_per_core = max(1.0, jobs / (os.cpu_count() or 1))
     share = hunter.scheduler.cpu_share * workers_per_core
     if share < CPU_SHARE_MIN:

@@ -174,7 +174,11 @@ class Gate:
                 protocol, CORRECT, left_s * (REJECTED_SHARE if self._is_rejected() else 1)
             )
             hunter = correctness.hunt(
-                inquiry, self.store, base_is_complete=is_complete, is_new=protocol.is_new
+                inquiry,
+                self.store,
+                base_is_complete=is_complete,
+                is_new=protocol.is_new,
+                changed=protocol.edits,
             )
             self._executed |= probes.executed()
             sightings = probes.triggers.sightings()

@@ -23,6 +23,7 @@ from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import message_types, usual_short_run
 from harness.hunting.mutate_run import FAULTS_MAX, RECOVERIES_MAX
 from harness.hunting.recipe import Draft, Generated, generate
+from harness.hunting.settings import varied_settings
 from harness.hunting.short_recipes import RECIPES
 from harness.hunting.situations import Situations
 from harness.hunting.space import SearchSpace
@@ -106,6 +107,7 @@ def _execute(draft: Draft, made: Made, base: str | None) -> None:
     if sign is not None:
         made.failed.append((run, sign))
     add_counts(made.totals.recipes, {run.recipe: 1})
+    add_counts(made.totals.settings, varied_settings(draft.space, run.spec))
 
 
 def _explored(

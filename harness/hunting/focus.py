@@ -8,7 +8,7 @@ would soon consist of the descendants of one run.
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Sequence
 from typing import Any
 
 import msgspec
@@ -19,7 +19,8 @@ from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_ru
 from harness.hunting.generate_short_run import short_run
 from harness.hunting.generate_stepped_run import branched_run
 from harness.hunting.mutate_run import derived_run
-from harness.hunting.recipe import Draft
+from harness.hunting.recipe import Draft, Recipe, generate
+from harness.hunting.settings import varied_settings
 from harness.hunting.situations import Moment
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.rounds import rounds_of
@@ -39,6 +40,8 @@ COMMON, SAMPLE_PPM = 8, 250_000
 """If more than one in ``COMMON`` runs differs from the base, only this share of them is watched."""
 SETTINGS = ("config", "latency", "disk")
 """the options that a run with new faults takes over from the run of its lead"""
+SEEDS_MAX = 40
+"""how many runs are generated in search of one that varies a setting"""
 
 
 def is_watched(frontier: Frontier, draws: Stream) -> bool:
@@ -102,6 +105,21 @@ def _moment(time_ns: int, node: str, effects: Any, differing: Container[str] = (
 
 def _promise(lead: Lead) -> int:
     return lead.runs * (DIFFERENCE_RUNS // STATEMENT_RUNS if lead.differs else 1)
+
+
+def run_with_setting(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> RunSpec | None:
+    """Return a run of ``recipes`` that varies one of the settings that the change reads; None if none is found.
+
+    The protocol itself chooses the value, because only it knows which values suit the network and the other settings.
+    """
+    name = draws.choice(draft.space.focused_settings)
+    for _ in range(SEEDS_MAX):
+        other = Draft(draft.space, Streams(draws.below(1 << 31)), draft.make_usual, draft.frontier)
+        spec = generate(recipes, other).spec
+        if varied_settings(draft.space, spec).get(name):
+            draft.new_ms = other.new_ms
+            return spec
+    return None
 
 
 def focused_ppm(draft: Draft) -> int:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from harness.hunting.focus import focused_ppm, focused_run
+from harness.hunting.focus import focused_ppm, focused_run, run_with_setting
 from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_run
 from harness.hunting.generate_short_run import FRESH_RECIPES
 from harness.hunting.generate_stepped_run import may_be_stepped, stepped_ppm, stepped_run
 from harness.hunting.generate_strained_run import drifting_run, heavy_run, may_be_heavy
+from harness.hunting.generate_tampered_run import tampered_run
 from harness.hunting.mutate_run import derived_run
 from harness.hunting.recipe import Draft, Recipe
-from harness.hunting.space import drifts_as_byzantine
+from harness.hunting.space import drifts_as_byzantine, tampers
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
 
@@ -26,10 +27,19 @@ def _derived(draft: Draft, draws: Stream) -> RunSpec | None:
     return None
 
 
-RECIPES = (
+def _with_setting(draft: Draft, draws: Stream) -> RunSpec | None:
+    with_new_settings = [recipe for recipe in RECIPES if recipe.name in ("steps", "dense", "fresh")]
+    return run_with_setting(with_new_settings, draft, draws)
+
+
+RECIPES: tuple[Recipe, ...] = (
     Recipe("large-values", heavy_run, 20_000, may_be_heavy, sets=("op_timeout",), stream="strained"),
     Recipe("drift", drifting_run, 60_000, lambda draft: drifts_as_byzantine(draft.space), stream="strained"),
     Recipe("focused", focused_run, focused_ppm, stream="derive"),
+    Recipe(
+        "setting", _with_setting, 300_000, lambda draft: bool(draft.space.focused_settings), gives_leads=True
+    ),
+    Recipe("tamper", tampered_run, 250_000, lambda draft: tampers(draft.space), gives_leads=True),
     Recipe(
         "steps",
         stepped_run,

@@ -45,6 +45,7 @@ from workloads import registry as workloads
 
 LIVE_NODES = 3
 DRIFT = "clock:drift"
+TAMPER = "byzantine:tamper"
 UNCLAIMED = "the system does not claim to tolerate that"
 OF_SEVERAL = ("minority", "majority", "rolling")
 """the fault variants that mean nothing on a single node"""
@@ -80,6 +81,8 @@ class SearchSpace(msgspec.Struct, frozen=True, dict=True):
     """the failures that trials and the calibration saw"""
     stated: frozenset[str] = frozenset()
     """the fields of ``base`` that the user has fixed, which keep their values in all runs"""
+    focused_settings: tuple[str, ...] = ()
+    """the protocol's settings that many short runs should vary, because a change reads them"""
 
     @cached_property
     def system(self) -> SystemUnderTest:
@@ -164,6 +167,12 @@ def drifts_as_byzantine(space: SearchSpace) -> bool:
     return is_allowed and _declares_no_drift(system, space.faults) and system.may_lie(NODES_MAX) > 0
 
 
+def tampers(space: SearchSpace) -> bool:
+    """Return whether short runs add ``TAMPER``. It has its own recipe, so that other seeds keep their runs."""
+    is_allowed = not space.nemesis or "byzantine" in space.nemesis
+    return is_allowed and space.base.simulated and "byzantine" in space.faults
+
+
 def _limited(space: SearchSpace, nemesis: list[str]) -> SearchSpace:
     """Return ``space`` with only these faults. They may include some that a hunt would not choose."""
     one = replace(space.base, workload=space.workloads[0], nemesis=nemesis)
@@ -220,7 +229,7 @@ def _by_name_only(system: SystemUnderTest) -> set[str]:
             variants.add("disk:failed-sync")
     elif system.protocol is None:
         hunted -= {"power-loss", "disk"}
-    return set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted | variants
+    return set(filter(nemeses.built_in, nemeses.BUILT_IN)) - hunted | variants | {TAMPER}
 
 
 def _faults(one: RunSpec, unfit: Container[str]) -> dict[str, list[str]]:
@@ -348,14 +357,15 @@ def runnable(spec: RunSpec, **fields: object) -> bool:
     return is_valid(replace(spec, **fields))
 
 
-def _messages_untested(short: ShortRuns) -> list[str]:
-    """Describe the types of messages that no short run sent, and the message points that none tried."""
+def _untested_by(short: ShortRuns) -> list[str]:
+    """Describe the settings that no short run varied, the messages that none sent, and the untried message points."""
     unsent = [tag for tag, number in short.messages.items() if not number]
     alike: dict[str, list[str]] = {}
     for tag, names in short.untried.items():
         alike.setdefault("any fault" if len(names) == len(POINT_FAULTS) else ", ".join(names), []).append(tag)
     points = "; ".join(f"{names} at {', '.join(tags)}" for names, tags in alike.items())
     return [
+        *([f"settings that no short run varied: {', '.join(short.unvaried)}"] if short.unvaried else []),
         *([f"messages that no short run sent: {', '.join(unsent)}"] if unsent else []),
         *([f"message points: {shorten(points, POINTS_TEXT_MAX, placeholder=' and more')}"] if points else []),
     ]
@@ -366,6 +376,7 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
     judged = dict.fromkeys(space.workloads, 0)
     effective = {shape: 0 for shapes in space.faults.values() for shape in shapes}
     effective |= {DRIFT: 0} if drifts_as_byzantine(space) else {}
+    effective |= {TAMPER: 0} if tampers(space) else {}
     changes: list[int] = []
     decided: set[str] = set()
     if short is not None and short.runs:
@@ -397,7 +408,7 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
             unreached.append(f"{family}: all variants")
         elif missed:
             unreached.append(f"{family}: {', '.join(missed)}")
-    unreached += _messages_untested(short) if short is not None else []
+    unreached += _untested_by(short) if short is not None else []
     if changes and not any(changes):
         unreached.append("a leader change")
     unreached += never_generated(space)

@@ -1,0 +1,69 @@
+"""Lies that are derived from the types of messages."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Annotated, Literal
+
+import msgspec
+
+from harness.hunting.execute_short_runs import batch
+from harness.hunting.generate_short_run import usual_short_run
+from harness.hunting.recipe import Draft, generate
+from harness.hunting.short_recipes import RECIPES
+from harness.hunting.space import search_space
+from harness.planning.random_streams import Stream, Streams
+from harness.planning.spec import RunSpec
+from nodes.bft.member import Member, statements
+from nodes.kernel import Message
+from nodes.tampering import tampered
+from tests.sample_size import sized
+
+
+class Proof(Message, frozen=True, tag="proof"):
+    kind: Literal["yes", "no"]
+    term: Annotated[int, msgspec.Meta(ge=1)]
+    signatures: dict[str, bytes]
+    short: bool = False
+
+
+class Empty(Message, frozen=True, tag="empty"):
+    pass
+
+
+def test_one_field_is_forged_swapped_or_replayed_within_its_type():
+    true, earlier = Proof("yes", 1, {"a": b"12", "b": b"34"}), Proof("yes", 77, {"a": b"56"})
+    lies = [tampered(true, [earlier], Stream(seed)) for seed in range(500)]
+    assert true == Proof("yes", 1, {"a": b"12", "b": b"34"})
+    for lie in lies:
+        assert (lie.kind != "yes") + (lie.term != 1) + (lie.signatures != true.signatures) <= 1
+    assert {lie.kind for lie in lies} == {"yes", "no"}
+    assert {lie.term for lie in lies} == {1, 2, 77, 1001}
+    for a, b in ((b"21", b"34"), (b"34", b"12"), (b"56", b"34")):
+        assert {"a": a, "b": b} in [lie.signatures for lie in lies]
+    assert any(lie.short and lie.signatures != true.signatures for lie in lies)
+
+
+def test_json_keeps_its_type_and_a_message_without_fields_stays():
+    lies = [tampered({"type": "add", "msg_id": 1, "n": [5]}, [], Stream(seed)) for seed in range(50)]
+    assert {(lie["type"], lie["msg_id"]) for lie in lies} == {("add", 1)}
+    assert all(lie["n"] != [5] for lie in lies)
+    assert tampered(Empty(), [], Stream(0)) == Empty()
+
+
+def tampered_runs():
+    space = search_space(RunSpec(system="bft"))
+    for seed in range(5000):
+        if generate(RECIPES, Draft(space, Streams(seed), usual_short_run)).recipe == "tamper":
+            yield batch(space, range(seed, seed + 1))
+
+
+def test_tendermint_tolerates_tampering():
+    made = list(islice(tampered_runs(), sized(4, 300)))
+    assert not [failure for one in made for failure in one.failed]
+    assert any("byzantine:tamper" in one.totals.shapes for one in made)
+
+
+def test_short_runs_catch_signatures_that_are_not_checked(monkeypatch):
+    monkeypatch.setattr(Member, "_verified_votes", lambda _, certificate: statements(certificate))
+    assert any(made.failed for made in islice(tampered_runs(), 30))
