@@ -32,6 +32,8 @@ Action: TypeAlias = Literal[
 Count: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=86_400_000_000)]
 
 ROUNDS = "rounds"
+TICK_NS = 20_000
+"""the time that a step or a delivery takes"""
 AT_ONCE = "at once"
 """the ``when`` of a step that follows the one before it without any delivery between them"""
 

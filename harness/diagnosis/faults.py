@@ -228,7 +228,7 @@ def _fault(
         losses = {(e.node, e.time): n for e in crashes if (n := e.data.get("lost_bytes", 0)) not in harmless}
         with suppress(*_FORMAT_ERRORS):
             if strikes is None:
-                return _with_steps(found, recorded_steps(evidence), losses)
+                return _with_steps(found, evidence, losses)
             pairs = zip_longest(strikes, strikes[1:])
             found.strikes = [_at_strike(found, *two, wording, losses) for two in pairs]
     return found.strikes[0] if len(found.strikes) == 1 else found
@@ -246,8 +246,9 @@ def _why_not_injected(fault: checkers.faults.Fault, case: Case) -> str:
     return "skipped; the record does not say why"
 
 
-def _with_steps(fault: Fault, steps: list[Step], losses: dict[tuple[str, int], int]) -> Fault:
+def _with_steps(fault: Fault, evidence: dict[str, Any], losses: dict[tuple[str, int], int]) -> Fault:
     """Return ``step:rounds`` with its steps, and with a strike for each step that injected a fault."""
+    steps = recorded_steps(evidence)
     origin = fault.start or 0
     strikes = []
     for one in fault_steps(steps):
@@ -266,6 +267,8 @@ def _with_steps(fault: Fault, steps: list[Step], losses: dict[tuple[str, int], i
         )
         strikes.append(strike)
     seen = f"{prose.count(len(steps), 'step')}, of which {len(strikes):,} injected a fault"
+    if skipped := evidence.get("steps_skipped"):
+        seen += f"; skipped {prose.count(skipped, 'written step')} as impossible or too late"
     return msgspec.structs.replace(fault, steps=steps, strikes=strikes, seen=seen)
 
 

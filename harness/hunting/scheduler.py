@@ -28,6 +28,7 @@ from harness.hunting.display import HuntProgress, lines
 from harness.hunting.preparation import OVERTIME_S, Prepared
 from harness.hunting.recipe import Generated
 from harness.hunting.retries import GROUP, Retries, is_only_late
+from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 
 GRACE = 0.02
@@ -200,6 +201,8 @@ class Scheduler(WorkSource, ABC):
         return (
             failure.workload in self.space.workloads
             and families(failure) <= self.space.faults.keys()
+            # Rounds inject faults of many types, so a hunt that is limited to some has no such runs.
+            and not (self.space.nemesis and rounds_of(failure))
             # Only checker options must match; other settings are randomized.
             and judged <= set(settings(self.space.base))
         )

@@ -54,6 +54,8 @@ def check_rounds(faults: Sequence[Fault], nodes: Sequence[str]) -> None:
             raise UsageError(f"{where}: expected at most one step:{ROUNDS} in a run")
         if fault.permanent:
             raise UsageError(f"{where}.permanent: step:{ROUNDS} always ends; set `permanent` to `false`")
+        if fault.target != "all" and set(fault.target) != set(nodes):
+            raise UsageError(f"{where}.target: step:{ROUNDS} runs all nodes; expected `all`")
         for position, step in enumerate(fault.steps or ()):
             _check_nodes(step, nodes, f"{where}.steps[{position}]")
 

@@ -12,7 +12,9 @@ from typing import Any
 
 import msgspec
 
+from harness.planning.rounds import rounds_of
 from harness.planning.spec import SECOND, RunSpec
+from nemeses.steps import TICK_NS
 from nodes.kernel import Event, Receive, Request, Timer
 
 EVENTS = 10_000
@@ -20,6 +22,8 @@ EVENTS_AN_OPERATION = 20
 """The limit grows by this many events for each node and each operation that clients may start in a second. In correct
 systems a node handles about one event for an operation.
 """
+EVENTS_IN_ROUNDS = 2 * SECOND // TICK_NS
+"""In rounds, no latency slows an exchange down. Each tick may bring a node a message, and the end of its batch."""
 SAMPLE = 20_000
 SHOWN_MAX = 8
 """the trace shows at most this many kinds of messages, the most frequent first"""
@@ -27,7 +31,8 @@ SHOWN_MAX = 8
 
 def limit(spec: RunSpec) -> int:
     """Return how many events a node may handle in a virtual second."""
-    return EVENTS + int(EVENTS_AN_OPERATION * spec.rate * len(spec.node_names()))
+    in_rounds = 0 if rounds_of(spec) is None else EVENTS_IN_ROUNDS
+    return EVENTS + in_rounds + int(EVENTS_AN_OPERATION * spec.rate * len(spec.node_names()))
 
 
 class Budget(msgspec.Struct):

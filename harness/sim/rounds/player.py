@@ -10,10 +10,8 @@ from msgspec.structs import replace
 
 from harness.planning.random_streams import mix
 from harness.sim.rounds.manual_cluster import US, Kind, ManualCluster, Parts, in_words
-from nemeses.steps import AT_ONCE, Step
+from nemeses.steps import AT_ONCE, TICK_NS, Step
 
-TICK_NS = 20 * US
-"""the time that a step or a delivery takes"""
 CLIENT_DELAY_NS = 300
 """the time between a client and a node. A request arrives before the next tick"""
 ROUND_MAX = 400
@@ -159,11 +157,10 @@ class Player:
         """Take the first planned step. If it is impossible, leave no trace of it, and return False."""
         planned = self._source.planned
         step = planned.popleft()
-        if not self.cluster.perform(step):
-            if planned and planned[0].when == AT_ONCE:
-                planned[0] = replace(planned[0], when=step.when)
-                return self._take()
-            return False
+        while not self.cluster.perform(step):
+            if not planned or planned[0].when != AT_ONCE:
+                return False
+            step = replace(planned.popleft(), when=step.when)
         self._deliveries = 0
         self._is_in_round = True
         self.taken.append(replace(step, at_us=(self._world.time - self._origin_ns) // US))

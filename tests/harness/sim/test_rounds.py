@@ -1,6 +1,7 @@
 """The fault ``step:rounds``: written steps, the search, and its failures."""
 
 from runpy import run_path
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -12,6 +13,8 @@ from harness.hunting.generate_short_run import usual_short_run
 from harness.hunting.generate_stepped_run import branched_run, stepped_run
 from harness.hunting.preparation import prepare
 from harness.hunting.recipe import Draft
+from harness.hunting.scheduler import Scheduler
+from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.rounds import ending_at, rounds_of, with_rounds
@@ -21,7 +24,7 @@ from harness.running.run import Recording, execute
 from harness.shrinking.search import shown, shrink
 from harness.shrinking.steps import written_down
 from nemeses.fault import Fault
-from nemeses.steps import Step, recorded_steps
+from nemeses.steps import AT_ONCE, Step, recorded_steps
 
 S = 1_000_000
 ELECT = Step(S, "fire", "n0", name="election")
@@ -102,6 +105,15 @@ def test_an_impossible_step_is_not_recorded():
     assert taken(recording) == [ELECT]
 
 
+def test_any_number_of_impossible_steps_may_follow_at_once():
+    assert leaders(*[Step(0, "heal", when=AT_ONCE)] * 3000, ELECT) == ["n0"]
+
+
+def test_the_report_counts_the_written_steps_that_were_not_taken(tmp_path):
+    execute(scripted(replace(ELECT, name="elektion"), ELECT, replace(WRITE, at_us=9 * S)), tmp_path)
+    assert "skipped 2 written steps" in (tmp_path / "report.html").read_text()
+
+
 @pytest.mark.parametrize(
     ("spec", "place"),
     [
@@ -109,6 +121,7 @@ def test_an_impossible_step_is_not_recorded():
         (scripted(Step(0, "cut", "n0")), r"steps\[0\].peer"),
         (scripted(Step(0, "heal", "n0")), r"steps\[0\].node"),
         (scripted(permanent=True), "permanent"),
+        (scripted(target=("n1",)), "target"),
         (scripted(family="kill", shape="all"), "steps"),
         (replace(scripted(), faults=scripted().faults * 2), r"faults\[1\]"),
         (replace(scripted(), env="process", options={}), "process"),
@@ -184,3 +197,49 @@ def test_a_protocol_that_tolerates_less_than_it_claims_fails_after_the_rounds(tm
     by_losses = {len(spec.faults[-1].target): spec for spec in specs if spec.faults[-1].permanent}
     assert not shown(by_losses[1])
     assert any(sign.startswith("progress:") for sign in shown(by_losses[2]))
+
+
+ECHO = """
+from msgspec import Struct
+
+from splitbrain import Message, Receive, Record, Send, Start, System, builder
+
+class Ping(Message, frozen=True, tag="ping"): ...
+class Unused(Record, frozen=True, tag="unused"): ...
+class Config(Struct): ...
+
+class Echo:
+    def __init__(self, node_id, node_ids, config):
+        self.id = node_id
+
+    def handle(self, event, now):
+        if isinstance(event, Start) and self.id == "n0":
+            return [Send("n1", Ping())]
+        return [Send(event.src, Ping())] * COPIES if isinstance(event, Receive) else []
+
+SYSTEM = System(
+    name="echo",
+    build=builder("echo", Echo, Config, {}),
+    messages=Ping,
+    records=Unused,
+    requests=frozenset({"read", "write", "cas"}),
+)
+"""
+
+
+def test_an_exchange_that_only_the_speed_of_rounds_makes_fast_is_no_storm(tmp_path):
+    (tmp_path / "echo.py").write_text(ECHO.replace("COPIES", "1"))
+    spec = scripted(*[Step(10_000, "run")] * 150)
+    assert "storm:storm" not in shown(replace(spec, system=str(tmp_path / "echo.py")))
+
+
+def test_a_run_with_rounds_still_reports_a_storm(tmp_path):
+    (tmp_path / "echo.py").write_text(ECHO.replace("COPIES", "2"))
+    assert "storm:storm" in shown(replace(scripted(start_ms=1000), system=str(tmp_path / "echo.py")))
+
+
+def test_a_known_failure_counts_only_where_rounds_may_run():
+    failure = scripted(Step(0, "cut", "n0", "n1 n2"))
+    for nemesis in ([], ["step"]):
+        hunt = SimpleNamespace(space=search_space(RunSpec(), ["register"], nemesis))
+        assert Scheduler.covers(hunt, failure) == (not nemesis)
