@@ -12,8 +12,6 @@ from harness.gating.mutation.search import Search
 from harness.sim.triggers import Sightings
 from nemeses.phrases import count
 
-RUNS_MIN = 8
-"""a mutant that passed fewer runs counts as not tried"""
 ACTIONS_MAX = 3
 
 
@@ -55,7 +53,7 @@ def outcome_of(mutant: Mutant, seen: Sightings, search: Search | None) -> Outcom
         return Outcome(State.NOTICED, f"noticed: {search.noticed}")
     if search is not None and search.error:
         return Outcome(State.NOT_TRIED, f"not tried: {search.error}")
-    if search is None or search.runs < RUNS_MIN:
+    if search is None or not search.is_tried:
         return Outcome(State.NOT_TRIED, "not tried: too little time")
     survived = f"survived {count(search.runs, 'run')}"
     if actions := ", ".join([*search.differences()][:ACTIONS_MAX]):

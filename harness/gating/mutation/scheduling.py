@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory, mkdtemp
 
 from harness.campaigns.hunt_coverage import ShortRuns
 from harness.gating.mixtures import entry_files, mirror
-from harness.gating.mutation.outcomes import RUNS_MIN, Outcome, outcome_of
+from harness.gating.mutation.outcomes import Outcome, outcome_of
 from harness.gating.mutation.search import FIRST_REPLAYS, Search
 from harness.gating.mutation.selection import Target
 from harness.gating.mutation.worker import Worker
@@ -69,7 +69,7 @@ class MutantHunts:
                     outcomes[target] = self._outcome(target, search)
                     if search.is_over or search.cpu_s >= self.cpu_s:
                         self.on_outcome(target, outcomes[target])
-                    elif search.runs < RUNS_MIN or self.until == math.inf:
+                    elif not search.is_tried or self.until == math.inf:
                         waiting.appendleft((target, search))
                     else:
                         waiting.append((target, search))

@@ -30,6 +30,8 @@ from harness.running.run import Recording
 
 FIRST_REPLAYS, REPLAY_EVERY = 4, 3
 """After the first replays, one in this many runs is a replay while there are differences to follow."""
+TRIED_RUNS, TRIED_S = 8, 3.0
+"""A survivor counts as tried after this many runs, or this much CPU time if its runs are slow."""
 USELESS_RUNS = 30
 """If none of this many new runs is valid, the gate would not have passed the mutant."""
 
@@ -65,6 +67,10 @@ class Search:
     @property
     def is_over(self) -> bool:
         return bool(self.noticed or self.error)
+
+    @property
+    def is_tried(self) -> bool:
+        return self.runs >= TRIED_RUNS or self.cpu_s >= TRIED_S
 
     def differences(self) -> Iterator[str]:
         """Yield the actions, such as ``send vote``, in which the mutant differed from the original."""
