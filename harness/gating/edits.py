@@ -6,6 +6,7 @@ import ast
 from collections.abc import Iterator
 from copy import copy
 from difflib import SequenceMatcher
+from functools import lru_cache
 from typing import NamedTuple
 
 import msgspec
@@ -65,6 +66,7 @@ def _lines(statements: list[Statement]) -> tuple[tuple[int, int], ...]:
     return tuple((statement.first, statement.last) for statement in statements)
 
 
+@lru_cache(maxsize=32)
 def by_function(source: bytes, file: str) -> dict[str, list[Statement]]:
     """Return the statements of each function, and those at ``TOP_LEVEL``."""
     found: dict[str, list[Statement]] = {TOP_LEVEL: []}

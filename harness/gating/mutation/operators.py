@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from copy import copy
 from importlib.util import decode_source
 from io import BytesIO
@@ -61,13 +61,14 @@ class _Mistake(NamedTuple):
     description: str
 
 
-def mutants_of(file: Path) -> list[Mutant]:
-    """Return all mutants of a file, in the order of their lines."""
+def mutants_of(file: Path, only: Container[str] | None = None) -> list[Mutant]:
+    """Return the mutants of a file, or ``only`` of these functions, in the order of their lines."""
     found = [
         Mutant(
             Trigger(str(file), span_of(node), when), name, kind, ast.unparse(node), replacement, description
         )
         for name, function in functions(ast.parse(file.read_bytes()))
+        if only is None or name in only
         for node, when, kind, replacement, description in _mistakes(function)
     ]
     return sorted(dict.fromkeys(found), key=lambda mutant: mutant.line)

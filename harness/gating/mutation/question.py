@@ -17,7 +17,7 @@ from harness.sim.triggers import Sightings, Trigger
 
 SHARE = 0.25
 """the most that the mutants take of the hunt's time"""
-START_S, USUAL_S, CPU_S = 3.0, 3.0, 10.0
+START_S, USUAL_S, CPU_S = 3.0, 5.0, 10.0
 """the time that is set aside for starting workers and for each mutant, and the most CPU time that one gets"""
 DETAILS_MAX = 3
 

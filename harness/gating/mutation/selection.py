@@ -119,11 +119,10 @@ def _is_within(line: int, spans: Iterable[tuple[int, int]]) -> bool:
 def _changed(change: Change, file: Path, own: dict[str, Edit]) -> Iterator[Mutant]:
     old, new = by_function(change.before(file), str(file)), by_function(file.read_bytes(), str(file))
     moved = {name: _reordered(old.get(name, []), new.get(name, [])) for name in own}
-    for mutant in mutants_of(file):
-        if edit := own.get(mutant.function):
-            guards = moved[mutant.function] if mutant.kind == "condition" else []
-            if _is_within(mutant.line, (*edit.changed, *guards)):
-                yield mutant
+    for mutant in mutants_of(file, own):
+        guards = moved[mutant.function] if mutant.kind == "condition" else []
+        if _is_within(mutant.line, (*own[mutant.function].changed, *guards)):
+            yield mutant
 
 
 def _reordered(old: Sequence[Statement], new: Sequence[Statement]) -> list[tuple[int, int]]:
@@ -153,11 +152,11 @@ def _removed(
     before, after = change.before(file), file.read_bytes()
     gone = {edit.function: edit.changed for edit in edits(str(file), after, before)}
     old, new = by_function(before, str(file)), by_function(after, str(file))
-    mutants = mutants_of(change.old(file))
-    lost_waits = _waits(mutants) - _waits(mutants_of(file))
+    mutants = mutants_of(change.old(file), own)
+    lost_waits = _waits(mutants) - _waits(mutants_of(file, own))
     for mutant in mutants:
         name = mutant.function
-        if name not in own or name not in new or not _is_within(mutant.line, gone.get(name, ())):
+        if name not in new or not _is_within(mutant.line, gone.get(name, ())):
             continue
         line, is_deleted = _counterpart(mutant.line, old[name], new[name])
         drops = mutant.kind in ("condition", "bound") or (mutant.kind == "statement" and is_deleted)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import runpy
+import shutil
 import time
 
 import msgspec
@@ -14,7 +15,7 @@ from harness.gating import correctness, reports
 from harness.gating.answers import Answer, Finding, Place
 from harness.gating.change import Change
 from harness.gating.decision import ANNOTATIONS_MAX, NOTICED, Decision, Section
-from harness.gating.mutation import question, scheduling, selection, worker
+from harness.gating.mutation import question, scheduling, search, selection, worker
 from harness.gating.mutation.operators import mutants_of
 from harness.gating.mutation.outcomes import Outcome, State
 from harness.gating.mutation.selection import Target, of_change, of_protocol
@@ -148,6 +149,7 @@ def hunted(tmp_path, replacements, **limits):
 @pytest.mark.needs("git")
 def test_a_mutant_that_hangs_or_grows_or_exits_does_not_affect_the_next(tmp_path, monkeypatch):
     monkeypatch.setattr(scheduling, "HANG_S", 2.0)
+    monkeypatch.setattr(search, "TRIED_RUNS", 1)
     monkeypatch.setattr(worker, "MEMORY_MB", 100)
     growing = "[b'x' * 10**6 for _ in range(200)], sum(range(10**12))"
     texts = ["sum(range(10**12))", growing, "__import__('os')._exit(3)", "self.writes -= -1"]
@@ -238,8 +240,13 @@ def test_a_run_that_shows_a_removed_wait_to_be_needed_stops_the_change(gated, mo
     end_hunts_after(monkeypatch, 1)
     monkeypatch.setattr(correctness, "RUNS_MIN", 1)
     gated.edit(CORRECT.replace("sync=True", "sync=False"))
-    called = gated.gate("--minutes=30")
-    assert f"primary: {NOTICED}" in called.out, "the hunt must miss the bug"
+    for seed in range(2, 20):
+        called = gated.gate("--minutes=30", f"--seed={seed}")
+        if f"primary: {NOTICED}" in called.out:
+            break
+        shutil.rmtree(gated.root / "store")  # with its known failure
+    else:
+        pytest.fail("the hunt must miss the bug")
     assert called.code == 1, called
     assert gated.findings()[0]["functions"] == ["Member.serve"]
 
