@@ -92,7 +92,7 @@ def _forged(value: Any) -> Sequence[Any]:
         case int() | float():
             return value - 1, value + 1, value + 1000, 0, -1
         case str() | bytes() if value:
-            return value[1:] + value[:1], value[:0], None
+            return value[::-1], value[:0], None
         case list() | tuple():
             return value[1:], value[:-1], [*value, *value[:1]], ()
         case dict():
