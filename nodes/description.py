@@ -331,6 +331,10 @@ class System(msgspec.Struct, frozen=True):
     """whether timeouts and retries allow for the size of messages. Hunts then write values of up to 260 kB, over
     links that carry as little as 64 KiB in a recovery time, or in four if ``timeouts_grow``
     """
+    per_node: frozenset[str] = frozenset()
+    """names of the settings that may differ between nodes. Some short runs choose them for each node, with ``tuned``
+    and ``small``. The functions that take a ``config``, except ``build``, get only the shared values
+    """
     _aliased: tuple[Any, ...] = ()
 
     def __post_init__(self) -> None:

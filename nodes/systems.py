@@ -47,7 +47,7 @@ def completed(system: System, known: Iterable[System] = OWN) -> System:
         if name != "_aliased" and getattr(system, name) != getattr(silent, name)
     }
     if "tuned" in said:  # its settings may be of another type
-        said = {"small": system.small, "drift_ppm": system.drift_ppm, **said}
+        said = {"small": system.small, "drift_ppm": system.drift_ppm, "per_node": system.per_node, **said}
     for kin in known if "monitors" not in said else ():
         if (system.messages, system.records) == (kin.messages, kin.records):
             return msgspec.structs.replace(kin, **least, **said)

@@ -18,6 +18,7 @@ from harness.diagnosis.severity import signs
 from harness.errors import UsageError
 from harness.hunting.execute_short_runs import LIMITS
 from harness.planning.plan import make_plan
+from harness.planning.run_options import NODE_CONFIG
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.planning.upgrades import old_settings
@@ -85,6 +86,8 @@ def in_version(spec: RunSpec, version: str) -> RunSpec:
     system = under_test(other)
     with suppress(UsageError):  # that version then cannot execute the run, and so does not fail it
         other.options = {**other.options, "config": old_settings(other, system)[1]}
+        if nodes := NODE_CONFIG.of(spec):
+            other.options[NODE_CONFIG.name] = {node: old_settings(spec, system, node)[1] for node in nodes}
     return other
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from copy import copy
-from functools import cache
+from functools import cache, partial
 from typing import Any, get_args
 
 from msgspec.structs import replace
@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from harness.hunting.generate_long_run import SLOWER, client_timeout_s, deaths, replaces
 from harness.hunting.recipe import Draft, Recipe, generate
 from harness.hunting.space import SearchSpace
+from harness.planning.node_settings import random_node_settings
 from harness.planning.promises import is_weak
 from harness.planning.random_settings import tuned_config
 from harness.planning.random_streams import Stream, Streams
@@ -58,6 +59,8 @@ FAMILIES = {
 """weights of the families of lasting faults; any other has 2"""
 TWO_BYZANTINE_PPM = 40_000
 """the share of the runs whose cluster tolerates two Byzantine nodes, if any does. Each costs several usual runs"""
+PER_NODE_PPM = 150_000
+"""the share of the runs in which nodes have different settings, if the protocol allows that"""
 SPARES = 2
 CHANGING_PPM = 330_000
 """the share of the runs in which members change, if they can"""
@@ -243,6 +246,10 @@ def short_settings(
     if not draws.below(16):
         options["malformed"] = 12
     config = tuned_config(spec, system, draws, trip_us, sync_us, small=small)
+    aside = Streams(spec.seed).stream("node settings")
+    if system.per_node and small and spec.upgrade_from is None and aside.chance(PER_NODE_PPM):
+        choose = partial(tuned_config, spec, system, aside, trip_us, sync_us, small=True)
+        options["node_config"] = random_node_settings(spec, system, config, choose)
     # Linearizability holds if it holds for each key. Weaker or sharded systems can go wrong between keys.
     count = draws.between(1, 3) if is_weak(system) or system.groups else 1
     keys = {o.name: count for o in workloads.get(spec.workload).options if o.name in KEY_OPTIONS}

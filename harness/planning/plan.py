@@ -21,6 +21,7 @@ from harness.planning.functions import (
 )
 from harness.planning.long_fault import long_fault
 from harness.planning.maintenance import is_maintenance, maintenance_faults, without_maintenance
+from harness.planning.node_settings import check_node_settings
 from harness.planning.options import check_options
 from harness.planning.promises import check_workload
 from harness.planning.random_streams import Streams
@@ -124,6 +125,8 @@ def checked(spec: RunSpec) -> Plan:
     _check_checkers(planned)
     planned.environment.check(planned)
     check_options(spec, planned.workload)
+    if spec.simulated:
+        check_node_settings(spec, planned.sut)
     with as_usage_error(ValueError, "nemesis: "):
         if not spec.faults:
             _planned_faults(planned, Streams(spec.seed), swarm=0)

@@ -115,6 +115,9 @@ class Option(Generic[T]):
 
 WORKLOAD: Option[dict[str, Any]] = Option("workload", MAPPING, {})
 CONFIG: Option[dict[str, Any]] = Option("config", MAPPING, {})
+NODE_CONFIG: Option[dict[str, dict[str, Any]]] = Option(
+    "node_config", Kind("a mapping of nodes to their settings", dict[str, dict[str, Any]]), {}, SIMULATION
+)
 CHECKER: Option[dict[str, Any]] = Option("checker", MAPPING, {})
 LATENCY: Option[dict[str, Any]] = Option("latency", MAPPING, {})
 DISK: Option[dict[str, Any]] = Option("disk", MAPPING, {}, SIMULATION)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from harness.errors import UsageError
 from harness.planning import compose_upgrades
+from harness.planning.node_settings import config_of
 from harness.planning.random_streams import Streams
 from harness.planning.spec import INTERVAL_S, RunSpec
 from harness.planning.system_under_test import SystemUnderTest
@@ -67,13 +68,14 @@ def version_names(spec: RunSpec) -> dict[str, str]:
     return {upgrade.OLD: label(spec.upgrade_from), upgrade.NEW: new}
 
 
-def old_settings(spec: RunSpec, old: System) -> tuple[str | None, dict[str, Any]]:
+def old_settings(spec: RunSpec, old: System, node: str = "") -> tuple[str | None, dict[str, Any]]:
     """Return the run's bug and config for the old version, without those that it rejects. Raises UsageError.
 
     A change may add a setting, which a hunt then sets. The old version runs with its own default for such a one.
+    With ``node``, the config includes that node's own settings.
     """
     bug = spec.bug if spec.bug in old.bugs else None
-    config = dict(spec.options.get("config", {}))
+    config = config_of(spec, node)
     while True:
         try:
             old.check(bug, config, spec.member_names(), spec.node_names()[spec.nodes :])

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from checkers.faults import FINAL, PHASE, faults
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly
+from harness.planning.run_options import NODE_CONFIG
 from harness.planning.spec import RunSpec
 from nemeses import step
 from nemeses.fault import Fault
@@ -247,6 +248,9 @@ def _without_nodes(spec: RunSpec, removed: Sequence[str]) -> RunSpec | None:
     smaller = replace(spec, nodes=spec.nodes - len(removed))
     left = [name for name in spec.node_names() if name not in removed]
     names = dict(zip(left, smaller.node_names(), strict=True))
+    if own := NODE_CONFIG.of(spec):
+        renamed = {names[node]: settings for node, settings in own.items() if node in names}
+        smaller.options = {**spec.options, NODE_CONFIG.name: renamed}
     hit = []
     for fault in spec.faults:
         target = (

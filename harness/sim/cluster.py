@@ -11,6 +11,7 @@ from msgspec.structs import astuple
 
 from checkers.liveness.positions import SCALES, position
 from harness.errors import HarnessError, UsageError, as_usage_error
+from harness.planning.node_settings import config_of
 from harness.planning.random_streams import Streams
 from harness.planning.run_options import BATCH_US, LINK_BYTES_S, WAKE
 from harness.planning.spec import INTERVAL_S, SECOND, RunSpec
@@ -157,7 +158,6 @@ class SimCluster:
         self._client_stream = streams.stream("client-link")
         latency = option(spec, "latency")
         disk = option(spec, "disk")
-        config = spec.options.get("config", {})
         self._nodes: dict[str, SimNode] = {}
         self._earlier_bytes = self._earlier_syncs = 0
         """the costs of incarnations that have been replaced, as a node counts these from its start"""
@@ -188,6 +188,7 @@ class SimCluster:
             )
 
         def build(name: str) -> Core:
+            config = config_of(spec, name)
             return system.core(name, self.nodes[: spec.nodes], self.nodes[spec.nodes :], spec.bug, config)
 
         # As on real machines, a node knows its own address and those of the first members, and learns the rest.

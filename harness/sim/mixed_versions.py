@@ -48,7 +48,6 @@ class MixedVersions:
         self._world, self._spec, self._nodes = world, spec, nodes
         self._systems = {OLD: old, NEW: system}
         self._messages = {version: classes(one.messages) for version, one in self._systems.items()}
-        self._bug, self._config = old_settings(spec, old)
         self._programs: dict[str, dict[str, Program]] = {}
         self._logs: dict[str, tuple[str, dict[bytes, str]]] = dict.fromkeys(self.running, (OLD, {}))
         """node -> the version for which its log was last examined, and the writer of each record that it had"""
@@ -60,13 +59,14 @@ class MixedVersions:
         """Note a node's program in the new version, and return the one on which it starts."""
         spec, old = self._spec, self._systems[OLD]
         members, spares = spec.member_names(), spec.node_names()[spec.nodes :]
-        build = partial(old.core, node, members, spares, self._bug, self._config)
+        bug, config = old_settings(spec, old, node)
+        build = partial(old.core, node, members, spares, bug, config)
         knows_addresses = new.addresses and hasattr(build(), "address")
         first = replace(
             new,
             build=build,
             records=old.records,
-            wal=old.log(self._bug),
+            wal=old.log(bug),
             lies=old.lies,
             addresses=new.addresses if knows_addresses else {},
             stepped=None,

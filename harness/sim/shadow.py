@@ -91,7 +91,7 @@ class Shadow:
         names, size = self._spec.node_names(), self._spec.nodes
         self._cores.pop(node, None)
         with suppress(Exception):  # it may not know this node or these settings
-            bug, config = old_settings(self._spec, self._other)
+            bug, config = old_settings(self._spec, self._other, node)
             self._cores[node] = self._other.core(node, names[:size], names[size:], bug, config)
 
     def _compare(self, time_ns: int, node: str, event: Any, effects: list[Any], now: kernel.Now) -> None:

@@ -52,6 +52,9 @@ SYSTEM = System(
     ),
     tuned=config.tuned,
     small=config.small,
+    per_node=frozenset(
+        {"gossip_nodes", "retransmit_mult", "indirect_checks", "idle_records_max", "tags", "new_writer"}
+    ),
     monotonic_replicas=True,
     step_invariants=(Steps,),
     recovery_s=config.recovery_s,

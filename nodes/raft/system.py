@@ -42,6 +42,15 @@ SYSTEM = System(
     step_invariants=(RaftState,),
     tuned=config.tuned,
     small=config.small,
+    per_node=frozenset(
+        {
+            "append_entries_max",
+            "append_bytes_max",
+            "inflight_bytes_max",
+            "log_bytes_max",
+            "snapshot_piece_bytes",
+        }
+    ),
     drift_ppm=config.drift_ppm,
     large_values=True,
     hand_over=TRANSFER,

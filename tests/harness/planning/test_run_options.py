@@ -17,6 +17,7 @@ from tests.command_line import Call
 VALUES = {
     "workload": {},
     "config": {},
+    "node_config": {"n0": {}},
     "checker": {},
     "latency": {"mean_us": 500},
     "retries": False,
@@ -43,7 +44,7 @@ VALUES = {
 }
 """a valid value of each option"""
 EVERYWHERE = {"workload", "config", "checker", "latency", "retries", "burst", "value_bytes"}
-SIMULATED = {"disk", "short", "batch_us", "malformed", "wake", "link_bytes_s"}
+SIMULATED = {"disk", "short", "batch_us", "malformed", "wake", "link_bytes_s", "node_config"}
 THIRD_PARTY = {"init_timeout_s", "agree_s", "reply_pattern"}
 BRIEF = ("--nodes", "1", "--time-limit", "0.3", "--rate", "30", "--seed", "1")
 
