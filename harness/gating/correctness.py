@@ -191,11 +191,14 @@ def _summary(hunter: ChangeHunter, valid: int) -> str:
     return text
 
 
+def _invalid(hunter: ChangeHunter) -> int:
+    long = (entry for entry in hunter.runner.state.runs if entry.group != SHORT)
+    return hunter.short.invalid + sum(entry.verdict == "invalid" for entry in long)
+
+
 def _verdicts(hunter: ChangeHunter, valid: int) -> str:
     """Account for every run. The lines of progress count long and short runs apart, so name both numbers."""
-    invalid = hunter.short.invalid + sum(
-        entry.verdict == "invalid" for entry in hunter.runner.state.runs if entry.group != SHORT
-    )
+    invalid = _invalid(hunter)
     rest = {"invalid": invalid, "unknown": hunter.scheduler.runs - valid - invalid}
     others = "".join(f", {number:,} {verdict}" for verdict, number in rest.items() if number > 0)
     lengths = f"{hunter.scheduler.runs - hunter.short.runs:,} long, {hunter.short.runs:,} short"
@@ -216,8 +219,8 @@ def _undecided(hunter: ChangeHunter, valid: int) -> str:
         return (
             f"only {count(valid, 'run')} could be checked, and a pass needs {RUNS_MIN}; allow more --minutes"
         )
-    if 2 * valid < hunter.scheduler.runs:
-        return "fewer than half of the runs were valid"
+    if 2 * valid < hunter.scheduler.runs - _invalid(hunter):  # the base has these failures too
+        return "more runs were unknown than valid"
     return ""
 
 

@@ -132,7 +132,8 @@ def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
 
 
 @pytest.mark.usefixtures("only_the_hunt")
-def test_a_failure_of_the_base_is_only_a_warning(project):
+def test_a_failure_of_the_base_is_only_a_warning(project, monkeypatch):
+    monkeypatch.setattr(correctness, "RUNS_MIN", 2)  # most runs show the failure
     project.commit(PROTOCOL)
     project.edit(PROTOCOL.replace("self.writes += 1", "self.writes = self.writes + 1"))
     called = project.gate("--minutes=30")
