@@ -260,7 +260,9 @@ def short_settings(
     answer_s = (14 if options["retries"] else 8) * (trip_us * slower + sync_us) / 1e6
     recovery_s = max(usual_s, spec.recovery_s or 0.0) * slower or 1.0
     if system.timeouts_grow:
-        answer_s = max(answer_s, client_timeout_s(recovery_s / slower, slower))
+        # Each faulty proposer in a row costs a longer round, as a slower network does, and more clients wait.
+        faulty = max(1, system.may_lie(spec.nodes))
+        answer_s = max(answer_s, client_timeout_s(recovery_s / slower * faulty**2, slower))
     return options, recovery_s, answer_s
 
 
