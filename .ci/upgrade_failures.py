@@ -26,7 +26,7 @@ from harness.storage import run_reader
 from harness.storage.experiments import EXPERIMENTS_FILE, read_experiments
 from harness.storage.shrunk import FOLDER, read_shrunk
 from harness.storage.store import CAMPAIGN_FILE
-from nemeses import upgrade
+from nemeses.types import upgrade
 
 REPLAYS_S = 120
 

@@ -24,8 +24,8 @@ from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
-from nemeses.disk import LOST
 from nemeses.schedule import Schedule, plan
+from nemeses.types.disk import LOST
 from nodes.systems import SYSTEMS
 
 FAMILIES = ("partition", "link", "kill", "power-loss", "pause", "clock", "disk", "resource")

@@ -14,12 +14,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from nemeses import durations, lose_reply
+from nemeses import durations
 from nemeses.family import MESSAGES, PAIR, Family, Series, Shape, Slot
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
 from nemeses.registry import UnknownNameError, parse
 from nemeses.targets import LEADERS, WAYS
+from nemeses.types import lose_reply
 
 Places = Mapping[str, Sequence[str]]
 """the names of a system's groups and nodes, each with its nodes"""

@@ -13,8 +13,8 @@ from typing import Any
 
 from nemeses.draws import Draws, weighted
 from nemeses.fault import Fault, Target
-from nemeses.kill import NEVER_STARTS
 from nemeses.port import FaultPort
+from nemeses.types.kill import NEVER_STARTS
 
 HALF_CONNECTED = ("one-way", "partial")
 KINDS = (

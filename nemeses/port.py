@@ -63,7 +63,7 @@ class Lie(msgspec.Struct, frozen=True):
     """A member's Byzantine behaviour. An empty ``way`` means that it is honest."""
 
     way: str = ""
-    """the name of the behaviour, such as ``equivocate`` (nemeses/byzantine.py)"""
+    """the name of the behaviour, such as ``equivocate`` (nemeses/types/byzantine.py)"""
     victims: tuple[str, ...] = ()
     """the nodes that the Byzantine node deceives: they get different messages from the rest"""
     share_ppm: int = 1_000_000
@@ -122,7 +122,7 @@ class NodeState(msgspec.Struct):
     asleep: bool = False
     """whether the node is a spare, which belongs to no cluster and stays down until it is added"""
     version: str = ""
-    """``old`` or ``new``: the version of its latest start, in a run with upgrades (nemeses/upgrade.py)"""
+    """``old`` or ``new``: the version of its latest start, in a run with upgrades (nemeses/types/upgrade.py)"""
     starting: bool = False
     """whether a real node has started but is not ready yet, or has crashed and is about to be restarted"""
     core: tuple[str, ...] = ()

@@ -12,25 +12,7 @@ from importlib import import_module
 from pkgutil import iter_modules
 from types import ModuleType
 
-from nemeses import (
-    byzantine,
-    clock,
-    disk,
-    kill,
-    link,
-    lose_reply,
-    membership,
-    partition,
-    pause,
-    power_loss,
-    request,
-    resource,
-    step,
-    types,
-    upgrade,
-    user_file,
-    variants,
-)
+from nemeses import types, user_file, variants
 from nemeses.family import Family, Shape
 from nemeses.port import Interface
 from splitbrain_loader.plugins import entry_points
@@ -55,26 +37,22 @@ def _with_variants(family: Family) -> Family:
     return family
 
 
-FAMILIES: dict[str, Family] = {
-    f.name: _with_variants(f)
-    for f in (
-        partition.FAMILY,
-        link.FAMILY,
-        kill.FAMILY,
-        power_loss.FAMILY,
-        pause.FAMILY,
-        clock.FAMILY,
-        disk.FAMILY,
-        resource.FAMILY,
-        byzantine.FAMILY,
-        membership.FAMILY,
-    )
-}
+_TYPES = {module.FAMILY.name: _with_variants(module.FAMILY) for module in _files(types).values()}
 
-SIMULATED: dict[str, Family] = {f.name: _with_variants(f) for f in (step.FAMILY, request.FAMILY)}
+
+def _named(*names: str) -> dict[str, Family]:
+    return {name: _TYPES[name] for name in names}
+
+
+# The order of the fault types decides which runs a hunt's seed gives.
+FAMILIES = _named(
+    "partition", "link", "kill", "power-loss", "pause", "clock", "disk", "resource", "byzantine", "membership"
+)
+SIMULATED = _named("step", "request")
 """built-in families that act on single steps and requests, which a hunt plans separately"""
-_LATER = (*(module.FAMILY for module in _files(types).values()), lose_reply.FAMILY, upgrade.FAMILY)
-_REPLACEABLE = SIMULATED | {f.name: _with_variants(f) for f in _LATER}
+_LAST = _named("lose-reply", "upgrade")
+_OTHERS = {name: family for name, family in _TYPES.items() if name not in FAMILIES | _LAST}
+_REPLACEABLE = SIMULATED | _OTHERS | _LAST
 """a plug-in with one of these names takes precedence"""
 BUILT_IN = FAMILIES | _REPLACEABLE
 

@@ -19,18 +19,19 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 import msgspec
 import yaml
 
-from nemeses import durations, upgrade
+from nemeses import durations
 from nemeses.aiming import Aim, Places, aim, aimed_shapes, without_leader
 from nemeses.crash_points import CRASH_AT, POINT_TARGETS, is_at_points
 from nemeses.draws import Draws, weighted
 from nemeses.family import EXECUTION, LENGTH_MS_MIN, LIFE, MESSAGES, Family, Shape, Slot, single
 from nemeses.fault import Fault
-from nemeses.kill import NEVER_STARTS
 from nemeses.links import OTHERS
 from nemeses.registry import parse
 from nemeses.targets import check
 from nemeses.together import Together, aimed, with_early_restart
 from nemeses.turns import in_turns
+from nemeses.types import upgrade
+from nemeses.types.kill import NEVER_STARTS
 from splitbrain_io import strict_yaml
 
 FIRST_MS = 500

@@ -11,9 +11,9 @@ from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.nearby_faults import period, preceding
 from harness.storage.experiments import Experiments, Replay
-from nemeses import upgrade
 from nemeses.family import HONESTY
 from nemeses.phrases import were
+from nemeses.types import upgrade
 
 
 def cause(case: Case, found: Findings, listed: int) -> str:

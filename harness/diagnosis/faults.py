@@ -23,12 +23,13 @@ from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.operations import of_nemesis
 from harness.diagnosis.step_list import CRASHES, PARTITIONS, fault_steps
-from nemeses import registry, upgrade
+from nemeses import registry
 from nemeses.crash import died
 from nemeses.family import Words
 from nemeses.phrases import Phrase, mapping
-from nemeses.request import FOLLOW_UPS, RETRY
 from nemeses.steps import Step, recorded_steps
+from nemeses.types import upgrade
+from nemeses.types.request import FOLLOW_UPS, RETRY
 from nodes.wal_files import marker
 
 _OUTCOMES = {

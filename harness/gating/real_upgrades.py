@@ -32,8 +32,8 @@ from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
-from nemeses import upgrade
 from nemeses.fault import Fault, Target
+from nemeses.types import upgrade
 from workloads import registry as workloads
 
 LINKS, DATA, BEHAVIOR = "links", "data", "behavior"

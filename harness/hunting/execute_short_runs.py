@@ -33,7 +33,7 @@ from harness.planning.rounds import rounds_of
 from harness.planning.spec import MS, RunSpec
 from harness.running.run import Recording, bite_counts
 from harness.sim.environment import seldom_collecting
-from nemeses import request, step
+from nemeses.types import request, step
 
 LIMITS = Limits(real_s=60)
 ABORTED = "limits"

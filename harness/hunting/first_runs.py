@@ -12,7 +12,7 @@ from itertools import cycle
 
 from checkers import registry as checkers
 from harness.hunting.space import SearchSpace
-from nemeses import disk
+from nemeses.types import disk
 from workloads import registry as workloads
 
 OPENING = (

@@ -28,9 +28,9 @@ from harness.hunting.recipe import Draft
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
-from nemeses import request, step
 from nemeses.draws import weighted
 from nemeses.fault import Fault, Target
+from nemeses.types import request, step
 from workloads import registry as workloads
 
 LENGTHS = (3, 4, 6)

@@ -23,14 +23,14 @@ from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.planning.upgrades import is_upgrade
 from nemeses import registry as nemeses
-from nemeses import request, step
 from nemeses.aiming import without_leader
-from nemeses.clock import within_drift
-from nemeses.disk import LOST_SNAPSHOTS
 from nemeses.draws import weighted
 from nemeses.family import MESSAGES, TIMELY_MESSAGES, Shape, Slot
 from nemeses.fault import Fault
 from nemeses.permanent import permanent_faults
+from nemeses.types import request, step
+from nemeses.types.clock import within_drift
+from nemeses.types.disk import LOST_SNAPSHOTS
 from nodes.description import System, no_tuning
 from workloads import registry as workloads
 

@@ -28,11 +28,11 @@ from harness.planning.subject import MEMBERSHIP
 from harness.planning.system_under_test import SystemUnderTest
 from nemeses import registry as nemeses
 from nemeses.aiming import without_leader
-from nemeses.clock import within_drift
 from nemeses.draws import weighted
 from nemeses.family import Slot
 from nemeses.fault import Fault
 from nemeses.steps import ROUNDS
+from nemeses.types.clock import within_drift
 
 LENGTHS = (8, 16, 24)
 """lengths of the main phase, in recovery times"""

@@ -14,9 +14,9 @@ from harness.hunting.recipe import Draft
 from harness.planning.random_streams import Stream
 from harness.planning.run_options import LINK_BYTES_S, VALUE_BYTES
 from harness.planning.spec import RunSpec
-from nemeses import clock, request
 from nemeses import registry as nemeses
 from nemeses.fault import Fault
+from nemeses.types import clock, request
 from workloads import register
 
 SIZES = (70_000, 150_000, 260_000)

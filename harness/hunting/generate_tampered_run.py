@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from harness.hunting.recipe import Draft
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
-from nemeses.byzantine import FAMILY, TAMPER
+from nemeses.types.byzantine import FAMILY, TAMPER
 
 
 def tampered_run(draft: Draft, draws: Stream) -> RunSpec | None:

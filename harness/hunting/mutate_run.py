@@ -17,11 +17,11 @@ from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.planning.upgrades import is_upgrade
 from nemeses import registry as nemeses
-from nemeses import request, step, upgrade
-from nemeses.disk import DAMAGES, LOST
 from nemeses.draws import weighted
 from nemeses.family import Slot
 from nemeses.fault import Fault
+from nemeses.types import request, step, upgrade
+from nemeses.types.disk import DAMAGES, LOST
 
 RECOVERIES_MAX, FAULTS_MAX = 4, 10
 """Runs are derived only from moments within this many recovery times, of runs with no more faults than this."""

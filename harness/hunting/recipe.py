@@ -14,8 +14,8 @@ from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import is_upgrade, upgrade_faults
-from nemeses import upgrade
 from nemeses.aiming import aim
+from nemeses.types import upgrade
 
 
 @dataclass

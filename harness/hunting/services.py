@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from harness.hunting.space import SearchSpace, runnable
 from harness.planning.upgrades import is_upgrade
-from nemeses import upgrade
 from nemeses.aiming import kind_of
+from nemeses.types import upgrade
 
 OUTAGE_S = 35
 """the length of a long outage: it outlasts the many timeouts, leases and retry limits of up to 30 s"""

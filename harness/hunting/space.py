@@ -35,11 +35,11 @@ from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import is_upgrade, rolls_back
 from harness.planning.versions import pinned
-from nemeses import crash_points, disk, lose_reply, upgrade
+from nemeses import crash_points
 from nemeses import registry as nemeses
 from nemeses.aiming import aim, kind_of, needs_leader
 from nemeses.fault import Fault
-from nemeses.types import maintenance
+from nemeses.types import disk, lose_reply, maintenance, upgrade
 from workloads import drivers
 from workloads import registry as workloads
 

@@ -49,10 +49,10 @@ from harness.storage.messages_file import REPLY, REQUEST
 from harness.systems.port import UNANSWERED, UNSERVED
 from harness.systems.user_client import run_in_thread
 from nemeses.crash_points import FOLLOWER, LEADER, RECOVERY, SERVICE, Answer, Arrival, LockPointPort
-from nemeses.disk import LOST
-from nemeses.lose_reply import CLIENTS, ReplyLoss
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
 from nemeses.services import Services
+from nemeses.types.disk import LOST
+from nemeses.types.lose_reply import CLIENTS, ReplyLoss
 from nemeses.types.maintenance import Outcomes, Work
 from nodes.description import minority
 from nodes.panics import EXCEPTION

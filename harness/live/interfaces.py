@@ -8,7 +8,6 @@ from harness.live.third_party import namespaces, points
 from harness.planning.subject import Subject
 from harness.planning.support import ALWAYS, IF_DECLARED, IF_UPGRADED, Condition, Support
 from nemeses.crash_points import LockPointPort, PointPort
-from nemeses.lose_reply import ReplyPort
 from nemeses.port import (
     ByzantinePort,
     ClientPort,
@@ -24,11 +23,12 @@ from nemeses.port import (
     ResourcePort,
     TrafficPort,
 )
-from nemeses.step import StepPort
+from nemeses.types.lose_reply import ReplyPort
 from nemeses.types.maintenance import MaintenancePort
 from nemeses.types.recreate import ContainerPort
+from nemeses.types.step import StepPort
+from nemeses.types.upgrade import UpgradePort
 from nemeses.types.vanish import CablePort
-from nemeses.upgrade import UpgradePort
 
 
 def _no_namespaces(_: Subject) -> str:

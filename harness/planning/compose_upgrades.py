@@ -17,8 +17,8 @@ from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.compose.old_version import Trees, main_file
 from harness.systems.compose.project import Project
 from harness.systems.compose.upgrade import Upgrade, upgrade_to
-from nemeses import upgrade
 from nemeses.draws import Draws
+from nemeses.types import upgrade
 
 GENERATED = re.compile(r"\.git|__pycache__|\.\w+_cache|\.hypothesis")
 """directories that appear when tests run, and that a project may not have told git to ignore"""

@@ -9,13 +9,13 @@ from msgspec.structs import replace
 from harness.errors import UsageError
 from harness.planning.plan import Plan, check_schedule
 from nemeses.aiming import Aim, aim, aimed_shapes, needs_leader
-from nemeses.disk import DAMAGES
 from nemeses.draws import Draws
 from nemeses.family import Shape, Slot, single
 from nemeses.fault import Fault
-from nemeses.kill import NEVER_STARTS
 from nemeses.links import OTHERS
 from nemeses.schedule import Schedule, check_faults
+from nemeses.types.disk import DAMAGES
+from nemeses.types.kill import NEVER_STARTS
 
 LENGTH_MS = 60_000
 """The fault lasts until the user heals it. This only limits what it waits for, such as a change of members."""

@@ -33,10 +33,9 @@ from harness.planning.system_registry import under_test, upgraded_from, with_gro
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import is_upgrade, old_settings, rolls_back, upgrade_faults
 from harness.planning.versions import pinned
-from nemeses import crash_points, lose_reply
+from nemeses import crash_points
 from nemeses import registry as nemeses
 from nemeses.aiming import Aim, aim, needs_leader, with_nodes
-from nemeses.clock import within_drift
 from nemeses.family import Family, Shape
 from nemeses.fault import Fault
 from nemeses.links import OTHERS
@@ -44,6 +43,8 @@ from nemeses.permanent import permanent_faults
 from nemeses.port import Interface, MembershipPort
 from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
+from nemeses.types import lose_reply
+from nemeses.types.clock import within_drift
 from splitbrain_loader.references import is_local
 from workloads import drivers
 from workloads import registry as workloads

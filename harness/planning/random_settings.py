@@ -17,9 +17,9 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from nemeses.aiming import kind_of
-from nemeses.clock import RATE_PPM_MAX
 from nemeses.draws import weighted
 from nemeses.schedule import SUCCESSION, outlasting_ms
+from nemeses.types.clock import RATE_PPM_MAX
 from nodes.description import System, no_tuning
 from workloads import drivers
 

@@ -15,9 +15,9 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from harness.systems.port import Adapter, blame
 from nemeses.crash_points import PointPort
-from nemeses.disk import LOST_SNAPSHOTS
 from nemeses.family import Family
 from nemeses.port import Damage, Interface
+from nemeses.types.disk import LOST_SNAPSHOTS
 from nodes.description import Membership, Roles
 from nodes.systems import SYSTEMS, System
 from workloads.port import Workload

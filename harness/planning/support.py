@@ -8,10 +8,11 @@ import msgspec
 
 from harness.planning.subject import Subject
 from harness.systems.port import Adapter
-from nemeses import crash_points, lose_reply
+from nemeses import crash_points
 from nemeses import registry as nemeses
 from nemeses.family import Family, Shape
 from nemeses.port import Interface
+from nemeses.types import lose_reply
 
 EXCLUDED_WITH = {
     "kill": (

@@ -16,9 +16,9 @@ from harness.planning.spec import INTERVAL_S, RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.versions import is_stack, is_third_party, label
 from nemeses import registry as nemeses
-from nemeses import upgrade
 from nemeses.aiming import Aim
 from nemeses.fault import Fault
+from nemeses.types import upgrade
 from nodes.description import System
 
 

@@ -15,7 +15,7 @@ from harness.running.early_end import EarlyEnd, Simulated, UntilWell, await_back
 from harness.running.online_checking import Until
 from harness.running.recovery_wait import await_allowance
 from harness.running.self_checks.ledger import Ledger
-from nemeses.membership import UNFINISHED
+from nemeses.types.membership import UNFINISHED
 from workloads.generators import Gen, time_limit
 
 

@@ -20,14 +20,15 @@ from harness.running.point_sweep import Sweep, Sweeping
 from harness.running.point_tally import PointTally
 from harness.running.self_checks.ledger import Ledger
 from harness.runtime import Mailbox, Runtime
-from nemeses import crash_points, upgrade
+from nemeses import crash_points
 from nemeses.family import LIFE, NEW_LEADER, Family
 from nemeses.fault import Fault, Trigger
-from nemeses.kill import NEVER_STARTS
 from nemeses.permanent import GuardedPort
 from nemeses.phrases import duration, listing
 from nemeses.port import FaultPort
 from nemeses.schedule import Schedule
+from nemeses.types import upgrade
+from nemeses.types.kill import NEVER_STARTS
 from nodes.description import LED, Roles
 
 MS = 1_000_000

@@ -54,8 +54,8 @@ from harness.storage.provenance import made_by, named_files, options_entry, syst
 from harness.storage.store import NEEDS_FILE, RESULTS_FILE, RUN_FILE, write_atomic
 from harness.storage.trace_file import Elections, TraceFile
 from nemeses.crash_points import is_at_points
-from nemeses.disk import LOST
 from nemeses.schedule import Schedule
+from nemeses.types.disk import LOST
 from splitbrain_loader import UserFileError
 
 LATE_S = 1.0

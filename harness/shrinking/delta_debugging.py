@@ -19,11 +19,11 @@ from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly
 from harness.planning.run_options import NODE_CONFIG
 from harness.planning.spec import RunSpec
-from nemeses import step
 from nemeses.fault import Fault
-from nemeses.kill import NEVER_STARTS
 from nemeses.registry import get
 from nemeses.schedule import Schedule
+from nemeses.types import step
+from nemeses.types.kill import NEVER_STARTS
 from workloads.invocation import Invocation
 
 T = TypeVar("T")

@@ -29,8 +29,8 @@ from harness.storage import run_reader
 from harness.storage.experiments import Experiments, Outcome, Replay, read_experiments, write_experiments
 from harness.storage.shrunk import FOLDER, read_shrunk
 from nemeses.fault import Fault, Trigger
-from nemeses.kill import NEVER_STARTS
 from nemeses.schedule import Schedule
+from nemeses.types.kill import NEVER_STARTS
 
 BUDGET_VARIABLE = "SPLITBRAIN_EXPERIMENTS_S"
 BUDGET_S = 5.0

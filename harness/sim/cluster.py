@@ -53,9 +53,9 @@ from nemeses.port import (
     NodeState,
 )
 from nemeses.registry import usable
-from nemeses.step import Strike, Trap
 from nemeses.steps import Step
-from nemeses.upgrade import UpgradePort
+from nemeses.types.step import Strike, Trap
+from nemeses.types.upgrade import UpgradePort
 from nodes import kernel
 from nodes.kernel import Core
 from nodes.systems import System

@@ -1,6 +1,6 @@
 """A simulated disk behind the node's ``Files`` port (nodes/files.py).
 
-Faults can make it full, read-only or unable to sync, or change its data (nemeses/disk.py).
+Faults can make it full, read-only or unable to sync, or change its data (nemeses/types/disk.py).
 
 After a power loss everything that was synced is still there. Data appended since the last sync may be kept, lost, cut
 short, or lack some sectors of 512 bytes. Each overwrite since then is kept or undone. SIGKILL loses nothing, because
@@ -17,8 +17,8 @@ import os
 from collections.abc import Callable, Iterator
 
 from harness.planning.random_streams import Stream
-from nemeses.disk import LOST, LOST_SNAPSHOTS
 from nemeses.port import Damage
+from nemeses.types.disk import LOST, LOST_SNAPSHOTS
 from nodes.wal import SUMMARY
 
 SECTOR = 512

@@ -14,8 +14,8 @@ from nemeses.port import (
     ResourcePort,
     TrafficPort,
 )
-from nemeses.step import StepPort
-from nemeses.upgrade import UpgradePort
+from nemeses.types.step import StepPort
+from nemeses.types.upgrade import UpgradePort
 
 SIMULATOR = Support(
     {

@@ -23,7 +23,7 @@ from harness.sim.log_audit import WAL
 from harness.sim.node import Program, SimNode
 from harness.sim.step_faults import tag_of
 from harness.sim.translation import classes, decoder, encode, translated
-from nemeses.upgrade import NEW, OLD
+from nemeses.types.upgrade import NEW, OLD
 from nodes.description import System
 from nodes.wal import Wal, WalCorruptError
 

@@ -23,9 +23,9 @@ from harness.sim.processor import Processor
 from harness.sim.step_faults import Crash, Traps, tag_of
 from harness.sim.storm_limit import Pace
 from harness.sim.timers import Timers
-from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, NodeState
-from nemeses.step import REPLY
+from nemeses.types.disk import LOST
+from nemeses.types.step import REPLY
 from nodes import kernel, panics, usage
 from nodes.kernel import CancelTimer, Core, Lie, Persist, Receive, Reply, Request, Send, SetTimer, Stored
 from nodes.liar import Liar, Way, shelled

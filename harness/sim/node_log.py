@@ -13,7 +13,7 @@ from harness.sim.event_loop import World
 from harness.sim.log_audit import LogAudit, MakeWal
 from harness.sim.step_faults import Crash, Traps
 from nemeses.port import DiskTrouble
-from nemeses.step import ANY, RECOVERY, SNAPSHOT
+from nemeses.types.step import ANY, RECOVERY, SNAPSHOT
 from nodes.kernel import Compaction
 from nodes.wal import Wal
 

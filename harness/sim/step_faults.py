@@ -1,4 +1,4 @@
-"""Injects the faults at single steps (nemeses/step.py). Nodes ask here at each message, write and sync."""
+"""Injects the faults at single steps (nemeses/types/step.py). Nodes ask at each message, write and sync."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from typing import Any, Protocol
 
 from harness.sim.event_loop import World
 from harness.sim.network import SimLink
-from nemeses import step
-from nemeses.step import ANY, MS, Strike, Trap
+from nemeses.types import step
+from nemeses.types.step import ANY, MS, Strike, Trap
 
 
 class Crash(BaseException):

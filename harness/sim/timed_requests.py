@@ -1,4 +1,4 @@
-"""Sends requests at critical moments (nemeses/request.py), based on leader changes and responses to clients."""
+"""Sends requests at critical moments (nemeses/types/request.py), based on leader changes and responses to clients."""
 
 from __future__ import annotations
 
@@ -7,8 +7,17 @@ from typing import Any
 
 from harness.sim.event_loop import World
 from harness.sim.step_faults import Armed
-from nemeses.request import AFTER_RESTART, CUT_OFF, HAND_OVER, NEW_LEADER, OLD_LEADER, READ_BACK, RETRY, TIMES
-from nemeses.step import Strike
+from nemeses.types.request import (
+    AFTER_RESTART,
+    CUT_OFF,
+    HAND_OVER,
+    NEW_LEADER,
+    OLD_LEADER,
+    READ_BACK,
+    RETRY,
+    TIMES,
+)
+from nemeses.types.step import Strike
 from nodes.description import System
 
 Asked = tuple[str, int, dict[str, Any]]

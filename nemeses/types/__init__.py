@@ -1,1 +1,1 @@
-"""Fault types that register themselves: each file here defines a ``FAMILY``. CONTRIBUTING.md shows how to add one."""
+"""All built-in fault types: each file here defines a ``FAMILY``. CONTRIBUTING.md shows how to add one."""

@@ -9,8 +9,8 @@ from nemeses.draws import Draws
 from nemeses.family import EXECUTION, MESSAGES, STABILITY, TIMELY_MESSAGES, Effect, Parameter, Shape, Variant
 from nemeses.fault import Fault
 from nemeses.phrases import Phrase
-from nemeses.step import StepPort
 from nemeses.steps import ROUNDS
+from nemeses.types.step import StepPort
 
 
 @asynccontextmanager

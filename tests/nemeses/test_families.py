@@ -10,10 +10,11 @@ from checkers.history import Op
 from checkers.runs import earlier
 from checkers.runs.fault_effect import outcome
 from harness.planning.random_streams import Streams
-from nemeses import disk, variants
+from nemeses import variants
 from nemeses.family import Effect, Shape, Slot
 from nemeses.fault import Fault, Trigger
 from nemeses.registry import FAMILIES, get
+from nemeses.types import disk
 from tests.nemeses.fake import FakePort, run
 from tests.text import mentions
 

@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 from harness.planning.random_streams import Streams
-from nemeses.lose_reply import Exchange, ReplyLoss
+from nemeses.types.lose_reply import Exchange, ReplyLoss
 
 LINK = ("db", "worker")
 POLL, COMMIT = b"SELECT pending", b"Q\0\0\0\x41COMMIT"

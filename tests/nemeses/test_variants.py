@@ -7,11 +7,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from nemeses import partition, registry, variants
+from nemeses import registry, variants
 from nemeses.family import Shape, Variant, single
 from nemeses.fault import Fault
 from nemeses.links import Between
 from nemeses.phrases import Phrase
+from nemeses.types import partition
 from tests.nemeses.fake import FakePort, run
 from tests.nemeses.test_families import stream
 

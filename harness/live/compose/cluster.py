@@ -36,7 +36,7 @@ from harness.planning.subject import Subject
 from harness.systems.compose import advertised, jobs
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.port import group_of
-from nemeses.lose_reply import CLIENTS
+from nemeses.types.lose_reply import CLIENTS
 
 START_S = 180.0
 RECOVER_S = 60.0

@@ -23,7 +23,7 @@ from harness.live.operators import Operator
 from harness.planning.subject import Subject
 from harness.systems.compose.project import tcp_ports
 from harness.systems.compose.upgrade import Upgrade
-from nemeses.upgrade import NAME, NEW, OLD
+from nemeses.types.upgrade import NAME, NEW, OLD
 
 MIXED_S = 2.0
 """how long the versions work together after each step, even if the next step is overdue"""

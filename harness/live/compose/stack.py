@@ -28,7 +28,7 @@ from harness.live.reaper import Reaper, kill_group
 from harness.live.third_party.pod import Pod, pod_image
 from harness.systems.compose.project import Project, complaint, program
 from harness.systems.compose.upgrade import Upgrade
-from nemeses.upgrade import NEW
+from nemeses.types.upgrade import NEW
 
 SERVICE = "com.docker.compose.service"
 LOG = "compose.log"

@@ -16,7 +16,7 @@ from harness.live.compose.rewrite import Private, pod_of
 from harness.systems.compose import safety
 from harness.systems.compose.project import Project
 from harness.systems.compose.upgrade import Upgrade
-from nemeses.upgrade import NEW, OLD
+from nemeses.types.upgrade import NEW, OLD
 
 DEFAULT_TARGETS = {"configs": "/", "secrets": "/run/secrets/"}
 

@@ -57,7 +57,7 @@ from harness.planning.run_options import LINKS
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 from nemeses.port import TrafficPort
-from nemeses.upgrade import NEW
+from nemeses.types.upgrade import NEW
 
 NODES_MAX = 100
 

@@ -15,7 +15,7 @@ from harness.live.links.client_proxies import ClientProxies
 from harness.live.remote.port import checked
 from harness.live.third_party import agent
 from harness.live.third_party.sockets import ESTABLISHED, IDLE, Socket, sockets_at
-from nemeses.lose_reply import CLIENTS
+from nemeses.types.lose_reply import CLIENTS
 
 DRAIN_S = 5.0
 """how long the sockets of a dead node may take to end. One with unacknowledged data waits for its retransmission"""

@@ -11,8 +11,8 @@ from __future__ import annotations
 import shlex
 
 from harness.live.remote.port import Remote, RemoteError, checked
-from nemeses.disk import LOST, LOST_SNAPSHOTS
 from nemeses.port import Damage
+from nemeses.types.disk import LOST, LOST_SNAPSHOTS
 from nodes.wal import SUMMARY
 
 SECTOR = 512

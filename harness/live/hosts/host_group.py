@@ -36,7 +36,7 @@ from harness.live.settings import latency
 from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.subject import Subject
 from nemeses.port import NetworkPort, TrafficPort
-from nemeses.upgrade import NEW
+from nemeses.types.upgrade import NEW
 from splitbrain_io.printable import printable
 
 LOOK_S = 1.0

@@ -11,7 +11,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
-from nemeses.lose_reply import CLIENTS, Exchange, ReplyLoss
+from nemeses.types.lose_reply import CLIENTS, Exchange, ReplyLoss
 
 HOST = "127.0.0.1"
 CHUNK = 1 << 16

@@ -9,8 +9,8 @@ from typing import Protocol
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem
 from harness.live.links.wires import Wires
-from nemeses.lose_reply import ReplyLoss
 from nemeses.port import Link, LinkCount, LinkRule
+from nemeses.types.lose_reply import ReplyLoss
 
 
 class Replies(Protocol):

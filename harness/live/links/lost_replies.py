@@ -9,8 +9,8 @@ import struct
 import time
 from typing import NamedTuple
 
-from nemeses.lose_reply import Exchange, ReplyLoss
 from nemeses.port import Link
+from nemeses.types.lose_reply import Exchange, ReplyLoss
 
 TCP = 6
 SYN, RST, ACK = 0x02, 0x04, 0x10

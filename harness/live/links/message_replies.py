@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
-from nemeses.lose_reply import Exchange, ReplyLoss
 from nemeses.port import Link
+from nemeses.types.lose_reply import Exchange, ReplyLoss
 
 
 class _Message(msgspec.Struct):

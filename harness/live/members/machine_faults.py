@@ -11,8 +11,8 @@ import msgspec
 
 from harness.live.members.member import Member
 from harness.live.members.throttle import FULL_PERCENT, Throttle
-from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, NodeState
+from nemeses.types.disk import LOST
 from workloads.port import CallTimeoutError
 
 LATE_EXIT_S = 2.0

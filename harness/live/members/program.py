@@ -10,7 +10,7 @@ import msgspec
 
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
-from nemeses.upgrade import NEW, OLD
+from nemeses.types.upgrade import NEW, OLD
 
 
 class Program(ABC):

@@ -37,9 +37,9 @@ from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from nemeses import registry as nemeses
 from nemeses.aiming import aim
-from nemeses.disk import DAMAGES
 from nemeses.fault import Fault
 from nemeses.port import NetworkPort, TrafficPort
+from nemeses.types.disk import DAMAGES
 
 SPEC = "spec.json"
 SOCKET = "control"

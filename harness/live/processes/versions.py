@@ -15,7 +15,7 @@ from harness.planning.spec import VERSION_FIELDS, RunSpec
 from harness.planning.system_registry import upgraded_from
 from harness.planning.upgrades import old_settings
 from harness.planning.versions import label, root_of, source_of, tree_of
-from nemeses.upgrade import NEW, OLD
+from nemeses.types.upgrade import NEW, OLD
 from nodes.systems import GROUP, SYSTEMS
 
 

@@ -11,8 +11,8 @@ from typing import Any
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
 from nemeses.fault import Fault
-from nemeses.partition import FAMILY as PARTITION
 from nemeses.schedule import Schedule
+from nemeses.types.partition import FAMILY as PARTITION
 from nodes.bft.keys import derived
 
 SHAPES = [s for s in PARTITION.shapes if s.series.__name__ == "single" and s.weight]

@@ -25,7 +25,7 @@ from harness.running.run import Outcome, execute
 from harness.sim.cluster import SimCluster
 from nemeses.port import ByzantinePort, CorePort
 from nemeses.registry import FAMILIES
-from nemeses.upgrade import UpgradePort
+from nemeses.types.upgrade import UpgradePort
 from splitbrain_loader.names import ROOT
 from tests.harness.live.engines import held_engine
 from tests.harness.live.sshd import loopback_hosts

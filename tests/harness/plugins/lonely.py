@@ -8,9 +8,9 @@ from contextlib import asynccontextmanager
 from nemeses.draws import Draws
 from nemeses.family import Effect, Family, Shape, linger
 from nemeses.fault import Fault
-from nemeses.partition import between, others
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
+from nemeses.types.partition import between, others
 
 
 @asynccontextmanager

@@ -10,8 +10,8 @@ from fleet.hybrid.system import SYSTEM as HYBRID
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.sim.cluster import SimCluster
-from nemeses.disk import LOST
 from nemeses.port import Damage
+from nemeses.types.disk import LOST
 from nodes.gossip.invariants import Steps
 from nodes.kernel import Persist, Stored
 from nodes.raft.invariants import persistence

@@ -10,7 +10,7 @@ from harness.planning.spec import RunSpec
 from harness.running.run import Recording, execute
 from harness.storage.trace_file import TraceFile
 from nemeses.fault import Fault
-from nemeses.step import Trap
+from nemeses.types.step import Trap
 from nodes import kernel
 from nodes.raft.core import Raft
 from nodes.systems import RAFT, SYSTEMS

@@ -21,8 +21,8 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import with_upgrade
 from harness.running.run import Recording, execute
-from nemeses import upgrade
 from nemeses.fault import Fault
+from nemeses.types import upgrade
 from splitbrain_loader.names import ROOT
 from tests.text import mentions
 

@@ -16,7 +16,7 @@ from harness.live.compose.rewrite import Replica
 from harness.systems.compose.old_version import Trees
 from harness.systems.compose.project import Project, Settings
 from harness.systems.compose.upgrade import Upgrade
-from nemeses.upgrade import NEW
+from nemeses.types.upgrade import NEW
 
 SERVICES = {
     "migrate": {},

@@ -28,8 +28,8 @@ from harness.live.containers.engine import LABEL
 from harness.planning.plan import checked
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
-from nemeses.lose_reply import CLIENTS, ReplyLoss
 from nemeses.port import LinkRule
+from nemeses.types.lose_reply import CLIENTS, ReplyLoss
 from tests.harness.live.engines import held_engine
 
 pytestmark = pytest.mark.needs("compose", "apt")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from harness.live.links.message_replies import MessageReplies
 from harness.live.runtime import line
 from harness.planning.random_streams import Streams
-from nemeses.lose_reply import CLIENTS, ReplyLoss
+from nemeses.types.lose_reply import CLIENTS, ReplyLoss
 from tests.nemeses.fake import run
 
 

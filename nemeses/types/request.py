@@ -1,4 +1,4 @@
-"""Requests at the moments when they reveal most. Like the faults of nemeses/step.py, each is a trap."""
+"""Requests at the moments when they reveal most. Like the faults of step.py, each is a trap."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 from nemeses.family import REACHABLE, Family, Parameter, Shape, Shrinking, Words
 from nemeses.phrases import Phrase
-from nemeses.step import StepPort, observed, trapped
+from nemeses.types.step import StepPort, observed, trapped
 
 NEW_LEADER, OLD_LEADER, RETRY, HAND_OVER = "new-leader", "old-leader", "retry", "hand-over"
 READ_BACK, AFTER_RESTART, CUT_OFF = "read-back", "after-restart", "cut-off"
