@@ -308,8 +308,9 @@ def test_possible_counter_values_are_shown_as_ranges() -> None:
     assert [n for n in range(-20, 20) if sums.has(n)] == [-10, -9, -5, -4, 0, 1, 5, 6]
     assert sums.shown(10) == "0 to 1, 5 to 6, 10 to 11, 15 to 16"
     wide = Sums().with_(1 << 30)
-    assert wide.has(7)
-    assert wide.shown(0) == "0 to 1073741824"
+    assert wide.has(1 << 30)
+    assert not wide.has(7)
+    assert wide.shown(0) == "0, 1073741824"
 
 
 def test_locks_against_every_pair_of_holders() -> None:

@@ -111,8 +111,13 @@ PUSHED = serial(("push", None, 1, None), ("push", None, 2, None), ("pop", None, 
         ),
         pytest.param(
             {"initial": 4, "ops": serial(("add", None, 1, None), ("read", None, None, 5))},
-            [UNKNOWN, INVALID],
+            [VALID],
             id="counter-from-four",
+        ),
+        pytest.param(
+            {"initial": 4, "ops": serial(("add", None, 1, None), ("read", None, None, 1))},
+            [INVALID],
+            id="counter-forgets-its-start",
         ),
         pytest.param({"type": "stack", "ops": PUSHED}, [VALID], id="stated-stack"),
         pytest.param(

@@ -164,6 +164,8 @@ def test_final_reads_end_whatever_nodes_answer(name: str) -> None:
     def always(op: Op) -> tuple[int, str, Any]:
         if op.f == "poll":
             return 1, "ok", [["poll", {"0": [[0, 7], [1, 8]], "other": [[5, 5]]}]]
+        if name == "kafka":  # the committed offsets
+            return 1, "ok", {"0": 1, "other": 5}
         return 1, "ok", 0 if op.value is None else [[f, k, [0]] for f, k, _ in op.value]
 
     class Asked:
