@@ -11,14 +11,13 @@ import signal
 import subprocess
 import threading
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack, nullcontext, suppress
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import nodes
 from harness.live.errors import StartError
-from harness.live.faults import cache_calls
 from harness.live.faults.faketime import FakeClock
 from harness.live.faults.lazyfs import Lossy, settle
 from harness.live.faults.resources import limit_own_memory
@@ -202,7 +201,7 @@ class ProcessRunner(LocalRunner):
             inherited = []
             watch = None
             if self._disk is not None and self._points is None and command:
-                watch = stack.enter_context(cache_calls.watched(self._data, command[0]))
+                watch = stack.enter_context(self._watched(command[0]))
             if self.fake_clock is not None:
                 command = [*self.fake_clock.prefix, *command]
             if self._points is not None:
@@ -233,9 +232,14 @@ class ProcessRunner(LocalRunner):
         if watch is not None:
             watch()
 
+    def _watched(self, program: str) -> AbstractContextManager[Callable[[], None] | None]:
+        from harness.live.faults import cache_calls  # noqa: PLC0415 (it loads only on Unix)
+
+        return cache_calls.watched(self._data, program)
+
     def exec(self, argv: list[str]) -> str:
         """The program has the node's network and variables, so it is ended with the node's other processes."""
-        with nullcontext() if self._disk is None else cache_calls.watched(self._data, argv[0]) as watch:
+        with nullcontext() if self._disk is None else self._watched(argv[0]) as watch:
             ran = subprocess.run(
                 [*self._enter, *argv],
                 stdin=subprocess.DEVNULL,
