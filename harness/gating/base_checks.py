@@ -22,7 +22,7 @@ from harness.gating.edits import Edit
 from harness.gating.origin import signs_of
 from harness.planning.checks import INVARIANTS, transfer
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described
+from harness.planning.system_registry import as_declared
 from harness.planning.version_loader import system_at
 from harness.planning.versions import source_of
 from harness.running.replay import load_spec
@@ -41,8 +41,7 @@ class BaseChecks:
     """The question about one protocol."""
 
     def __init__(self, change: Change, spec: RunSpec, base: str) -> None:
-        new = described(spec)
-        assert new is not None
+        new = as_declared(spec)
         self._transfer = transfer(system_at(spec, base), new)
         self._edits = CheckEdits(change, self._transfer, source_of(spec))
         to_checkers = checker_edits(change, self._transfer.old.system)

@@ -157,6 +157,14 @@ def described(spec: RunSpec) -> System | None:
     return _in_version(spec, "version")
 
 
+def as_declared(spec: RunSpec) -> System:
+    """Return the ``System`` of a run that must test a protocol, without what the harness adds. Raises UsageError."""
+    system = described(spec)
+    if system is None:
+        raise UsageError(f"system: {spec.bin or spec.system} is not a protocol written in Python")
+    return system
+
+
 def upgraded_from(spec: RunSpec) -> System | None:
     """Return the ``System`` on which the nodes start, if the run has ``upgrade_from``. Raises UsageError."""
     return None if spec.upgrade_from is None else _in_version(spec, "upgrade_from")

@@ -34,6 +34,7 @@ SHARED = (
     "nodes.promises",
     "nodes.liar",
     "nodes.rewriting",
+    "nodes.tampering",
     "nodes.twin",
     "nodes.wal",
     "nodes.wal_files",

@@ -18,8 +18,7 @@ from harness.planning import versions
 from harness.planning.checks import FIELDS, Checks
 from harness.planning.reach import Definition, Reach
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import described, with_groups
-from nodes.description import System
+from harness.planning.system_registry import as_declared, with_groups
 from splitbrain_loader.names import ROOT
 
 Name = tuple[Path, str]
@@ -37,7 +36,7 @@ class Target(NamedTuple):
 
 def of_protocol(spec: RunSpec) -> list[Target]:
     """Return the mutants of all code in the protocol's repository that its nodes can run, except planted bugs."""
-    system = _system(spec)
+    system = as_declared(spec)
     root = versions.root_of(versions.source_of(spec))
     names = _names(Checks(system).protocol.definitions) - _planted(spec)
     files = sorted({file for file, _ in names if file.is_relative_to(root)})
@@ -72,7 +71,7 @@ def of_change(spec: RunSpec, change: Change, changed: Sequence[Edit], *, has_bas
 
 def _mutable(spec: RunSpec, changed: Sequence[Edit]) -> list[Edit]:
     """Leave out the edits to checks, to planted bugs, and to the modules that all versions in a process share."""
-    system = _system(spec)
+    system = as_declared(spec)
     checks = Checks(system).reach([getattr(system, name) for name in FIELDS])
     excluded = _names(checks.definitions) | _planted(spec)
     shared = {ROOT.joinpath(*name.split(".")).with_suffix(".py") for name in versions.SHARED}
@@ -84,15 +83,9 @@ def _mutable(spec: RunSpec, changed: Sequence[Edit]) -> list[Edit]:
     ]
 
 
-def _system(spec: RunSpec) -> System:
-    system = described(spec)
-    assert system is not None
-    return system
-
-
 def _planted(spec: RunSpec) -> set[Name]:
     """Return the classes that only planted bugs use."""
-    system, nodes = _system(spec), with_groups(spec).member_names()
+    system, nodes = as_declared(spec), with_groups(spec).member_names()
     used = []
     with suppress(Exception):  # the runs will report why no core can be built
         used = [type(system.core(node, nodes, (), None, spec.options.get("config", {}))) for node in nodes]
