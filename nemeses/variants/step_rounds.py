@@ -19,6 +19,8 @@ async def _applied(fault: Fault, port: StepPort, _stream: Draws) -> AsyncIterato
     with port.in_rounds(fault) as taken:
         yield effect
     effect.evidence = {"steps": msgspec.to_builtins(taken), "bit": True}
+    if fault.steps and not taken:
+        effect.evidence |= {"bit": False, "idle": "none of its steps was possible"}
     if fault.steps and len(taken) < len(fault.steps):
         effect.evidence["steps_skipped"] = len(fault.steps) - len(taken)
 

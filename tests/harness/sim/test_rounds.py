@@ -100,6 +100,12 @@ def test_a_step_interrupts_a_round_at_its_moment():
     assert leaders(ELECT, replace(crash, when="n0 has become candidate")) == []
 
 
+@pytest.mark.parametrize(("timer", "verdict"), [("election", "valid"), ("misspelt", "unknown")])
+def test_steps_that_are_all_impossible_are_no_effect(timer, verdict):
+    results = recorded(scripted(replace(ELECT, name=timer))).results()
+    assert [result.verdict for result in results if result.checker == "bite"] == [verdict]
+
+
 def test_an_impossible_step_is_not_recorded():
     recording = recorded(scripted(Step(0, "repeat", "n0", "n1", "append_entries"), ELECT))
     assert taken(recording) == [ELECT]
