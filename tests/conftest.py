@@ -22,8 +22,10 @@ __all__ = ["_remembered", "call", "recall"]
 
 pytest_plugins = ["pytest_splitbrain", "tests.needs.plugin"]
 
-# a busy machine is no defect, so Hypothesis sets no deadline
-settings.register_profile("house", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+# A busy machine is no defect, so Hypothesis sets no deadline. Only large samples differ from one session to the next.
+settings.register_profile(
+    "house", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=sized(True, False)
+)
 settings.load_profile("house")
 
 # Hypothesis parses every imported module of the project for constants to try. Only large samples are worth that.

@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from harness.cli.init_templates import PROTOCOL
 
@@ -25,13 +26,15 @@ def pytest_in(directory: Path, *arguments: str, python: tuple[str, ...] = (), st
     if old := os.environ.get("SPLITBRAIN_OLD_PYTEST"):  # a directory, from `.ci/nightly old-pytest`
         inherited["PYTHONPATH"] = old
     start = (*python, "-m", "pytest") if python else ("-c", PYTEST)
-    done = subprocess.run(
-        [sys.executable, *start, "-p", "pytest_splitbrain", *arguments],
-        cwd=directory,
-        env={**inherited, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "SPLITBRAIN_STORE": "store"},
-        input=stdin,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    # In the shared directory, pytest would delete the files of earlier sessions as it exits, which can take minutes.
+    with TemporaryDirectory() as scratch:
+        done = subprocess.run(
+            [sys.executable, *start, "-p", "pytest_splitbrain", f"--basetemp={scratch}/pytest", *arguments],
+            cwd=directory,
+            env={**inherited, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "SPLITBRAIN_STORE": "store"},
+            input=stdin,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
     return done.stdout + done.stderr
