@@ -18,10 +18,17 @@ from harness.campaigns.limits import Limits
 from harness.campaigns.matrix_labels import settings
 from harness.campaigns.side_by_side import CLUSTERS_MAX
 from harness.errors import UsageError, as_usage_error, nearest
-from harness.planning.fields import CAMPAIGN, EXPECTED_FAILURE, Fields, resolve, with_lists
+from harness.planning.fields import (
+    CAMPAIGN,
+    EXPECTED_FAILURE,
+    Fields,
+    resolve_with_system,
+    with_lists,
+)
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
 from harness.planning.system_registry import under_test
+from harness.planning.system_under_test import SystemUnderTest
 from harness.user_input import decode, load_yaml
 from nemeses import registry as nemeses
 from nemeses.fault import Fault, Trigger
@@ -272,7 +279,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
                 fields["env"] = overrides.env
             if overrides.time_limit is not None:
                 fields["time_limit"] = overrides.time_limit
-            spec = _resolved(fields, expect, source)
+            spec, sut = _resolved(fields, expect, source)
             if expect == "valid":
                 spec = _with_thresholds(campaign.gate, spec)
             seeded = (msgspec.structs.replace(spec, seed=seed) for seed in seeds)
@@ -282,8 +289,8 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
                     cell,
                     name,
                     expect,
-                    varied(one, fields) if vary else one,
-                    _signs_of(spec) if signs is None else signs,
+                    varied(one, sut, fields) if vary and sut else one,
+                    _signs_of(spec, sut) if signs is None else signs,
                     setting,
                     _rows(table, spec),
                 )
@@ -333,18 +340,18 @@ def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[st
     return signs
 
 
-def _resolved(fields: Fields, expect: Expect, source: str) -> RunSpec:
+def _resolved(fields: Fields, expect: Expect, source: str) -> tuple[RunSpec, SystemUnderTest | None]:
     spec = decode(with_lists(fields), RunSpec, source, _known)
     try:
         under_test(spec)
     except UsageError:  # it is reported, with its place in the campaign, when the runs are checked
-        return spec
+        return spec, None
     with as_usage_error(UsageError, f"{source}: "):
-        return resolve(fields, CAMPAIGN if expect == "valid" else EXPECTED_FAILURE)
+        return resolve_with_system(fields, CAMPAIGN if expect == "valid" else EXPECTED_FAILURE)
 
 
-def _signs_of(spec: RunSpec) -> list[str]:
-    bug = under_test(spec).bugs.get(spec.bug) if spec.bug else None
+def _signs_of(spec: RunSpec, sut: SystemUnderTest | None) -> list[str]:
+    bug = sut.bugs.get(spec.bug) if sut and spec.bug else None
     return [":".join(sign) for sign in bug.caught_by] if bug is not None else []
 
 

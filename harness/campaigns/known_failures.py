@@ -27,6 +27,7 @@ from harness.campaigns.recurrence import Recurrence
 from harness.errors import UsageError, nearest
 from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import VERSION_FIELDS, RunSpec
+from harness.planning.system_registry import under_test
 from harness.running.replay import SCHEDULE_FILE, load_spec
 from harness.shrinking.real_search import REPEATS
 from harness.shrinking.regression import FILE as TEST_FILE
@@ -158,7 +159,7 @@ def _same_subject(one: RunSpec, other: RunSpec) -> bool:
         return False
     ours, theirs = _config(one), _config(other)
     differing = {name for name in {*ours, *theirs} if ours.get(name) != theirs.get(name)}
-    return not differing or differing <= drawn_settings(one)
+    return not differing or differing <= drawn_settings(under_test(one))
 
 
 def _config(spec: RunSpec) -> dict[str, Any]:

@@ -148,9 +148,8 @@ def _import_protocols() -> None:
 def _protocols(names: Sequence[str], options: dict[str, Any]) -> tuple[Path, list[RunSpec]]:
     """Return the repository, and the protocols that are named or else built in. Raises UsageError."""
     from harness.planning import versions  # noqa: PLC0415
-    from harness.planning.fields import PYTHON, resolve  # noqa: PLC0415
+    from harness.planning.fields import PYTHON, resolve_with_system  # noqa: PLC0415
     from harness.planning.options import warn_of_unused  # noqa: PLC0415
-    from harness.planning.system_registry import under_test  # noqa: PLC0415
     from nodes.systems import SYSTEMS  # noqa: PLC0415
 
     root = versions.repository_of(Path.cwd())
@@ -166,8 +165,10 @@ def _protocols(names: Sequence[str], options: dict[str, Any]) -> tuple[Path, lis
         os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     specs = []
     for name in dict.fromkeys(names or SYSTEMS):
-        spec = resolve({"system": name, "options": options, "name": Path(name).stem}, PYTHON, "gate")
-        if not under_test(spec).can_simulate:
+        spec, sut = resolve_with_system(
+            {"system": name, "options": options, "name": Path(name).stem}, PYTHON, "gate"
+        )
+        if not sut.can_simulate:
             raise UsageError(
                 f"gate: --system: {name} is no protocol that can be simulated (docs/your-protocol.md)"
             )

@@ -53,16 +53,17 @@ def mutate(
     """Hunt a sample of mutants, and list the survivors. These are no failure, because many do no harm."""
     from harness.gating.mutation import survey  # noqa: PLC0415
     from harness.gating.mutation.outcomes import State, tally  # noqa: PLC0415
-    from harness.planning.fields import PYTHON, resolve  # noqa: PLC0415
+    from harness.planning.fields import PYTHON, resolve_with_system  # noqa: PLC0415
     from harness.planning.flags import parse_pairs  # noqa: PLC0415
     from harness.planning.options import warn_of_unused  # noqa: PLC0415
-    from harness.planning.system_registry import under_test  # noqa: PLC0415
 
     if not math.isfinite(cpu_seconds):
         raise UsageError(f"mutate: --cpu-seconds: expected a finite number, got {cpu_seconds}")
     options = parse_pairs(option or [], "mutate: --option")
-    spec = resolve({"system": system, "options": options, "name": Path(system).stem}, PYTHON, "mutate")
-    if not under_test(spec).can_simulate:
+    spec, sut = resolve_with_system(
+        {"system": system, "options": options, "name": Path(system).stem}, PYTHON, "mutate"
+    )
+    if not sut.can_simulate:
         raise UsageError(
             f"mutate: --system: {system} is no protocol that can be simulated (docs/your-protocol.md)"
         )

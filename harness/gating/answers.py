@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Literal
 
@@ -15,6 +16,8 @@ from checkers.result import Verdict
 from harness.diagnosis.console import run_headline
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
+from harness.planning.system_under_test import SystemUnderTest
 
 HEADLINE_MAX = 2
 
@@ -35,6 +38,11 @@ class Inquiry:
     """the value of ``time.monotonic`` by which the answer is due"""
     note: Callable[[str], None]
     """shows a line of progress"""
+
+    @cached_property
+    def systems(self) -> tuple[SystemUnderTest, SystemUnderTest]:
+        """The system before and after the change. Raises UsageError if a version cannot be loaded."""
+        return under_test(msgspec.structs.replace(self.spec, version=self.base)), under_test(self.spec)
 
     def left_s(self) -> float:
         return self.until - time.monotonic()

@@ -67,7 +67,7 @@ class ChangeHunter:
         space = prepared.space
         self.settings = read_settings(changed, open_settings(space))
         """the settings that the change reads"""
-        focused = tuple(sorted(drawn_settings(space.base).intersection(self.settings)))
+        focused = tuple(sorted(drawn_settings(space.system).intersection(self.settings)))
         prepared = replace(prepared, space=replace(space, focused_settings=focused))
         self.origins = Origins(inquiry.base, base_is_complete=base_is_complete and not is_new)
         self.is_new = is_new

@@ -11,7 +11,6 @@ from concurrent.futures import wait
 from pathlib import Path
 
 import msgspec
-from msgspec.structs import replace
 
 from checkers.replicas.compatibility import MESSAGE, RECORD
 from harness.campaigns.campaign import Planned
@@ -27,7 +26,6 @@ from harness.gating.simulated_upgrades import CHECKED_MIN, Origin, Simulation, T
 from harness.hunting.space import SearchSpace
 from harness.live.processes.versions import is_built_in
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
 from nemeses.phrases import count
 from nodes.description import System
 from splitbrain_io.platforms import is_linux
@@ -48,7 +46,7 @@ def answer(inquiry: Inquiry, *, host_changed: bool) -> Answer:
 
     With ``host_changed``, the change edits code that a simulation shares between versions or does not run.
     """
-    new, old = under_test(inquiry.spec), under_test(replace(inquiry.spec, version=inquiry.base))
+    old, new = inquiry.systems
     try:
         breaks = _Breaks(inquiry, new, differences(old, new))
     except (TypeError, NameError) as e:

@@ -30,7 +30,7 @@ from harness.gating.scenarios import REPAIR_MESSAGES, SCENARIOS, Key, Measuremen
 from harness.gating.setups import Setup, setups
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
+from harness.planning.system_under_test import SystemUnderTest
 from nemeses.phrases import count, listing
 
 IDENTICAL = 2
@@ -111,13 +111,14 @@ class _Trial:
 
 def answer(inquiry: Inquiry, tolerances: Mapping[str, float]) -> Answer:
     """Compare the working tree with the base. ``tolerances`` has the percentages that the user has set."""
-    trials = [_Trial(setup) for setup in setups(inquiry.spec, inquiry.base)]
+    old, new = inquiry.systems
+    trials = [_Trial(setup) for setup in setups(inquiry.spec, inquiry.base, old, new)]
     if not trials:
         why = "no workload runs on both versions"
         return Answer(summary="Performance was not measured.", undecided=why)
-    has_new_field = _fields(inquiry.spec) > _fields(replace(inquiry.spec, version=inquiry.base))
+    has_new_field = _fields(new) > _fields(old)
     rule = _Rule(tolerances, FIELD_BYTES * has_new_field, sequential.level(SERIES_MAX * len(trials)))
-    long = [LongTrial(setup) for setup in long_setups([trial.setup for trial in trials], inquiry.base)]
+    long = [LongTrial(setup) for setup in long_setups([trial.setup for trial in trials], inquiry.base, old)]
     inquiry.note(f"measuring both versions in {count(len(trials) + len(long), 'setup')}")
     _run_pairs(inquiry, trials, long, rule)
     for trial in trials:
@@ -190,9 +191,9 @@ def _series(pairs: list[Pair]) -> Series:
     return series
 
 
-def _fields(spec: RunSpec) -> int:
+def _fields(system: SystemUnderTest) -> int:
     """Return the number of fields in a protocol's messages, and in the structs inside them."""
-    pending: list[object] = [type_info(under_test(spec).messages)]
+    pending: list[object] = [type_info(system.messages)]
     structs: set[type] = set()
     fields = 0
     for part in pending:  # grows while it is read

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from harness.planning.plan import is_valid
 from harness.planning.promises import is_claimed
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test, with_groups
+from harness.planning.system_registry import with_groups
+from harness.planning.system_under_test import SystemUnderTest
 from workloads import registry as workloads
 
 SMALL, LARGE = 3, 7
@@ -48,9 +49,8 @@ class Setup(NamedTuple):
         return f"{self.scenario} on {self.cluster}"
 
 
-def setups(spec: RunSpec, base: str) -> list[Setup]:
-    """Return the setups that apply to both versions. Raises UsageError if a version cannot be loaded."""
-    old, new = under_test(replace(spec, version=base)), under_test(spec)
+def setups(spec: RunSpec, base: str, old: SystemUnderTest, new: SystemUnderTest) -> list[Setup]:
+    """Return the setups that apply to both versions."""
     config = spec.options.get("config", {})
     spec = replace(
         with_groups(spec, sut=new),

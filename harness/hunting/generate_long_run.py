@@ -91,7 +91,7 @@ def _usual_run(space: SearchSpace, streams: Streams, number: int, opening: list[
         spec.nemesis = draws.shuffle(space.nemesis)[: weighted(draws, FAMILIES)]
     elif asked and not draws.below(4):
         spec.nemesis = [*spec.nemesis, draws.choice(asked)]
-    spec = varied(_with_disk_variants(space, spec), space.stated)
+    spec = varied(_with_disk_variants(space, spec), space.system, space.stated)
     if not spec.simulated and number % DEQUEUES_ONE_IN != DEQUEUES_ONE_IN - 1:
         spec = enqueuing(spec)
     if opening and "nodes" not in space.stated:

@@ -65,7 +65,7 @@ def sweep_run(space: SearchSpace, seed: int, number: int, *, power: bool) -> Run
     cuts_power = power and number % ONE_IN == ONE_IN - 1 and POWER_LOSSES in space.faults["step"]
     workload = draws.choice(space.workloads) if number % 4 == 3 else telling(space.workloads)[0]
     base = replace(space.base, seed=seed, workload=workload, nemesis=[POWER_LOSSES if cuts_power else KILLS])
-    spec = varied(base, space.stated)
+    spec = varied(base, space.system, space.stated)
     shortest_s, longest_s = TIME_LIMIT_S
     usual_s = max(shortest_s, round(RECOVERIES * (spec.recovery_s or 0.0)))
     # The random latency is left out, because the harness would have to carry every packet.

@@ -91,6 +91,13 @@ def resolve(fields: Fields, entry: EntryPoint, command: str = "") -> RunSpec:
 
     With a ``command``, errors begin with it and name a field by its flag.
     """
+    return resolve_with_system(fields, entry, command)[0]
+
+
+def resolve_with_system(
+    fields: Fields, entry: EntryPoint, command: str = ""
+) -> tuple[RunSpec, SystemUnderTest]:
+    """Return what ``resolve`` does, and the run's system."""
     spec = functions.with_compose_settings(pinned(_decoded(fields, command)))
     sut = under_test(spec)
     stated = set(fields)
@@ -110,7 +117,7 @@ def resolve(fields: Fields, entry: EntryPoint, command: str = "") -> RunSpec:
         spec = with_fitting_workload(spec, stated, sut)
     if entry.fits_recovery and has_open_length and spec.recovery_s is not None:
         spec.time_limit = max(spec.time_limit, room_s(spec.nemesis, spec.recovery_s))
-    return with_upgrade(spec) if entry.implies_upgrade else spec
+    return (with_upgrade(spec) if entry.implies_upgrade else spec), sut
 
 
 def fields_of(spec: RunSpec) -> dict[str, object]:

@@ -14,7 +14,7 @@ import msgspec
 from harness.errors import UsageError, one_line
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test, with_groups
+from harness.planning.system_registry import with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from nemeses.aiming import kind_of
 from nemeses.draws import weighted
@@ -76,10 +76,9 @@ TUNINGS_SAMPLED = 100
 """how often settings are drawn to learn their names, including those that few runs set"""
 
 
-def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
+def varied(spec: RunSpec, system: SystemUnderTest, stated: Container[str] = ()) -> RunSpec:
     """Return ``spec`` with settings randomized from its seed, except the fields and options named in ``stated``."""
     draws = Streams(spec.seed).stream("vary")
-    system = under_test(spec)
     spec = with_groups(spec, stated, system)
     options, latest_us = _machines(draws, simulated=spec.simulated)
     if system.can_simulate and system.tuned is no_tuning:
@@ -136,9 +135,9 @@ def room_s(nemesis: Sequence[str], recovery_s: float) -> float:
     return round(max(needed_s, SUCCESSION * recovery_s if succession else 0.0), 3)
 
 
-def drawn_settings(spec: RunSpec) -> set[str]:
-    """Return the names of the node settings that ``tuned_config`` may draw for this run's system."""
-    system, names = under_test(spec), set[str]()
+def drawn_settings(system: System) -> set[str]:
+    """Return the names of the node settings that ``tuned_config`` may draw for this system."""
+    names: set[str] = set()
     draws = Streams(0).stream("vary")
     for _ in range(TUNINGS_SAMPLED):
         drawn = system.tuned(draws, 1, 1)

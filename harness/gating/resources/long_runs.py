@@ -19,7 +19,7 @@ from harness.gating.scenarios import GAP_NS, Run
 from harness.gating.setups import Setup, with_workload
 from harness.planning.plan import is_valid, looked_up
 from harness.planning.spec import SECOND, RunSpec
-from harness.planning.system_registry import under_test
+from harness.planning.system_under_test import SystemUnderTest
 from harness.sim.event_loop import World
 from harness.sim.node import Program, SimNode
 from nodes.wal import SUMMARY, Wal
@@ -72,17 +72,17 @@ class _Least:
         return min(items)
 
 
-def long_setups(short: Sequence[Setup], base: str) -> list[Setup]:
+def long_setups(short: Sequence[Setup], base: str, old: SystemUnderTest) -> list[Setup]:
     """Return the long scenarios for the first steady load, which has the richest workload and the fewest nodes."""
     steady = [setup.spec for setup in short if setup.scenario == "steady load"]
     spec = next((one for one in steady if one.workload != EVER_GROWING), steady[0])
-    bounded = _with_small_limits(with_workload(spec, spec.workload, **LITTLE_DATA), base)
+    bounded = _with_small_limits(with_workload(spec, spec.workload, **LITTLE_DATA), base, old)
     return [Setup(GROWING, spec), Setup(BOUNDED, bounded)]
 
 
-def _with_small_limits(spec: RunSpec, base: str) -> RunSpec:
+def _with_small_limits(spec: RunSpec, base: str, old: SystemUnderTest) -> RunSpec:
     """Add the base's shortest timeouts and smallest limits, so that whatever expires does so within the run."""
-    old, stated = under_test(replace(spec, version=base)), spec.options.get("config", {})
+    stated = spec.options.get("config", {})
     tuned = old.tuned(_Least(), TRIP_MS, SYNC_MS) | stated
     least = tuned | old.small(_Least(), tuned) | stated
 

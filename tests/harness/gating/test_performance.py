@@ -16,11 +16,17 @@ from harness.gating.answers import Answer, Inquiry
 from harness.gating.scenarios import Measurements, measure
 from harness.gating.setups import setups
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
 from tests.text import mentions
 
 ROOT = Path(__file__).parents[3]
 PROTOCOLS = ROOT / "benchmarks" / "protocols"
 ACK = 'class Ack(Message, frozen=True, tag="ack"):\n    sequence: int\n'
+
+
+def setups_of(system, base):
+    spec = RunSpec(system=system)
+    return setups(spec, base, under_test(RunSpec(system=system, version=base)), under_test(spec))
 
 
 @pytest.fixture
@@ -76,9 +82,7 @@ def test_no_time_is_no_pass(ask) -> None:
 def test_too_few_pairs_are_blamed_on_a_metric_only_if_it_has_grown(latency, reason) -> None:
     old = Measurements({("latency_p50", ""): 0.01}, stall="", digest=1)
     new = Measurements({("latency_p50", ""): latency}, stall="", digest=2)
-    trial = performance._Trial(
-        setups(RunSpec(system="raft"), str(ROOT))[0], dict.fromkeys(range(3), (old, new))
-    )
+    trial = performance._Trial(setups_of("raft", str(ROOT))[0], dict.fromkeys(range(3), (old, new)))
     trial.look(performance._Rule({}, 0, 0.001), last=True)
     assert reason in performance._undecided([trial])
 
@@ -146,7 +150,7 @@ def test_every_protocol_gets_through_its_scenarios(system, tmp_path) -> None:
     measured, base = set(), ROOT
     if system.endswith(".py"):
         system, base = shutil.copy(system, tmp_path), tmp_path
-    for setup in setups(RunSpec(system=system), str(base)):
+    for setup in setups_of(system, str(base)):
         found = measure(replace(setup.spec, seed=7), setup.scenario)
         assert not found.stall, setup
         measured |= {name for name, _ in found.values}

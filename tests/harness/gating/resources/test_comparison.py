@@ -13,6 +13,7 @@ from harness.gating.resources.leaks import Sizes
 from harness.gating.resources.long_runs import BOUNDED, GROWING, Usage, long_setups, measure_pair
 from harness.gating.setups import Setup, setups
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import under_test
 from splitbrain_loader.names import ROOT
 from tests.text import mentions
 
@@ -45,9 +46,9 @@ def compare(tmp_path):
                 RunSpec(system=str(tmp_path / file)),
                 str(Path(shutil.copy(ROOT / file, tmp_path)).parent),
             )
-        trial = LongTrial(
-            next(one for one in long_setups(setups(spec, base), base) if one.scenario == scenario)
-        )
+        old = under_test(replace(spec, version=base))
+        short = setups(spec, base, old, under_test(spec))
+        trial = LongTrial(next(one for one in long_setups(short, base, old) if one.scenario == scenario))
         while len(trial.pairs) < trial.wanted:
             trial.add(*measure_pair(replace(trial.setup.spec, seed=trial.wanted), scenario, base), tolerances)
         assert trial.results
