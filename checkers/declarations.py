@@ -94,12 +94,24 @@ class Evidence(StrEnum):
     """a transaction that read an invalid value; ``data["txns"]`` lists the writer, then the reader"""
     LAST_RESPONSE = "last-response"
     """operations of which the last got the wrong response"""
+    NO_ORDER = "no-order"
+    """operations on one key that are not linearizable; ``coverage`` counts the ``keys``"""
     OUTAGE = "outage"
     """some of the requests that failed in a period without service"""
     OMISSION = "omission"
     """events after which something was left undone"""
     EXCEPTION = "exception"
     """the event of a crash, and its repetitions"""
+
+
+class Extent(StrEnum):
+    """How a headline measures the damage, from the result's ``coverage`` or the anomaly's ``Facts``."""
+
+    ELEMENTS = "elements"  # the counts ``lost`` and ``stable``
+    SINCE_HEAL = "since-heal"  # the counts ``invoked_since_heal`` and ``answered_since_heal``
+    QUORUM = "quorum"  # the period in which a healthy ``quorum`` did not serve
+    KEY = "key"  # the period in which one ``key`` failed while others were served
+    FAILOVER = "failover"  # the period after the leader failed, against ``allowance_ns``
 
 
 class AnomalyType(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -122,6 +134,7 @@ class AnomalyType(msgspec.Struct, frozen=True, omit_defaults=True):
     """whether a slow machine can cause it in a correct system; by default, whether its severity is ``LIVENESS``"""
     lagging: bool = False
     """whether a lagging replica can cause it; a run then repeats its final reads for ``agree_s``"""
+    extent: Extent | None = None
 
     def __post_init__(self) -> None:
         for field, kind, expected in (
@@ -129,6 +142,7 @@ class AnomalyType(msgspec.Struct, frozen=True, omit_defaults=True):
             ("title", str, "a text"),
             ("severity", Severity | None, "a Severity"),
             ("evidence", Evidence | None, "an Evidence"),
+            ("extent", Extent | None, "an Extent"),
             ("timing", bool | None, "True or False"),
         ):
             if not isinstance(getattr(self, field), kind):

@@ -1,14 +1,9 @@
 """The types that checkers return: verdicts, anomalies and results.
 
-The diagnosis reads these fields of ``Anomaly.data``. Results from earlier releases lack those marked with *.
+``Anomaly.data`` has the fields of ``Facts``, and these. Results from earlier releases lack those marked with *.
 
 | anomaly | fields |
 |---|---|
-| any | `key`, `kind` (a subtype), `op` (the index of the wrong response) |
-| | `node` or `nodes` (the suspects), `entries` (log entry ids) |
-| nonlinearizable | `impossible` (the indexes of the operations that cannot be ordered) |
-| transaction anomalies | `txns` (history indexes), `cycle` (one `{ops, edge, key}` per dependency) |
-| lost | `element`, `had` (the nodes that still have it) |
 | SingleVote | `term`, `candidates` |
 | ElectionRestriction | `term`, `candidate`, `last_entry`* and `candidate_last_entry`* (each `{term, index}`) |
 | LeaderCompleteness, CommittedIsDurable | `term`, `index` |
@@ -27,6 +22,7 @@ from typing import Any, Literal
 import msgspec
 
 from checkers.declarations import AnomalyType
+from checkers.facts import Facts, facts_in
 
 Verdict = Literal["valid", "invalid", "unknown"]
 
@@ -62,6 +58,10 @@ class Anomaly(msgspec.Struct, omit_defaults=True):
     data: dict[str, Any] = {}
     summary: str = ""
     """a shorter text for the top of a report to quote; empty if ``explanation`` will do"""
+
+    @property
+    def facts(self) -> Facts:
+        return facts_in(self.data)
 
     def continued(self, text: str, **changes: Any) -> Anomaly:
         """Return a copy with ``changes``, whose explanation goes on with ``text``. Its summary stays short."""

@@ -32,7 +32,7 @@ from checkers.collections import set_explanations
 from checkers.collections.set_columns import NEVER, REMOVES, Sets
 from checkers.collections.set_explanations import ADDS, UNACKNOWLEDGED, UNDURABLE
 from checkers.columns import Int64, columnar
-from checkers.declarations import Anomalies, AnomalyType, Detects, Evidence, Severity, option_value
+from checkers.declarations import Anomalies, AnomalyType, Detects, Evidence, Extent, Severity, option_value
 from checkers.formatting import quantiles_ms
 from checkers.operations import Operation
 from checkers.record import Record
@@ -58,7 +58,10 @@ class SetFull:
     )
     anomalies = Anomalies(
         AnomalyType(
-            "lost", "acknowledged elements are missing from the final reads", evidence=Evidence.LOST_WRITE
+            "lost",
+            "acknowledged elements are missing from the final reads",
+            evidence=Evidence.LOST_WRITE,
+            extent=Extent.ELEMENTS,
         ),
         AnomalyType(
             "stale",

@@ -12,7 +12,17 @@ from time import perf_counter
 from typing import Any
 
 from checkers import options as shared
-from checkers.declarations import BOOLEAN, TEXT, Anomalies, AnomalyType, Detects, Option, OptionType, Requires
+from checkers.declarations import (
+    BOOLEAN,
+    TEXT,
+    Anomalies,
+    AnomalyType,
+    Detects,
+    Evidence,
+    Option,
+    OptionType,
+    Requires,
+)
 from checkers.history import Op
 from checkers.linearizability.absent_keys import with_absent_keys
 from checkers.linearizability.budget import Budget, effort
@@ -116,7 +126,12 @@ class Linearizability:
     )
     anomalies = Anomalies(
         AnomalyType(
-            "nonlinearizable", NO_ORDER, kinds=KINDS, title="linearizability violation", kind_titles=TITLES
+            "nonlinearizable",
+            NO_ORDER,
+            kinds=KINDS,
+            title="linearizability violation",
+            kind_titles=TITLES,
+            evidence=Evidence.NO_ORDER,
         )
     )
     final_violations = True

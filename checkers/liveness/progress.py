@@ -18,6 +18,7 @@ from checkers.declarations import (
     Anomalies,
     AnomalyType,
     Evidence,
+    Extent,
     Option,
     OptionType,
     Severity,
@@ -70,6 +71,7 @@ class Progress(Running):
             "no-progress-after-heal",
             "the system did not recover after the last fault was healed",
             evidence=Evidence.OUTAGE,
+            extent=Extent.SINCE_HEAL,
         ),
         AnomalyType("slow-after-heal", "throughput fell below a tenth of its level before the faults"),
         AnomalyType(
@@ -81,16 +83,19 @@ class Progress(Running):
             "dead-key",
             "requests for one key kept failing at nodes that served other keys",
             evidence=Evidence.OUTAGE,
+            extent=Extent.KEY,
         ),
         AnomalyType(
             "quorum-unavailable",
             "a healthy quorum served no reads, or no writes, for too long",
             evidence=Evidence.OUTAGE,
+            extent=Extent.QUORUM,
         ),
         AnomalyType(
             "node-unavailable",
             "a healthy node served no reads, or no writes, for too long",
             evidence=Evidence.OUTAGE,
+            extent=Extent.QUORUM,
         ),
     )
 

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from checkers import options as shared
-from checkers.declarations import NUMBER, Anomalies, AnomalyType, Evidence, Option, Severity
+from checkers.declarations import NUMBER, Anomalies, AnomalyType, Evidence, Extent, Option, Severity
 from checkers.exemptions import with_exemptions
 from checkers.faults import EXECUTION, LIFE, MESSAGES, Fault
 from checkers.formatting import how_often, seconds
@@ -54,6 +54,7 @@ class Takeover(Stepwise):
             "standstill",
             "the cluster took too long to serve clients again after the leader failed",
             evidence=Evidence.OUTAGE,
+            extent=Extent.FAILOVER,
         )
     )
 

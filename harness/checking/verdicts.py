@@ -92,14 +92,14 @@ def checker_lines(results: Sequence[Result], printed: Sequence[str] = ()) -> Ite
             text, background = anomaly.explanation, anomaly.explanation.removeprefix(anomaly.summary)
             text = anomaly.summary if anomaly.summary and background in explained else text
             explained.add(background)
-            parts = (anomaly.summary, anomaly.data["assertion"]) if "assertion" in anomaly.data else (text,)
+            parts = (text,) if anomaly.facts.assertion is None else (anomaly.summary, anomaly.facts.assertion)
             text = (
                 "see above"
                 if text and all(str(part).rstrip(".").lower() in above for part in parts)
                 else text
             )
             yield f"    {anomaly.type}: {indent(text, '      ').lstrip()}", ""
-            for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():
+            for frame in anomaly.facts.traceback:
                 yield f"      {frame}", ""
         if len(result.anomalies) > EXPLANATIONS_MAX:
             yield f"    and {len(result.anomalies) - EXPLANATIONS_MAX} more", ""

@@ -11,8 +11,8 @@ import numpy as np
 
 from checkers.columns import NEMESIS, OK
 from checkers.declarations import Evidence
+from checkers.facts import Facts
 from checkers.formatting import identities, identity
-from checkers.result import Anomaly
 from harness.diagnosis.operations import Operation, Operations, end_time, history_indexes, responding_node
 
 ADDS, READS = ("add", "broadcast"), ("read", "get")
@@ -82,43 +82,38 @@ def of_writes(writes: Sequence[Operation], seen: int, **known: Any) -> Damage:
 
 
 def of_witnesses(
-    anomaly: Anomaly, evidence: Evidence | None, cited: Sequence[Operation], wrong: Operation | None
+    facts: Facts, evidence: Evidence | None, cited: Sequence[Operation], wrong: Operation | None
 ) -> Damage | None:
     """Find the affected write among the ``cited`` operations; None if they do not show one."""
     if len(cited) < 2:
         return None
     if evidence in LOSSES and cited[0].invoke.f not in (*READS, "poll"):
-        having = had if isinstance(had := anomaly.data.get("had"), list) else []
-        lacking = {responding_node(read): 1 for read in missing_reads(anomaly, cited)}
-        return of_writes(cited[:1], end_time(cited[-1]), lacking=lacking, having=having)
+        lacking = {responding_node(read): 1 for read in missing_reads(facts, cited)}
+        return of_writes(cited[:1], end_time(cited[-1]), lacking=lacking, having=facts.had)
     if evidence is Evidence.RESURRECTION and (removes := [o for o in cited if o.invoke.f == "remove"]):
         return of_writes(removes[-1:], max(map(end_time, cited)))
-    txns = anomaly.data.get("txns")
-    if evidence is Evidence.MISREAD and isinstance(txns, list):
-        writers = [o for o in cited if any(txn[0] == o.invoke.index for txn in txns[:-1])]
+    if evidence is Evidence.MISREAD and facts.txns:
+        writers = [o for o in cited if any(o.invoke.index in txn for txn in facts.txns[:-1])]
         return of_writes(writers, end_time(wrong or cited[-1])) if writers else None
-    return None if wrong is None else _of_response(anomaly, [o for o in cited if o is not wrong], wrong)
+    return None if wrong is None else _of_response(facts, [o for o in cited if o is not wrong], wrong)
 
 
-def missing_reads(anomaly: Anomaly, cited: Sequence[Operation]) -> list[Operation]:
+def missing_reads(facts: Facts, cited: Sequence[Operation]) -> list[Operation]:
     """Return the successful reads among ``cited``, except those that returned the anomaly's element."""
     reads = [o for o in cited if o.invoke.f in READS and is_ok(o)]
-    element = anomaly.data.get("element", object())
-    return [o for o in reads if not (isinstance(shown := value_read(o), list) and element in shown)]
+    return [o for o in reads if not (isinstance(shown := value_read(o), list) and facts.element in shown)]
 
 
-def _of_response(anomaly: Anomaly, others: Sequence[Operation], wrong: Operation) -> Damage | None:
+def _of_response(facts: Facts, others: Sequence[Operation], wrong: Operation) -> Damage | None:
     """Find the write that the response ``wrong`` missed, although it was known before the request began."""
     before = [o for o in others if is_ok(o) and end_time(o) <= wrong.invoke.time]
-    cycle, value = anomaly.data.get("cycle"), value_read(wrong)
+    cycle, value = facts.cycle, value_read(wrong)
     sources = [o for o in others if value is not None and value_written(o) == value]
     if failed := [o for o in sources if o.complete is not None and o.complete.type == "fail"]:
         return of_writes(failed[:1], end_time(wrong))
-    if isinstance(cycle, list):
-        missed = [
-            cycle[(n + 1) % len(cycle)].get("ops") for n, s in enumerate(cycle) if s.get("edge") == "rw"
-        ]
-        before = [o for o in before if missed and not set(history_indexes(o)).isdisjoint(missed[0] or ())]
+    if cycle:
+        missed = [cycle[(n + 1) % len(cycle)].ops for n, part in enumerate(cycle) if part.edge == "rw"]
+        before = [o for o in before if missed and not set(history_indexes(o)).isdisjoint(missed[0])]
     elif (
         wrong.invoke.f in (*READS, "cas")
         and is_ok(wrong)
@@ -134,7 +129,7 @@ def _of_response(anomaly: Anomaly, others: Sequence[Operation], wrong: Operation
     left = _value_left(proof)
     write = next((o for o in (proof, *others) if left is not None and value_written(o) == left), proof)
     # The old value's write is affected too if it may have taken effect late, or twice.
-    late = [o for o in sources if not is_ok(o) or str(anomaly.data.get("kind")).startswith("resurrected")]
+    late = [o for o in sources if not is_ok(o) or facts.kind.startswith("resurrected")]
     lacking = {responding_node(wrong): 1}
     return of_writes([write, *late[:1]], end_time(wrong), read=wrong, proof=proof, lacking=lacking)
 

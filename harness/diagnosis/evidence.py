@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from checkers.declarations import Evidence
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.damage import READS, Loss, is_ok, is_read_of_set, value_read
@@ -66,7 +67,7 @@ def _of_operations(case: Case, worst: Incident) -> Proof:
     damage = worst.damage
     wrong = [one for one in worst.operations if one.invoke.index == worst.wrong]
     preferred = [*wrong, *damage.writes[:1], *filter(None, [damage.proof]), *reversed(worst.operations)]
-    element = worst.anomaly.data.get("element")
+    element = worst.facts.element
     if element is not None:
         preferred = [one for one in preferred if one.invoke.value in (None, element)] or preferred
     shown = list({one.invoke.index: one for one in preferred}.values())[:ESSENTIAL_MAX]
@@ -77,7 +78,8 @@ def _of_operations(case: Case, worst: Incident) -> Proof:
         if case.is_timed and operation.stop is not None and _overlaps(operation, shown):
             text += f" (sent at {prose.seconds(operation.invoke.time)} s)"
         events.append(at_operation(operation, text))
-    return Proof(events, [], _order(case, worst) if worst.checker == "linearizability" else worst.quote)
+    is_unordered = worst.declaration.evidence is Evidence.NO_ORDER
+    return Proof(events, [], _order(case, worst) if is_unordered else worst.quote)
 
 
 def _overlaps(operation: Operation, others: Sequence[Operation]) -> bool:
@@ -148,12 +150,11 @@ def _membership(read: Operation, element: object) -> str:
 
 def _transactions(worst: Incident) -> dict[str, Operation]:
     """Return the transactions of an anomaly by the names that its checker gave them: T1, T2 and so on."""
-    cited = worst.anomaly.data.get("txns")
     by_index = {index: one for one in worst.operations for index in history_indexes(one)}
     return {
         f"T{number}": by_index[indexes[0]]
-        for number, indexes in enumerate(cited if isinstance(cited, list) else (), 1)
-        if isinstance(indexes, list) and indexes and indexes[0] in by_index
+        for number, indexes in enumerate(worst.facts.txns, 1)
+        if indexes and indexes[0] in by_index
     }
 
 
@@ -162,10 +163,8 @@ def _of_transactions(worst: Incident, transactions: dict[str, Operation], faults
         at_operation(one, transaction_words(f"transaction {name}", one, worst.keys))
         for name, one in transactions.items()
     ]
-    cycle = worst.anomaly.data.get("cycle")
-    edges = [edge for edge in cycle if isinstance(edge, dict)] if isinstance(cycle, list) else []
-    if edges:
-        reasons = [str(edge["why"]) for edge in edges[:ESSENTIAL_MAX] if "why" in edge]
+    if edges := worst.facts.cycle:
+        reasons = [edge.why for edge in edges[:ESSENTIAL_MAX] if edge.why]
         if len(edges) > ESSENTIAL_MAX:
             reasons.append("and so on")
         order = " \u2192 ".join([*transactions, *list(transactions)[:1]])
@@ -190,9 +189,8 @@ def _of_trace(worst: Incident) -> Proof:
     essential = cited if len(cited) < ESSENTIAL_MAX else [cited[0], *cited[-2:]]
     requests = [at_operation(one, operation_words(one)) for one in worst.operations[:2]]
     details = worst.quote
-    frames = worst.anomaly.data.get("traceback")
-    if worst.is_exception and isinstance(frames, list) and frames:
-        details = f"It was raised at {frames[-1]}"
+    if worst.is_exception and worst.facts.traceback:
+        details = f"It was raised at {worst.facts.traceback[-1]}"
     elif cited[0].kind == "invariant":
         step = cited[0]
         text = f"the invariant {step.data.get('name')} failed after a step of {step.node}"
@@ -210,11 +208,11 @@ def _of_assertion(worst: Incident) -> Proof:
     if worst.silence is not None:
         events += _beginning(worst.silence)
     failure = prose.cut(prose.for_summary(prose.quote(worst.anomaly)), 200) or worst.type
-    if "since_ns" in worst.anomaly.data:  # the checker's words are about its deadline
+    if worst.facts.since_ns is not None:  # the checker's words are about its deadline
         failure = "from this time on, the check failed"
     events.append(at_moment(worst.seen, failure))
-    details = str(worst.anomaly.data["assertion"])
-    if worst.anomaly.data["undated"] and len(events) == 1:
+    details = worst.facts.assertion or ""
+    if worst.facts.undated and len(events) == 1:
         details = f"{details.rstrip('.')}. The record does not show when the damage began.".lstrip(". ")
     return Proof(events, [], details)
 
@@ -239,7 +237,7 @@ def _of_outage(case: Case, found: Findings) -> Proof:
     last = [_failure(one, "still ") for one in failed[-1:] if _link(one) not in _links(beginning)]
     essential = [*beginning[:1], *(stopped[:1] or beginning[1:] or last)]
     details = ""
-    if case.is_uncalibrated and found.blamed and not stopped and "absent" not in worst.anomaly.data:
+    if case.is_uncalibrated and found.blamed and not stopped and not worst.facts.absent:
         details = "If the system normally takes this long to recover, set --recovery-s."
     further = [*_last_leader(found), *last, *stopped[1:]]
     return Proof(essential or [at_moment(worst.damaged, worst.meaning)], further, details)

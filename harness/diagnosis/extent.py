@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from checkers.requests import ENTRIES
+from checkers.declarations import Evidence, Extent
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.incidents import Incident, blamed, count_of_type, is_assertion
@@ -33,10 +33,10 @@ def describe_anomalies(case: Case, incidents: Sequence[Incident], name: str) -> 
 
 
 def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
-    describe = _EXTENT_FORMATTERS.get((incident.checker, incident.type))
+    describe = _EXTENT_FORMATTERS.get(incident.declaration.extent)
     if describe is not None and (text := describe(case, incident)):
         return text
-    if invariant := incident.anomaly.data.get("invariant"):
+    if invariant := incident.facts.invariant:
         why = "".join(prose.cut(str(event.data.get("why") or ""), WHY_MAX) for event in incident.events[:1])
         step = "".join(f" after a step of {event.node}" for event in incident.events[:1])
         failed = f"the invariant {invariant} failed{step} at {prose.seconds(incident.seen)} s"
@@ -47,7 +47,7 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
     count = count_of_type(incident.result, incident.type)
     # With several anomalies of this type, use the generic description instead of the first one's details.
     if count > 1:
-        lead = declared.meaning(incident.declaration, incident.anomaly) or lead
+        lead = declared.meaning(incident.declaration, incident.facts) or lead
     if is_named and incident.meaning:
         gloss = incident.title.partition(" (")[0]  # "write skew (G2-item)" makes "(write skew)" redundant
         lead = lead.removesuffix(f" ({gloss})")
@@ -56,16 +56,15 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
 
 def _with_key(incident: Incident, lead: str) -> str:
     # A checker's own words name the key, unless the anomaly is about log entries.
-    names_key = incident.quote and not incident.meaning and ENTRIES not in incident.anomaly.data
+    names_key = incident.quote and not incident.meaning and incident.facts.entries is None
     return f"on key {incident.key}, {lead}" if incident.key and not names_key else lead
 
 
 def _with_count(incident: Incident, lead: str, count: int) -> str:
-    result = incident.result
-    keys = result.coverage.get("keys")
-    if result.checker == "linearizability" and isinstance(keys, int):
+    keys = incident.result.coverage.get("keys")
+    if incident.declaration.evidence is Evidence.NO_ORDER and isinstance(keys, int):
         of_keys = f"{count:,} of {prose.count(keys, 'key')}"
-        if len({a.data.get("kind") for a in result.anomalies if a.type == incident.type}) == 1:
+        if len({a.facts.kind for a in incident.result.anomalies if a.type == incident.type}) == 1:
             return f"on {of_keys}, {lead}"
         return f"on key {incident.key}, {lead}; in all, {of_keys} are not linearizable"
     return f"{lead[:-1]}; {count:,} times)" if lead.endswith(")") else f"{lead} ({count:,} times)"
@@ -77,7 +76,7 @@ def _describe_loss(case: Case, incident: Incident) -> str:
     if not isinstance(lost, int) or not isinstance(stable, int):
         return ""
     # ``had`` lists the nodes that still hold a lost element. A node without a final read may hold it too.
-    partly = [bool(a.data.get("had")) for a in incident.result.anomalies if a.type == "lost"]
+    partly = [bool(a.facts.had) for a in incident.result.anomalies if a.type == incident.type]
     is_lost = not any(partly) and incident.damage.lacking.keys() >= set(case.nodes)
     fate = "missing on some nodes" if all(partly) else "lost" if is_lost else "missing from final reads"
     return f"{lost:,} of {prose.count(lost + stable, 'element')} {'is' if lost == 1 else 'are'} {fate}"
@@ -92,54 +91,53 @@ def _describe_outage(_: Case, incident: Incident) -> str:
 
 def _describe_unavailability(_: Case, incident: Incident) -> str:
     """Describe the first outage of a healthy quorum: who served no requests of which kind, and when."""
-    data, result = incident.anomaly.data, incident.result
-    if "since_ns" not in data:
+    facts = incident.facts
+    if facts.since_ns is None or facts.until_ns is None:
         return ""
-    need = f" that need {prose.listing(data['groups'])}" if data.get("groups") else ""
-    state = "was up and" if len(data["quorum"]) == 1 else "were up, connected and"
-    state = were(data["quorum"]) if "down" in data else state
-    healthy = data.get("healthy_since_ns", data["since_ns"])
-    others = {a.data.get("node") for a in result.anomalies if a.type == incident.type} - {data.get("node")}
-    too = f"; {prose.listing(sorted(map(str, others)))} had an outage too" if others else ""
+    need = f" that need {prose.listing(facts.groups)}" if facts.groups else ""
+    state = "was up and" if len(facts.quorum) == 1 else "were up, connected and"
+    state = were(facts.quorum) if facts.down else state
+    healthy = facts.since_ns if facts.healthy_since_ns is None else facts.healthy_since_ns
+    others = {a.facts.node for a in incident.result.anomalies if a.type == incident.type} - {facts.node}
+    too = f"; {prose.listing(sorted(others))} had an outage too" if others else ""
     return (
-        f"{data.get('node', 'the cluster')} served no {data['requests']}{need} in "
-        f"{prose.span(data['since_ns'], data['until_ns'], 3)}, although {prose.listing(data['quorum'])} {state} "
-        f"free of faults in {prose.span(healthy, healthy + data.get('allowance_ns', 0), 3)}{too}"
+        f"{facts.node or 'the cluster'} served no {facts.requests}{need} in "
+        f"{prose.span(facts.since_ns, facts.until_ns, 3)}, although {prose.listing(facts.quorum)} {state} "
+        f"free of faults in {prose.span(healthy, healthy + facts.allowance_ns, 3)}{too}"
     )
 
 
 def _describe_dead_key(_: Case, incident: Incident) -> str:
     """Describe the first outage of a key, and count the other keys that had one."""
-    data, result = incident.anomaly.data, incident.result
-    if "until_ns" not in data:
+    facts = incident.facts
+    if facts.since_ns is None or facts.until_ns is None:
         return ""
-    others = {a.data.get("key") for a in result.anomalies if a.type == incident.type} - {data["key"]}
-    too = f"; at least {prose.count(len(others), 'more key')} failed too" if others else ""
+    keys = {str(a.facts.key) for a in incident.result.anomalies if a.type == incident.type}
+    too = f"; at least {prose.count(len(keys) - 1, 'more key')} failed too" if len(keys) > 1 else ""
     return (
-        f"{data['requests']} on key {incident.key} kept failing for "
-        f"{prose.duration(data['until_ns'] - data['since_ns'])}, at nodes that served other keys{too}"
+        f"{facts.requests} on key {incident.key} kept failing for "
+        f"{prose.duration(facts.until_ns - facts.since_ns)}, at nodes that served other keys{too}"
     )
 
 
 def _describe_standstill(_: Case, incident: Incident) -> str:
     """Describe a failover that took too long, or never came."""
-    data = incident.anomaly.data
-    if "allowance_ns" not in data:
+    facts = incident.facts
+    if facts.since_ns is None or facts.until_ns is None or not facts.allowance_ns:
         return ""
-    successor, lasted = data.get("successor"), prose.duration(data["until_ns"] - data["since_ns"])
+    successor, lasted = facts.successor, prose.duration(facts.until_ns - facts.since_ns)
     return (
-        f"no {data.get('requests', 'requests')} were served for {lasted} after the leader "
-        f"failed (limit: {prose.duration(data['allowance_ns'])}), "
+        f"no {facts.requests} were served for {lasted} after the leader "
+        f"failed (limit: {prose.duration(facts.allowance_ns)}), "
         f"{f'although {successor} took over' if successor else 'and no node reported taking over'}"
     )
 
 
-_EXTENT_FORMATTERS: dict[tuple[str, str], Callable[[Case, Incident], str]] = {
-    ("set-full", "lost"): _describe_loss,
-    ("progress", "no-progress-after-heal"): _describe_outage,
-    ("progress", "quorum-unavailable"): _describe_unavailability,
-    ("progress", "node-unavailable"): _describe_unavailability,
-    ("progress", "dead-key"): _describe_dead_key,
-    ("takeover", "standstill"): _describe_standstill,
+_EXTENT_FORMATTERS: dict[Extent | None, Callable[[Case, Incident], str]] = {
+    Extent.ELEMENTS: _describe_loss,
+    Extent.SINCE_HEAL: _describe_outage,
+    Extent.QUORUM: _describe_unavailability,
+    Extent.KEY: _describe_dead_key,
+    Extent.FAILOVER: _describe_standstill,
 }
-"""(checker, anomaly) -> a function that describes the damage with the checker's counts"""
+"""the functions that describe the damage with the checker's counts"""

@@ -16,7 +16,7 @@ from harness.diagnosis import roles as roles_
 from harness.diagnosis.case import Case
 from harness.diagnosis.damage import LOSSES, Act, loss_of, missing_reads, of_final_reads
 from harness.diagnosis.faults import Fault
-from harness.diagnosis.incidents import Incident, is_assertion, locate, witnesses
+from harness.diagnosis.incidents import Incident, locate, witnesses
 from harness.diagnosis.outages import silence, unrecovered
 from harness.diagnosis.recoveries import end_at_recovery
 from harness.diagnosis.roles import Roles
@@ -83,8 +83,8 @@ def _date(case: Case, incidents: Sequence[Incident], faults: Sequence[Fault]) ->
     """Search the history for the beginning of the worst anomaly's damage, which a checker need not cite."""
     worst = incidents[0]
     if worst.is_outage:
-        worst.silence = silence(case.operations, worst.anomaly, worst.operations, worst.damaged)
-    elif is_assertion(worst.anomaly) and worst.anomaly.data["undated"] and not worst.operations:
+        worst.silence = silence(case.operations, worst.facts, worst.operations, worst.damaged)
+    elif worst.facts.undated and not worst.operations:
         # The check gave up at its deadline. Unless calls kept failing, the damage may date from any fault.
         worst.silence = unrecovered(case.operations, worst.seen)
         starts = sorted(fault.start for fault in faults if fault.start is not None)
@@ -96,7 +96,7 @@ def _date(case: Case, incidents: Sequence[Incident], faults: Sequence[Fault]) ->
     evidence = worst.declaration.evidence
     if evidence in FINAL:
         alike = [one for one in incidents if (one.checker, one.type) == (worst.checker, worst.type)]
-        reads = [read for one in alike for read in missing_reads(one.anomaly, one.operations)]
+        reads = [read for one in alike for read in missing_reads(one.facts, one.operations)]
         worst.damage = of_final_reads(reads, case.operations, worst.damage) or worst.damage
     if evidence in (*FINAL, *LOSSES) and (writes := cited or worst.damage.writes):
         is_local = bool(worst.damage.having) or evidence not in (Evidence.MISSED_WRITE, Evidence.LOST_WRITE)

@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from checkers.declarations import AnomalyType, Evidence
+from checkers.facts import Facts
 from checkers.record import TraceEvent
-from checkers.requests import ENTRIES
 from checkers.result import Anomaly, Result
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
@@ -48,6 +48,7 @@ class Incident(msgspec.Struct):
 
     number: int
     anomaly: Anomaly
+    facts: Facts
     result: Result
     """of the checker that found it"""
     type: str
@@ -86,7 +87,7 @@ class Incident(msgspec.Struct):
         """Return what the field calls the anomaly, or "" if it has no name."""
         if is_assertion(self.anomaly):
             return "failed assertion"
-        if invariant := self.anomaly.data.get("invariant"):
+        if invariant := self.facts.invariant:
             return f"invariant {invariant} violated"
         title = self.declaration.kind_titles.get(self.kind) or self.declaration.title
         return title or USUAL_TITLES.get(self.declaration.evidence, "")
@@ -97,13 +98,13 @@ class Incident(msgspec.Struct):
         damage = self.damage
         if damage.loss is not None:
             return end_time(damage.loss.shown)
-        is_lasting = self.is_outage or (is_assertion(self.anomaly) and self.anomaly.data["undated"])
+        is_lasting = self.is_outage or self.facts.undated
         return damage.acts[0].stop if damage.writes or is_lasting else damage.seen
 
     @property
     def is_lasting(self) -> bool:
         """Return whether the checker says that the violation went on after the last trace event that it cites."""
-        return self.anomaly.data.get("until_ns") == self.stop and all(e.time < self.stop for e in self.events)
+        return self.facts.until_ns == self.stop and all(e.time < self.stop for e in self.events)
 
     @property
     def ops(self) -> list[int]:
@@ -130,7 +131,7 @@ class Incident(msgspec.Struct):
 
 def is_assertion(anomaly: Anomaly) -> bool:
     """Return whether a user's own assertion failed (checkers/runs/assertions.py)."""
-    return anomaly.data.keys() >= {"assertion", "undated"}
+    return anomaly.facts.assertion is not None and anomaly.facts.undated is not None
 
 
 def witnesses(results: Sequence[Result]) -> tuple[frozenset[int], frozenset[int]]:
@@ -181,44 +182,46 @@ def _locate(
 ) -> Incident:
     declaration = declared.anomaly_type(result, anomaly.type)
     evidence = declaration.evidence
+    facts = anomaly.facts
     # an anomaly may name both the invocation and the completion of an operation: together they are one witness
     proving = {o.invoke.index: o for i in anomaly.op_indexes if (o := operations.get(i)) is not None}
     ordered = [proving[index] for index in sorted(proving)]
     traced = [events[index] for index in sorted(set(anomaly.trace_indexes)) if index in events]
-    context, traced = (traced, []) if ordered and "leaders" in anomaly.data else ([], traced)
+    context, traced = (traced, []) if ordered and facts.leaders else ([], traced)
     named = set(anomaly.op_indexes)
     cited_faults = [
         fault for fault in faults if fault.start is not None and not named.isdisjoint(fault.indexes)
     ]
-    wrong = None if evidence is Evidence.OUTAGE or traced else _wrong_operation(anomaly, evidence, ordered)
-    acts = _acts(anomaly, evidence, ordered, traced) or [
+    wrong = None if evidence is Evidence.OUTAGE or traced else _wrong_operation(facts, evidence, ordered)
+    acts = _acts(facts, evidence, ordered, traced) or [
         Act(f.start or 0, f.stop or f.start or 0, "") for f in cited_faults
     ]
     acts = acts or [Act(case.end, case.end, "")]
     times = [time for act in acts for time in act[:2]]
-    if is_assertion(anomaly) and type(anomaly.data.get("seen_ns")) is int:
-        times.append(anomaly.data["seen_ns"])
+    if facts.seen_ns is not None:
+        times.append(facts.seen_ns)
     start, stop = min(times), max(times)
     seen = stop if wrong is None else end_time(wrong)
     if evidence is Evidence.OUTAGE:
-        since = known if type(known := anomaly.data.get("since_ns")) is int else start
-        damage = Damage(acts=[Act(since, since, str(anomaly.data.get("node", "")))], seen=seen)
+        since = start if facts.since_ns is None else facts.since_ns
+        damage = Damage(acts=[Act(since, since, facts.node)], seen=seen)
     elif is_assertion(anomaly) and ordered:
         calls = [act._replace(node="") for act in acts]  # the node of a call is arbitrary
         damage = Damage(acts=calls, seen=seen, writes=ordered)
     else:
-        damage = of_witnesses(anomaly, evidence, ordered, wrong) or Damage(acts=acts, seen=seen)
+        damage = of_witnesses(facts, evidence, ordered, wrong) or Damage(acts=acts, seen=seen)
     seen = max(seen, damage.seen)
     return Incident(
         number=number,
         anomaly=anomaly,
+        facts=facts,
         result=result,
         type=anomaly.type,
         checker=result.checker,
         declaration=declaration,
-        meaning=_meaning(declaration, anomaly),
-        kind=str(anomaly.data.get("kind", "")),
-        key=_key(anomaly, evidence, ordered),
+        meaning=_meaning(declaration, facts),
+        kind=facts.kind,
+        key=_key(facts, evidence, ordered),
         start=start,
         stop=stop,
         seen=seen,
@@ -228,66 +231,61 @@ def _locate(
         context=context,
         cited_faults=cited_faults,
         wrong=None if wrong is None else wrong.invoke.index,
-        keys=_keys(anomaly),
+        keys=_keys(facts),
         nodes=case.nodes,
     )
 
 
 def _acts(
-    anomaly: Anomaly, evidence: Evidence | None, ordered: Sequence[Operation], traced: Sequence[TraceEvent]
+    facts: Facts, evidence: Evidence | None, ordered: Sequence[Operation], traced: Sequence[TraceEvent]
 ) -> list[Act]:
     """Return the times and places of the evidence."""
-    since, until = anomaly.data.get("since_ns"), anomaly.data.get("until_ns")
-    if type(since) is int and type(until) is int and not ordered:
+    if facts.since_ns is not None and facts.until_ns is not None and not ordered:
         # The events that a lasting violation cites may be much older than the violation.
-        return [Act(since, until, str(anomaly.data.get("node", "")))]
+        return [Act(facts.since_ns, facts.until_ns, facts.node)]
     # Repetitions of an exception say nothing about its cause, and the client behind a log entry may wait for long.
     events = [Act(e.time, e.time, e.node) for e in (traced[:1] if evidence is Evidence.EXCEPTION else traced)]
-    return events + ([] if events and ENTRIES in anomaly.data else [act_of(o) for o in ordered])
+    return events + ([] if events and facts.entries is not None else [act_of(o) for o in ordered])
 
 
 def _wrong_operation(
-    anomaly: Anomaly, evidence: Evidence | None, ordered: Sequence[Operation]
+    facts: Facts, evidence: Evidence | None, ordered: Sequence[Operation]
 ) -> Operation | None:
     """Return the operation with the wrong response (in a cycle, the only one that missed a write), or None."""
     if len(ordered) == 1 or (evidence is Evidence.LAST_RESPONSE and ordered):
-        return None if is_assertion(anomaly) else ordered[-1]
-    named, txns, cycle = [anomaly.data.get("op")], anomaly.data.get("txns"), anomaly.data.get("cycle")
-    if evidence is Evidence.MISREAD and isinstance(txns, list):
-        named += [txn[0] for txn in txns[-1:]]
-    if isinstance(cycle, list) and all(isinstance(step, dict) for step in cycle):
-        missed = [step.get("ops") for step in cycle if step.get("edge") == "rw"]
-        named += missed[0] if len(missed) == 1 and isinstance(missed[0], list) else []
+        return ordered[-1] if facts.assertion is None else None
+    named = [facts.op]
+    if evidence is Evidence.MISREAD and facts.txns:
+        named += facts.txns[-1][:1]
+    missed = [part.ops for part in facts.cycle if part.edge == "rw"]
+    named += missed[0] if len(missed) == 1 else []
     return next((o for o in ordered if not set(history_indexes(o)).isdisjoint(named)), None)
 
 
-def _keys(anomaly: Anomaly) -> frozenset[str]:
+def _keys(facts: Facts) -> frozenset[str]:
     """Return the data keys involved in the anomaly, including those in its dependency cycle, if any."""
-    cycle = anomaly.data.get("cycle")
-    steps = cycle if isinstance(cycle, list) else []
-    found = {str(step["key"]) for step in steps if isinstance(step, dict) and step.get("key") is not None}
-    if (named := anomaly.data.get("key")) is not None:
-        found.add(prose.compact(named))
+    found = {str(part.key) for part in facts.cycle if part.key is not None}
+    if facts.key is not None:
+        found.add(prose.compact(facts.key))
     return frozenset(found)
 
 
-def _meaning(declaration: AnomalyType, anomaly: Anomaly) -> str:
+def _meaning(declaration: AnomalyType, facts: Facts) -> str:
     """Return a plain-language description of the anomaly, or an empty string if its type is not known."""
-    description = declared.meaning(declaration, anomaly)
-    if type(term := anomaly.data.get("term")) is int:
-        description = description.replace("in the same term", f"in term {term}")
-    subjects = ("element", "an element", "element "), ("member", "a member", ""), ("member", "a node", "")
-    for name, subject, called in subjects:
-        value = anomaly.data.get(name)
+    description = declared.meaning(declaration, facts)
+    if facts.term is not None:
+        description = description.replace("in the same term", f"in term {facts.term}")
+    members = (facts.member, "a member", ""), (facts.member, "a node", "")
+    for value, subject, called in ((facts.element, "an element", "element "), *members):
         if value is not None and description.startswith(f"{subject} ") and " was added" not in description:
             shown = value if isinstance(value, str) and not called else prose.compact(value)
             return f"{called}{prose.shorten(shown, 40)}{description.removeprefix(subject)}"
     return description
 
 
-def _key(anomaly: Anomaly, evidence: Evidence | None, ordered: Sequence[Operation]) -> str:
+def _key(facts: Facts, evidence: Evidence | None, ordered: Sequence[Operation]) -> str:
     """Return the data key that the anomaly reports, falling back to the key shared by all its operations."""
-    if (named := anomaly.data.get("key")) is not None:
+    if (named := facts.key) is not None:
         return prose.shorten(named if isinstance(named, str) else prose.compact(named), 80)
     if evidence is Evidence.OUTAGE:
         return ""  # an outage cites only a few of its requests, which may share a key by chance

@@ -43,7 +43,7 @@ def period(worst: Incident) -> tuple[int, int]:
 
 def _is_omission(worst: Incident) -> bool:
     """Return whether the anomaly is that something never followed its evidence, which any later fault may explain."""
-    if worst.is_outage or "until_ns" in worst.anomaly.data:
+    if worst.is_outage or worst.facts.until_ns is not None:
         return False
     is_crash = any(event.kind == "panic" for event in worst.events)
     is_late = worst.declaration.severity is Severity.LIVENESS and not is_crash

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from checkers.facts import Facts
 from checkers.liveness.service import is_served
 from checkers.liveness.streaks import only_reads
-from checkers.result import Anomaly
 from harness.diagnosis import prose
 from harness.diagnosis.damage import READS
 from harness.diagnosis.operations import Operation, Operations, contacted_node, end_time, error_of
@@ -30,12 +30,10 @@ class Silence(NamedTuple):
         return self.first.invoke.time if self.last is None else self.last
 
 
-def silence(
-    operations: Operations, anomaly: Anomaly, cited: Sequence[Operation], since: int
-) -> Silence | None:
+def silence(operations: Operations, facts: Facts, cited: Sequence[Operation], since: int) -> Silence | None:
     """Extend an outage from ``since`` to the nearest successes. Return None if the history cannot delimit it."""
-    data, times = anomaly.data, operations.history.time
-    kind, node, key = str(data.get("requests")), data.get("node"), data.get("key")
+    times = operations.history.time
+    kind, node, key = facts.requests, facts.node, facts.key
     noun = {"reads": "read", "writes": "write"}.get(kind, kind[:-1] if kind.startswith("`") else "request")
     reads = {*READS, *(o.invoke.f for o in cited if noun == "read" and o.invoke.f != "txn")}
 
@@ -44,7 +42,7 @@ def silence(
         steps = filter(prose.is_step, op.value if isinstance(op.value, list) else ())
         keys = [k if isinstance(k, str) else prose.compact(k) for k in (op.key, *(step[1] for step in steps))]
         nouns = "request", f"`{op.f}` request", "read" if only_reads(op, reads) else "write"
-        return noun in nouns and node in (None, contacted_node(operation)) and key in (None, *keys)
+        return noun in nouns and node in ("", contacted_node(operation)) and key in (None, *keys)
 
     def served(operation: Operation) -> bool:
         return operation.complete is not None and is_served(operation.complete)
@@ -57,7 +55,7 @@ def silence(
             again = end_time(operation)
             break
         failed.append(operation)
-    if not failed or (again is not None and again < data.get("until_ns", 0)):
+    if not failed or (again is not None and again < (facts.until_ns or 0)):
         return None  # the checker means fewer requests than these
     request = noun if key is None else f"{noun} on key {prose.shorten(str(key), 80)}"
     error = error_of(cited[-1] if cited else failed[-1])
@@ -67,6 +65,6 @@ def silence(
 
 def unrecovered(operations: Operations, until: int) -> Silence | None:
     """Return the earliest outage of one function, such as a driver, that lasted ``until`` a time and beyond."""
-    outages = (Anomaly("", data={"requests": f"`{name}` requests"}) for name in operations.history.fs)
+    outages = (Facts(requests=f"`{name}` requests") for name in operations.history.fs)
     found = (silence(operations, outage, (), until) for outage in outages)
     return min((one for one in found if one and one.again is None), key=lambda one: one.start, default=None)

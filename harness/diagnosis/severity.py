@@ -24,7 +24,7 @@ def _rank(result: Result, anomaly: Anomaly) -> tuple[bool, bool, bool, bool]:
     if severity is Severity.CRASH:
         return False, True, True, True
     # The events that leader_changes.py attaches are only context.
-    traced = bool(anomaly.trace_indexes) and severity is not Severity.CAUSE and "leaders" not in anomaly.data
+    traced = bool(anomaly.trace_indexes) and severity is not Severity.CAUSE and not anomaly.facts.leaders
     return severity is Severity.LIVENESS, traced, severity is Severity.MINOR, severity is Severity.INTERNAL
 
 

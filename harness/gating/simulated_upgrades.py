@@ -122,7 +122,7 @@ def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simula
             found.checked += trial.is_checked
             found.crossed.update(trial.crossed)
             for anomaly in trial.mismatches:
-                subject = anomaly.data["what"], anomaly.data["tag"], anomaly.data["field"]
+                subject = anomaly.facts.what, anomaly.facts.tag, anomaly.facts.field
                 found.mismatches.setdefault(subject, (anomaly, trial.spec))
             own = [] if trial.mismatches else [sign for sign in trial.signs if sign not in of_base]
             seen.update(own)

@@ -8,11 +8,12 @@ from pathlib import Path
 
 import msgspec
 
+from checkers.facts import Part
 from checkers.registry import BUILT_IN
 from checkers.result import Anomaly
 from harness.diagnosis import prose
-from harness.diagnosis.incidents import Incident, count_of_type, is_assertion
-from harness.report.cycle import Part, Transaction, cycle_of, transactions
+from harness.diagnosis.incidents import Incident, count_of_type
+from harness.report.cycle import Transaction, cycle_of, transactions
 from harness.report.evidence_rows import VALUE_CHARS, Row, event_row, fault_row, operation_row
 
 ROWS_MAX = 60
@@ -47,9 +48,9 @@ class Card(msgspec.Struct):
 def card(incident: Incident, history_file: Path | None = None) -> Card:
     anomaly = incident.anomaly
     rows, left_out = _truncate_middle(_rows(incident))
-    cycle = cycle_of(anomaly.data.get("cycle"))
+    cycle = cycle_of(incident.facts.cycle)
     times = _with_short_times("\n".join(part.when.replace("\n", " ") for part in cycle)).split("\n")
-    frames = anomaly.data.get("traceback", []) if incident.checker == "startup" else []
+    frames = incident.facts.traceback
     shown = [name for name, value in (("traceback", frames), ("cycle", cycle)) if value]
     lines = _with_short_times(anomaly.explanation).splitlines()
     return Card(
@@ -60,7 +61,7 @@ def card(incident: Incident, history_file: Path | None = None) -> Card:
         data=_details(anomaly, exclude=shown),
         cycle=[msgspec.structs.replace(part, when=when) for part, when in zip(cycle, times, strict=False)],
         traceback=frames,
-        transactions=transactions(anomaly.data.get("cycle"), history_file),
+        transactions=transactions(incident.facts.cycle, history_file),
         source=_source(incident),
         checker_module=BUILT_IN.get(incident.checker, "").partition(":")[0],
     )
@@ -73,9 +74,8 @@ def _with_short_times(text: str) -> str:
 
 
 def _source(incident: Incident) -> Source | None:
-    if is_assertion(incident.anomaly):
-        code = str(incident.anomaly.data["assertion"])
-        return Source("", code) if code else None
+    if incident.facts.assertion:
+        return Source("", incident.facts.assertion)
     failed = (event.data for event in incident.events if event.kind == "invariant")
     return next(
         (Source(str(one.get("where")), str(one["source"])) for one in failed if "source" in one), None
@@ -88,7 +88,7 @@ def kinds(incidents: Sequence[Incident]) -> list[list[Incident]]:
     first: dict[tuple[str, str], str] = {}
     for incident in incidents:
         of_type = incident.checker, incident.type
-        is_explained = not _impossible(incident.anomaly).isdisjoint(incident.ops)
+        is_explained = not frozenset(incident.facts.impossible).isdisjoint(incident.ops)
         is_plain = incident.declaration.kinds.get(incident.kind, "") == incident.declaration.meaning
         kind = first.get(of_type, incident.kind) if is_plain and not is_explained else incident.kind
         first.setdefault(of_type, kind)
@@ -107,7 +107,9 @@ def count_similar(group: Sequence[Incident], incidents: Sequence[Incident]) -> i
 
 def _rows(incident: Incident) -> list[Row]:
     """Return a table row for each operation, trace event and fault that the anomaly cites, sorted by time."""
-    rows = [operation_row(operation, _impossible(incident.anomaly)) for operation in incident.operations]
+    rows = [
+        operation_row(operation, frozenset(incident.facts.impossible)) for operation in incident.operations
+    ]
     rows += [event_row(event) for event in (*incident.events, *incident.context)]
     rows += [fault_row(fault) for fault in incident.cited_faults]
     return sorted(rows, key=lambda row: row.start)
@@ -128,9 +130,3 @@ def _truncate_middle(rows: list[Row]) -> tuple[list[Row], int]:
         return rows, 0
     half = ROWS_MAX // 2
     return rows[:half] + rows[-half:], len(rows) - 2 * half
-
-
-def _impossible(anomaly: Anomaly) -> frozenset[int]:
-    """Return the history indexes of the operations that the checker could not linearize."""
-    named = anomaly.data.get("impossible")
-    return frozenset(n for n in named if isinstance(n, int)) if isinstance(named, list) else frozenset()

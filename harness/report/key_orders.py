@@ -43,8 +43,8 @@ def key_orders(history: History, incidents: Sequence[Incident], options: Mapping
 
     A report runs no user code, so only built-in models get orders.
     """
-    explained = [one for one in incidents if type(one.anomaly.data.get("first_impossible")) is int]
-    name = str(explained[0].anomaly.data.get("model")) if explained else ""
+    explained = [one for one in incidents if one.facts.first_impossible is not None]
+    name = explained[0].facts.model if explained else ""
     if name not in MODELS or str(options.get("model", name)) not in MODELS:
         return []
     with suppress(ModelError, MalformedHistoryError):
@@ -55,14 +55,14 @@ def key_orders(history: History, incidents: Sequence[Incident], options: Mapping
 
 def _order(objects: Objects, incident: Incident) -> KeyOrder | None:
     index = objects.history.index
-    stuck = incident.anomaly.data["first_impossible"]
+    stuck = incident.facts.first_impossible
     positions = np.flatnonzero(index == stuck)
     steps = legal_order(objects, int(positions[0])) if len(positions) else None
-    if steps is None:
+    if stuck is None or steps is None:
         return None
     left_out = max(0, len(steps) - STEPS_MAX)
     return KeyOrder(
-        key=key_text(incident.anomaly.data.get("key")),
+        key=key_text(incident.facts.key),
         anomaly=incident.number,
         model=objects.model.name,
         start=_state(steps[left_out - 1].state if left_out else thaw(objects.model.initial)),

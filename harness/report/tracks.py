@@ -170,7 +170,7 @@ def _evidence(incident: Incident, end: int) -> Evidence:
     wrong = incident.wrong if damage.read is None else damage.read.invoke.index
     labelled = _labelled(incident, wrong)
     told = {responding_node(one) for one in labelled if _lacking(one, damage)}
-    cycle = cycle_of(incident.anomaly.data.get("cycle"))
+    cycle = cycle_of(incident.facts.cycle)
     names = {part.ops[0]: f"{part.txn}: " for part in cycle if part.ops}
     return Evidence(
         start=start,

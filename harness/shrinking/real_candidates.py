@@ -67,10 +67,11 @@ class Failure:
         witnesses: Sequence[Op | TraceEvent] = cited or [e for e in events if e.index in proof.trace_indexes]
         times = [self._ms(witness.time) for witness in witnesses]
         self._times = [time for time in times if time < spec.time_limit * 1_000]
-        is_dated = times and times == self._times and not proof.data.get("undated")
+        is_dated = times and times == self._times and not proof.facts.undated
         self._seen_ms = max(times) if is_dated else None
         """when the anomaly was complete; None if that took the final reads or checks"""
-        self._nodes = _nodes_of(proof) or {witness.node for witness in witnesses if witness.node}
+        suspects = {*proof.facts.nodes} or {proof.facts.node} - {""}
+        self._nodes = suspects or {witness.node for witness in witnesses if witness.node}
         self._keys = _keys_of(proof, cited)
         planned = Schedule.load(folder / SCHEDULE_FILE).faults
         hits = [
@@ -228,14 +229,7 @@ def _cut(hit: _Hit, share: float) -> _Hit:
     return hit._replace(fault=replace(fault, stop_ms=fault.start_ms + length_ms))
 
 
-def _nodes_of(proof: Anomaly) -> set[str]:
-    named = proof.data.get("nodes", [proof.data.get("node")])
-    return {node for node in named if isinstance(node, str)} if isinstance(named, list) else set()
-
-
 def _keys_of(proof: Anomaly, cited: Sequence[Op]) -> int:
     """Return how many keys the anomaly involves; 0 if it does not say."""
-    cycle = proof.data.get("cycle")
-    edges = [edge for edge in cycle if isinstance(edge, dict)] if isinstance(cycle, list) else []
-    keys = [part.get("key") for part in (proof.data, *edges)] + [op.key for op in cited]
+    keys = [proof.facts.key, *(part.key for part in proof.facts.cycle), *(op.key for op in cited)]
     return len({canonical(key) for key in keys if key is not None})

@@ -108,7 +108,7 @@ class RealSearch:
 
     def __init__(self, spec: RunSpec, folder: Path, sign: str, scratch: Path, until: float) -> None:
         checker = sign.partition(":")[0]
-        self._sign = f"{checker}:" if "txns" in _proof(folder, sign).data else sign
+        self._sign = f"{checker}:" if _proof(folder, sign).facts.txns else sign
         self._scratch, self._until = scratch, until
         self._steps = [_step(spec, folder, [sign])]
         self._running: dict[Future[Any], _Attempt] = {}

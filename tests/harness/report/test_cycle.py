@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from checkers import check
+from checkers.facts import facts_in
 from harness.report import history_report
 from harness.report.cycle import PARTS_MAX, cycle_of
 from tests.harness.report.reader import payload
@@ -24,4 +25,4 @@ def test_a_cycle_has_its_arrows_and_times_that_are_as_short_as_their_order_allow
 
 @pytest.mark.parametrize("cycle", [None, "x", [], [PART], ["rt", "ww"], [PART] * (PARTS_MAX + 1)])
 def test_what_is_no_cycle_or_too_long_is_not_drawn(cycle):
-    assert cycle_of(cycle) == []
+    assert cycle_of(facts_in({"cycle": cycle}).cycle) == []
