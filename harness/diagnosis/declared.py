@@ -8,8 +8,7 @@ from msgspec.structs import replace
 
 from checkers import registry
 from checkers.declarations import AnomalyType, Description, Severity
-from checkers.facts import Facts
-from checkers.result import Result
+from checkers.result import Anomaly, Result
 from checkers.txn.isolation import FORBIDDEN, guarantee_of
 
 _WEAKER_BY_DEFAULT = frozenset({"set-full", "monotonic", "spreading"})
@@ -53,9 +52,9 @@ def of_signature(signature: str) -> AnomalyType:
     return anomaly_type(Result("invalid", checker), name)
 
 
-def meaning(declared: AnomalyType, facts: Facts) -> str:
+def meaning(declared: AnomalyType, anomaly: Anomaly) -> str:
     """Return what an anomaly's kind means, or else its type; "" if neither is declared."""
-    return declared.kinds.get(facts.kind) or declared.meaning
+    return declared.kinds.get(anomaly.facts.kind) or declared.meaning
 
 
 def guarantee(result: Result, anomaly: str = "") -> str:

@@ -47,7 +47,7 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
     count = count_of_type(incident.result, incident.type)
     # With several anomalies of this type, use the generic description instead of the first one's details.
     if count > 1:
-        lead = declared.meaning(incident.declaration, incident.facts) or lead
+        lead = declared.meaning(incident.declaration, incident.anomaly) or lead
     if is_named and incident.meaning:
         gloss = incident.title.partition(" (")[0]  # "write skew (G2-item)" makes "(write skew)" redundant
         lead = lead.removesuffix(f" ({gloss})")

@@ -219,7 +219,7 @@ def _locate(
         type=anomaly.type,
         checker=result.checker,
         declaration=declaration,
-        meaning=_meaning(declaration, facts),
+        meaning=_meaning(declared.meaning(declaration, anomaly), facts),
         kind=facts.kind,
         key=_key(facts, evidence, ordered),
         start=start,
@@ -270,9 +270,8 @@ def _keys(facts: Facts) -> frozenset[str]:
     return frozenset(found)
 
 
-def _meaning(declaration: AnomalyType, facts: Facts) -> str:
-    """Return a plain-language description of the anomaly, or an empty string if its type is not known."""
-    description = declared.meaning(declaration, facts)
+def _meaning(description: str, facts: Facts) -> str:
+    """Put the anomaly's term, element or member into the description of its type, which may be empty."""
     if facts.term is not None:
         description = description.replace("in the same term", f"in term {facts.term}")
     members = (facts.member, "a member", ""), (facts.member, "a node", "")
