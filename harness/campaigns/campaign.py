@@ -14,6 +14,7 @@ from checkers import registry as checkers
 from checkers.runs.assertions import ANY_FAILED, SUFFIX
 from harness.campaigns.fault_table import is_variant_of
 from harness.campaigns.gate import LIMITS, Gate
+from harness.campaigns.key_hints import check_keys
 from harness.campaigns.limits import Limits
 from harness.campaigns.matrix_labels import settings
 from harness.campaigns.side_by_side import CLUSTERS_MAX
@@ -140,6 +141,11 @@ _KNOWN: dict[str, tuple[str, ...]] = {
     "expect": get_args(Expect),
     "keep": get_args(Keep),
 }
+_PLACES = {
+    "under `defaults`, or a list of alternatives under `matrix`": _SPEC_FIELDS,
+    "at the top level": Campaign.__struct_fields__,
+    "under `gate`": Gate.__struct_fields__,
+}
 
 
 def _known(place: str) -> Iterable[str]:
@@ -166,12 +172,24 @@ def load(path: Path) -> Campaign:
         if "min_effective" in gate:
             raise UsageError(f"{path}: gate: `min_bite` is the old name of `min_effective`; give only one")
         gate["min_effective"] = gate.pop("min_bite")
+    _check_places(data, path)
     content = decode(data, Campaign, str(path), _known)
     for family in content.gate.min_effective if isinstance(content.gate.min_effective, dict) else ():
         if family not in nemeses.names() and not family.endswith(".py"):
             hint = nearest(nemeses.SYNONYMS.get(family, family).partition(":")[0], nemeses.names())
             raise UsageError(f"{path}: gate.min_effective: unknown nemesis {family!r}{hint}")
     return content
+
+
+def _check_places(data: dict[Any, Any], path: Path) -> None:
+    """Raise UsageError for a key of the campaign or of a group that belongs elsewhere."""
+    check_keys(data, Campaign.__struct_fields__, _PLACES, str(path))
+    groups = data.get("runs")
+    if isinstance(groups, int):
+        raise UsageError(f"{path}: runs: expected a list, got an integer; for a number of runs, use `seeds`")
+    for number, group in enumerate(groups if isinstance(groups, list) else ()):
+        if isinstance(group, dict):
+            check_keys(group, Group.__struct_fields__, _PLACES, f"{path}: runs[{number}]")
 
 
 def _fields(given: dict[str, Any], place: str, source: str) -> None:
@@ -181,6 +199,7 @@ def _fields(given: dict[str, Any], place: str, source: str) -> None:
             raise UsageError(
                 f"{source}: {place}.{name}: this field cannot be set, because the campaign assigns it"
             )
+        check_keys({name: value}, _SPEC_FIELDS, _PLACES, f"{source}: {place}")
         if name not in _SPEC_FIELDS:
             raise UsageError(f"{source}: {place}: unknown key {name!r}{nearest(name, _SPEC_FIELDS)}")
         try:
@@ -190,6 +209,7 @@ def _fields(given: dict[str, Any], place: str, source: str) -> None:
 
 
 def _cells(matrix: dict[str, Any], place: str, source: str) -> list[dict[str, Any]]:
+    check_keys(matrix, (*_SPEC_FIELDS, *FIXED), _PLACES, f"{source}: {place}")
     cells = 1
     for name, values in matrix.items():
         if not isinstance(values, list):

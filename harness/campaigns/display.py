@@ -14,8 +14,10 @@ from rich.style import Style
 from rich.table import Table
 from rich.text import Text
 
+from harness.campaigns.campaign import Planned
 from harness.campaigns.fault_table import Cell, FaultTable
 from harness.campaigns.journal_entry import Entry, Figures, figures
+from harness.campaigns.time_left import TimeLeft
 from harness.diagnosis import prose
 from nemeses.phrases import count
 from splitbrain_io.printable import printable
@@ -59,7 +61,8 @@ def surprising(entry: Entry) -> bool:
 class PlainProgress:
     """A progress display that prints one line per run, suitable for logs."""
 
-    def __init__(self, out: TextIO | None = None) -> None:
+    def __init__(self, out: TextIO | None = None, planned: Sequence[Planned] = ()) -> None:
+        self._left = TimeLeft(planned)
         self._out = out or sys.stdout
         self._total = 0
         self._done = 0
@@ -68,12 +71,14 @@ class PlainProgress:
     def begin(self, name: str, total: int, done: Sequence[Entry]) -> None:
         del name
         self._total, self._done = total, len(done)
+        for entry in done:
+            self._left.skip(entry)
 
     def started(self, folder: str) -> None:
         self._under_way.append(folder)
 
     def waiting(self) -> None:
-        print(f"       running: {', '.join(self._under_way)}", file=self._out, flush=True)
+        print(f"       running: {', '.join(self._under_way)}{self._left.suffix}", file=self._out, flush=True)
 
     def note(self, text: str, ended: str = "") -> None:
         self._under_way = [folder for folder in self._under_way if folder != ended]
@@ -83,10 +88,13 @@ class PlainProgress:
     def finished(self, entry: Entry, remaining: int) -> None:
         self.note("", entry.folder)
         self._done += 1
+        self._left.finished(entry)
         total = self._done + remaining
         every = max(1, self._total // LINES_MAX)
         if surprising(entry) or self._done % every == 0 or not remaining:
-            line = f"{self._done:>5}/{total} done  [{entry.number + 1}] {printable(run_line(entry))}"
+            number = f"[{entry.number + 1}] " if entry.number >= 0 else ""
+            first, newline, rest = printable(run_line(entry)).partition("\n")
+            line = f"{self._done:>5}/{total} done  {number}{first}{self._left.suffix}{newline}{rest}"
             print(line, file=self._out, flush=True)
 
     def end(self) -> None:
@@ -96,7 +104,8 @@ class PlainProgress:
 class LiveProgress:
     """A table with a row for each group, system, workload, nemesis and environment, redrawn in place."""
 
-    def __init__(self, console: Console) -> None:
+    def __init__(self, console: Console, planned: Sequence[Planned] = ()) -> None:
+        self._left = TimeLeft(planned)
         self._console = console
         self._live: Live | None = None
         self._rows: dict[tuple[str, ...], list[Entry]] = {}
@@ -109,6 +118,7 @@ class LiveProgress:
         self._name, self._total = name, total
         for entry in done:
             self._add(entry)
+            self._left.skip(entry)
         self._live = Live(self._draw(), console=self._console, refresh_per_second=4)
         self._live.start()
 
@@ -118,7 +128,8 @@ class LiveProgress:
             self._live.update(self._draw())
 
     def waiting(self) -> None:
-        """Do nothing: the table always shows the runs in progress."""
+        if self._live is not None:
+            self._live.update(self._draw())
 
     def _add(self, entry: Entry) -> None:
         self._done += 1
@@ -136,6 +147,7 @@ class LiveProgress:
     def finished(self, entry: Entry, remaining: int) -> None:
         self.note("", entry.folder)
         self._add(entry)
+        self._left.finished(entry)
         self._total = self._done + remaining
         if self._live is not None:
             if surprising(entry):
@@ -148,7 +160,8 @@ class LiveProgress:
 
     def _draw(self) -> RenderableType:
         table = Table(
-            title=f"{self._name}: {self._done} of {count(self._total, 'run')}", title_justify="left"
+            title=f"{self._name}: {self._done} of {count(self._total, 'run')}{self._left.suffix}",
+            title_justify="left",
         )
         for head in ("group", "system", "workload", "nemesis", "env", "results"):
             table.add_column(head, overflow="fold")
@@ -198,6 +211,6 @@ def show_table(console: Console, table: FaultTable, folder: Path, *, brief: bool
         console.print(Text(printable(f"[{number}] {folder / report}")))
 
 
-def progress(console: Console) -> PlainProgress | LiveProgress:
+def progress(console: Console, planned: Sequence[Planned] = ()) -> PlainProgress | LiveProgress:
     """Return a live table display if the console is a terminal, else a line-based one."""
-    return LiveProgress(console) if console.is_terminal else PlainProgress()
+    return LiveProgress(console, planned) if console.is_terminal else PlainProgress(planned=planned)

@@ -1,17 +1,19 @@
-"""The table of systems by faults with which a campaign's summaries open, if its file has the key ``table``."""
+"""The table of systems by faults that opens a campaign's page, and its other summaries if it has a ``table``."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
 import msgspec
 
-from harness.campaigns.expected_bugs import hunts
+from harness.campaigns.expected_bugs import Hunt, hunts
 from harness.campaigns.journal_entry import Entry
 from nemeses.phrases import count, listing
 
-Tone = Literal["valid", "expected", "invalid", "unknown"]
+Tone = Literal["valid", "expected", "invalid", "unknown", "missed"]
+COLUMNS_MAX = 4
+NO_FAULTS = {"No faults": ""}
 
 
 class Column(msgspec.Struct, frozen=True):
@@ -28,6 +30,25 @@ class Cell(msgspec.Struct, frozen=True):
     result: str
     details: list[str]
     run: Entry
+    runs: list[Entry] = []
+
+    @property
+    def basis(self) -> str:
+        """The runs behind the cell, as in ``6 runs, seeds 1..3``."""
+        seeds = sorted({run.seed for run in self.runs})
+        if len(seeds) == 1:
+            named = f"seed {seeds[0]}"
+        elif seeds and seeds[-1] - seeds[0] == len(seeds) - 1:
+            named = f"seeds {seeds[0]}..{seeds[-1]}"
+        else:
+            named = count(len(seeds), "seed")
+        shared = ", shared with other rows" if any(len(run.rows) > 1 for run in self.runs) else ""
+        return f"{count(len(self.runs), 'run')}, {named}{shared}"
+
+    @property
+    def short_faults(self) -> int:
+        """The number of runs that should pass, and whose faults were too short to test service during them."""
+        return sum(run.scope.short_faults for run in self.runs if run.expect == "valid")
 
     @property
     def report(self) -> str:
@@ -41,6 +62,13 @@ class FaultTable(msgspec.Struct, frozen=True):
 
     columns: list[Column]
     rows: dict[str, list[Cell | None]]
+
+    def parts(self) -> Iterator[FaultTable]:
+        """Split the table into tables that fit a page, each without its empty rows."""
+        for first in range(0, len(self.columns), COLUMNS_MAX):
+            shown = slice(first, first + COLUMNS_MAX)
+            rows = {label: cells[shown] for label, cells in self.rows.items() if any(cells[shown])}
+            yield FaultTable(self.columns[shown], rows)
 
 
 def is_variant_of(variant: str, fault: str) -> bool:
@@ -56,37 +84,74 @@ def fault_table(entries: Iterable[Entry]) -> FaultTable | None:
     by_column: dict[Column, list[Entry]] = {}
     for run in runs:
         by_column.setdefault(_column(run), []).append(run)
+    return _table(runs, by_column)
+
+
+def default_table(entries: Iterable[Entry]) -> FaultTable:
+    """Build the table of a campaign that defines none. A column has all the workloads and sizes of a system."""
+    runs = [msgspec.structs.replace(entry, rows=_default_rows(entry)) for entry in entries]
+    by_system: dict[tuple[str, str], list[Entry]] = {}
+    for run in runs:
+        by_system.setdefault((_system(run), run.env), []).append(run)
+    by_column = {}
+    for (system, env), own in by_system.items():
+        *smaller, largest = sorted({run.nodes for run in own})
+        size = (f"{smaller[0]} to " if smaller else "") + count(largest, "node")
+        workloads = listing(list(dict.fromkeys(run.workload for run in own)), 3)
+        by_column[Column(system, (f"{size}, {env}" if largest else env, workloads))] = own
+    return _table(runs, by_column)
+
+
+def _default_rows(run: Entry) -> dict[str, str]:
+    """Return a row for each fault type of a run, or for the variant if the campaign named only one."""
+    if not run.recipe and len(run.nemesis) == 1 and run.nemesis[0] in run.shapes:
+        return {run.nemesis[0]: run.nemesis[0]}
+    types = list(run.bite) or [name.partition(":")[0] for name in run.nemesis]
+    return {name: name for name in types} or NO_FAULTS
+
+
+def _table(runs: Sequence[Entry], by_column: Mapping[Column, Sequence[Entry]]) -> FaultTable:
+    missed = {hunt.cell: hunt for hunt in hunts(runs) if not hunt.caught}
+
+    def cell(label: str, of_column: Sequence[Entry]) -> Cell | None:
+        own = [run for run in of_column if label in run.rows]
+        return msgspec.structs.replace(_cell(label, own, missed), runs=own) if own else None
+
     labels = dict.fromkeys(label for run in runs for label in run.rows)
-    rows = {
-        label: [_cell(label, [run for run in own if label in run.rows]) for own in by_column.values()]
-        for label in labels
-    }
+    rows = {label: [cell(label, own) for own in by_column.values()] for label in labels}
     return FaultTable(list(by_column), rows)
 
 
+def _system(run: Entry) -> str:
+    return f"{run.system} ({run.bug})" if run.bug else run.system
+
+
 def _column(run: Entry) -> Column:
-    system = f"{run.system} ({run.bug})" if run.bug else run.system
     details = (f"{count(run.nodes, 'node')}, {run.env}", run.task, ", ".join(run.checkers))
-    return Column(system, tuple(filter(None, details)))
+    return Column(_system(run), tuple(filter(None, details)))
 
 
-def _cell(label: str, runs: Sequence[Entry]) -> Cell | None:
-    """Summarize runs by the worst of their results. A cell passes only if its fault took effect in some run."""
-    if not runs:
-        return None
+def _cell(label: str, runs: Sequence[Entry], missed: Mapping[int, Hunt]) -> Cell:
+    """Summarize runs by the worst of their results. ``missed`` has the expected failures that no run showed."""
     should_pass = [run for run in runs if run.expect == "valid"]
     should_fail = [run for run in runs if run.expect == "invalid"]
     if failed := next((run for run in should_pass if run.verdict == "invalid"), None):
         return Cell("invalid", "invalid", _failure(label, failed, [failed.sign]), failed)
-    for hunt in hunts(should_fail):
-        if not hunt.caught:
-            run = next(run for run in should_fail if run.cell == hunt.cell)
+    for run in should_fail:
+        if hunt := missed.get(run.cell):
             missing = _types(sign for sign, seed in hunt.seeds.items() if seed is None) or "a failure"
             return Cell("invalid", "not as expected", [run.verdict, f"not found: {missing}"], run)
     if undecided := next((run for run in should_pass if run.verdict == "unknown"), None):
         return Cell("unknown", "unknown", [undecided.undecided or "no result"], undecided)
     supporting = [run for run in should_fail if run.caught] or should_pass
-    effective = [run for run in supporting if _effects(label, [run])[0]]
+    if not supporting:
+        return Cell("missed", "no expected failure", ["it occurred under other faults"], runs[0])
+    return _as_expected(label, supporting)
+
+
+def _as_expected(label: str, supporting: Sequence[Entry]) -> Cell:
+    """Summarize runs that have the expected verdict. A cell passes only if its fault took effect in some run."""
+    effective = [run for run in supporting if run.rows == NO_FAULTS or _effects(label, [run])[0]]
     if not effective:
         return Cell("unknown", "not tested", ["no fault took effect"], supporting[0])
     run = effective[0]
@@ -94,7 +159,7 @@ def _cell(label: str, runs: Sequence[Entry]) -> Cell | None:
         details = [*_failure(label, run, run.caught_by if run.wanted else [run.sign]), *_identified(run)]
         return Cell("expected", "fails as expected", details, run)
     took_effect, injected = _effects(label, supporting)
-    details = [f"{took_effect} of {injected} effective"]
+    details = [f"{took_effect} of {injected} effective"] if injected else []
     if run.rows[label].startswith("byzantine"):
         details += _identified(run)
     return Cell("valid", "valid", details, run)
@@ -102,7 +167,12 @@ def _cell(label: str, runs: Sequence[Entry]) -> Cell | None:
 
 def _effects(label: str, runs: Iterable[Entry]) -> tuple[int, int]:
     """Return how many faults of a row took effect in these runs, and how many were injected."""
-    counts = [n for run in runs for name, n in run.shapes.items() if is_variant_of(name, run.rows[label])]
+    counts = [
+        n
+        for run in runs
+        for name, n in (run.shapes or run.bite).items()
+        if is_variant_of(name, run.rows[label])
+    ]
     return sum(n.effective for n in counts), sum(n.effective + n.ineffective for n in counts)
 
 

@@ -137,7 +137,7 @@ def judge(
         demand(
             False,
             f"{key} measured",
-            f"no run measured {key}: {why}; remove `{key}` from the gate if that is intended",
+            f"no run measured {key}: {why}; remove `{key}` from the pass criteria if that is intended",
             UNKNOWN,
         )
     counted = [one for one in known if one.counts and one.state != "new"]
@@ -213,7 +213,11 @@ def _check_outages(gate: Gate, entries: Sequence[Entry], demand: _Demand) -> Non
     elif (least := gate.min_ok_fraction) is not None:
         name = "fraction of the time with service"
         served = 1 - fmean(shares)
-        hint = "" if served >= least else "; set `max_outage_fraction: 1` in the gate to allow any outage"
+        hint = (
+            ""
+            if served >= least
+            else "; set `max_outage_fraction: 1` in the pass criteria to allow any outage"
+        )
         demand(
             served >= least,
             name,

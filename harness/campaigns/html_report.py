@@ -13,9 +13,10 @@ from urllib.parse import quote
 import msgspec
 
 from checkers.result import Verdict
+from harness.campaigns import histograms
 from harness.campaigns.conclusion import Conclusion, StoredGate
 from harness.campaigns.failure_rate import said
-from harness.campaigns.fault_table import FaultTable, fault_table
+from harness.campaigns.fault_table import default_table, fault_table
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, CrashPoints, ShortRuns
 from harness.campaigns.journal_entry import Entry, by_workload
 from harness.campaigns.recurrence import Recurrence
@@ -40,6 +41,7 @@ VERDICTS: tuple[Verdict, ...] = ("valid", "invalid", "unknown")
 class Row(msgspec.Struct):
     """One run in the campaign's table. ``expected`` is True if its verdict is the one the campaign expects."""
 
+    directory: str
     link: str
     seed: str
     system: str
@@ -86,6 +88,7 @@ def campaign_report(folder: Path) -> Path:
     short, code = _of_hunt(state, "short", ShortRuns), _of_hunt(state, "code", CodeCoverage)
     long = [run for run in runs if short is None or run.get("group") != SHORT]
     workloads = _workloads(state, runs)
+    entries = _entries(runs)
     text = assets.render(
         "campaign.html.j2",
         ("campaign.js",),
@@ -94,10 +97,14 @@ def campaign_report(folder: Path) -> Path:
         seeds=str(state.get("seeds") or ""),
         conclusion=_conclusion(state),
         running=state.get("state") == "running",
+        interrupted=state.get("interrupted") is True,
         tally=_tally(long, short),
         labels=LABELS,
         extent=_extent(long, hunted, short),
-        fault_table=_fault_table(runs),
+        fault_tables=list((fault_table(entries) or default_table(entries)).parts()),
+        by_directory={row.directory: row for row in rows},
+        elections=histograms.elections(entries),
+        fault_lengths=histograms.fault_lengths(entries),
         minimized=_minimized(runs, folder),
         short=short,
         workloads=workloads,
@@ -119,12 +126,12 @@ def campaign_report(folder: Path) -> Path:
     return assets.write(folder / "report.html", text)
 
 
-def _fault_table(runs: Sequence[dict[str, Any]]) -> FaultTable | None:
-    """Return the table of systems by faults; None if the campaign has none that can be read."""
+def _entries(runs: Sequence[dict[str, Any]]) -> list[Entry]:
+    """Return the runs as entries of the journal; none if they cannot be read."""
     try:
-        return fault_table(msgspec.convert([run for run in runs if run.get("rows")], list[Entry]))
+        return msgspec.convert(runs, list[Entry])
     except msgspec.ValidationError:
-        return None
+        return []
 
 
 def _workloads(state: dict[str, Any], runs: Sequence[dict[str, Any]]) -> dict[str, WorkloadTotals]:
@@ -231,6 +238,7 @@ def _row(run: dict[str, Any], folder: Path, caught: AbstractSet[Any]) -> Row:
     bite = mapping(run.get("bite"))
     elapsed = run.get("elapsed_s")
     return Row(
+        directory=path,
         link=f"{quote(path)}/report.html" if has_report else "",
         seed=str(run.get("seed", "")),
         system=str(run.get("system", "")),

@@ -15,6 +15,7 @@ import msgspec
 
 from checkers.runs import antithesis
 from harness.campaigns.campaign import Keep, Planned
+from harness.campaigns.histograms import binned_lengths
 from harness.campaigns.journal_entry import Bite, Entry, convergence_s, outage_fraction, recovery_s
 from harness.campaigns.limits import Limits, SpentError, repeating, within
 from harness.campaigns.workload_totals import Scope
@@ -125,6 +126,7 @@ def make(job: Job, folder: Path) -> Entry:
     evidence = next((r.coverage for r in outcome.results if r.checker == "accountability"), {})
     entry.byzantine = evidence.get("told_to_lie", [])
     entry.identified = [proof["member"] for proof in evidence.get("guilty", [])]
+    entry.fault_lengths = binned_lengths(outcome.results)
     entry.late_s = figures.get("late_s")
     entry.leader_changes = figures.get("leader_changes") if figures.get("leaders") else None
     entry.max_recovery_s = recovery_s(outcome.results)

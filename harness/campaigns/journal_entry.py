@@ -85,6 +85,8 @@ class Entry(msgspec.Struct, kw_only=True):
     bite: dict[str, Bite] = {}
     shapes: dict[str, Bite] = {}
     """the counts of ``bite`` for each variant of a fault (``family:shape``) instead of each family"""
+    fault_lengths: dict[str, list[tuple[int, int]]] = {}
+    """for each fault type, a histogram: the shortest length in ms of each bin, and its number of faults"""
     byzantine: list[str] = []
     """the nodes on which a Byzantine fault was injected, if the checker ``accountability`` ran"""
     identified: list[str] = []

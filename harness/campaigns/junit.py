@@ -7,7 +7,8 @@ from collections.abc import Iterable, Sequence
 from xml.sax.saxutils import escape, quoteattr
 
 from harness.campaigns.gate import Judgement
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.journal_entry import Entry, by_workload, warnings
+from harness.campaigns.workload_totals import caveat_lines
 
 
 def _text(value: str) -> str:
@@ -72,6 +73,10 @@ def junit(name: str, entries: Sequence[Entry], judgement: Judgement) -> str:
     elapsed = sum(entry.elapsed_s for entry in entries)
     head = f'tests="{len(cases)}" failures="{failures}" errors="{errors}" time="{elapsed:.3f}"'
     body = "\n".join(cases)
+    is_hunt = any(entry.recipe for entry in entries)  # its entries are only some of its runs
+    caveats = "\n".join([*caveat_lines(by_workload(entries)), *warnings(entries)])
+    if caveats and not is_hunt:
+        body += f"\n<system-out>{escape(_text(caveats))}</system-out>"
     return (
         '<?xml version="1.0" encoding="UTF-8"?>\n'
         f"<testsuites {head}>\n<testsuite name={quoteattr(name)} {head}>\n"

@@ -62,7 +62,7 @@ def _fault_table(entries: Sequence[Entry]) -> list[str]:
         if cell is None:
             return "not run"
         result = f"[{cell.result}]({quote(cell.report)})" if cell.report else cell.result
-        return "<br>".join([result, *map(escaped, cell.details)])
+        return "<br>".join([result, *map(escaped, cell.details), cell.basis])
 
     head = ["<br>".join(map(escaped, (column.system, *column.details))) for column in table.columns]
     rows = [[escaped(label), *map(linked, cells)] for label, cells in table.rows.items()]
@@ -183,7 +183,7 @@ def summary(
             else []
         ),
         "",
-        *(["## Gate", ""] if overview else []),
+        *(["## Pass criteria", ""] if overview else []),
         *(f"- {escaped(line)}" for line in judgement.lines),
         *([] if overview else _scope(entries)),
         "",

@@ -101,6 +101,8 @@ class State(msgspec.Struct, kw_only=True):
     """what became of the failures that earlier campaigns found, and which failures are new"""
     tried: Tried | None = None
     """what the runs have tested, if the campaign is a hunt (it draws its runs at random)"""
+    interrupted: bool = False
+    """whether the campaign has stopped before its end"""
 
 
 class _Lane:
@@ -222,7 +224,10 @@ class CampaignRunner:
         """
         self._work.start(self.folder)
         self._write("running")
-        self.progress.begin(self.campaign.name, self._remaining() + len(self.entries), self._runs())
+        self.progress.begin(
+            self.campaign.name, self._remaining() + len(self.entries), [*self.entries.values()]
+        )
+        interrupted = True
         try:
             remote = None if isinstance(jobs, int) else jobs
             with remote or nullcontext():
@@ -236,11 +241,12 @@ class CampaignRunner:
             for job in self._beside.values():  # the pools have stopped them
                 shutil.rmtree(job.folder, ignore_errors=True)
                 self._forget(job, "")
+            interrupted = False
         finally:
             for job, entry in tuple(self._doubtful.values()):
                 self._unconfirmed(job, entry)
             self.progress.end()
-            self._write("running")
+            self._write("running", interrupted=interrupted)
         return self.finish()
 
     def finish(self) -> Judgement:
@@ -496,7 +502,7 @@ class CampaignRunner:
         cells = {run.cell: run.spec for run in self.planned if run.expect == "valid"}
         return self._work.covers(failure) or any(asks(spec, failure) for spec in cells.values())
 
-    def _write(self, state: Literal["running", "finished"]) -> Judgement:
+    def _write(self, state: Literal["running", "finished"], *, interrupted: bool = False) -> Judgement:
         runs, baseline = self._runs(), self._baseline()
         known = self.recurrences()
         of_work = self._work.summary(runs, is_final=state == "finished")
@@ -533,6 +539,7 @@ class CampaignRunner:
             trend=trend,
             known=known,
             tried=tried,
+            interrupted=interrupted,
         )
         self.state = data
         write_atomic(self.folder / CAMPAIGN_FILE, msgspec.json.encode(data))

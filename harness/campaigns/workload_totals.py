@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 
 from checkers import scope
-from checkers.result import NOT_CHECKED, Result, Tolerated
+from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Tolerated
 from nemeses.phrases import count
 
 LINES_MAX = 8
@@ -21,6 +21,8 @@ class Scope(msgspec.Struct, omit_defaults=True):
     tolerated: dict[str, list[Tolerated]] = {}
     checked: list[str] = []
     not_checked: list[str] = []
+    short_faults: bool = False
+    """whether all faults were too short to test service during them"""
 
     @classmethod
     def of(cls, results: Sequence[Result]) -> Scope:
@@ -30,6 +32,7 @@ class Scope(msgspec.Struct, omit_defaults=True):
             {result.checker: result.tolerated for result in results if result.tolerated},
             [result.checker for result in results if result.reason != NOT_CHECKED],
             [result.checker for result in results if result.reason == NOT_CHECKED],
+            any(result.reason == SHORT_FAULTS for result in results),
         )
 
 
@@ -51,6 +54,8 @@ class WorkloadTotals(msgspec.Struct, kw_only=True):
     tolerated: list[ToleratedTotal] = []
     checked: list[str] = []
     not_checked: list[str] = []
+    short_faults: int = 0
+    """the number of runs whose faults were too short to test service during them"""
 
     @classmethod
     def of_run(cls, operations: int, ok: int, covered: Scope, *, is_valid: bool) -> WorkloadTotals:
@@ -63,6 +68,7 @@ class WorkloadTotals(msgspec.Struct, kw_only=True):
             tolerated=[ToleratedTotal(name, one) for name, some in covered.tolerated.items() for one in some],
             checked=covered.checked,
             not_checked=covered.not_checked,
+            short_faults=int(covered.short_faults),
         )
 
     def add(self, other: WorkloadTotals) -> None:
@@ -70,6 +76,7 @@ class WorkloadTotals(msgspec.Struct, kw_only=True):
         self.runs += other.runs
         self.operations += other.operations
         self.ok += other.ok
+        self.short_faults += other.short_faults
         self.guarantees = list(dict.fromkeys((*self.guarantees, *other.guarantees)))
         self.checked = list(dict.fromkeys((*self.checked, *other.checked)))
         self.not_checked = list(dict.fromkeys((*self.not_checked, *other.not_checked)))
@@ -115,12 +122,18 @@ def workload_lines(totals: Mapping[str, WorkloadTotals]) -> Iterator[str]:
 
 
 def caveat_lines(totals: Mapping[str, WorkloadTotals], *, is_hunt: bool = False) -> Iterator[str]:
-    """Yield what the runs tolerated, and the checkers that never had anything to check.
+    """Yield what the runs tolerated, and what they did not test.
 
-    A hunt is made stricter with flags, and a campaign with a line in its file.
+    A hunt is made stricter with flags, and a campaign with a line in its file. A hunt mixes short and long faults on
+    purpose.
     """
     remedy = scope.declaration if is_hunt else scope.setting
     total = overall(totals)
+    if total.short_faults and not is_hunt:
+        yield (
+            f"service during faults was not tested in {count(total.short_faults, 'run')}: the faults were too short "
+            "for an outage to count; give one a length, as in `kill:one:30s`, or raise `interval` and `time_limit`"
+        )
     for one in total.tolerated[:LINES_MAX]:
         yield scope.tolerated_line(
             one.checker, one.tolerated, remedy(one.tolerated), f" in {count(one.runs, 'run')}"

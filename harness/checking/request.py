@@ -28,6 +28,8 @@ class Request(NamedTuple):
     json: bool = False
     verbose: bool = False
     assumptions: bool = False
+    store: Path | None = None
+    """where ``latest`` is looked up"""
 
 
 class Found(NamedTuple):

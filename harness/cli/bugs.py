@@ -71,7 +71,7 @@ def bugs(
             else "bugs: no built-in campaign enables all of the requested bugs"
         )
     check_plan(planned, str(path))
-    runner = CampaignRunner(content, planned, str(path), open_store(store), progress(console()))
+    runner = CampaignRunner(content, planned, str(path), open_store(store), progress(console(), planned))
     runner.open(resume=False)
     names = dict.fromkeys((run.spec.system, run.spec.bug or "") for run in planned)
     several = count(len(names), "planted bug")

@@ -74,6 +74,14 @@ def _bugs() -> Rows:
     ]
 
 
+def _bugs_of(system: str) -> Rows:
+    rows = _bugs()
+    systems = {row[0] for row in rows}
+    if system not in systems:
+        raise UsageError(f"list: no bugs are planted in {system!r}{nearest(system, systems)}")
+    return [row for row in rows if row[0] == system]
+
+
 def _campaigns() -> Rows:
     """List each campaign with the first sentence of the comment at the top of its file."""
     from harness.campaigns.campaign import ready  # noqa: PLC0415
@@ -100,7 +108,10 @@ def catalogue(
     what: Annotated[str, typer.Argument(help=", ".join(LISTINGS), metavar="WHAT")],
     name: Annotated[
         str | None,
-        typer.Argument(help="A fault type, variant, checker, workload or file to explain.", metavar="[NAME]"),
+        typer.Argument(
+            help="A fault type, variant, checker, workload or file to explain; for bugs, a system.",
+            metavar="[NAME]",
+        ),
     ] = None,
     selftest: Annotated[
         bool, typer.Option("--selftest", help="Test each checker on its valid and invalid example histories.")
@@ -115,13 +126,15 @@ def catalogue(
     ] = None,
 ) -> int:
     """Print the available items of the category ``what``, one per line, or explain the item ``name``."""
+    what = "nemeses" if what == "faults" else what
     if what not in LISTINGS:
         raise UsageError(f"list: unknown category {what!r}{nearest(what, LISTINGS)}")
     if selftest:
         return _selftest(what)
-    if name is not None or markdown or full or into is not None:
+    system = name if what == "bugs" else None
+    if name != system or markdown or full or into is not None:
         return _explain(what, name, into, markdown=markdown, full=full)
-    for line in columns(LISTINGS[what]()):
+    for line in columns(LISTINGS[what]() if system is None else _bugs_of(system)):
         say(line)
     return 0
 

@@ -15,6 +15,7 @@ from checkers.result import Result, merge
 from harness.checking.check import checked
 from harness.checking.request import Found, Request
 from harness.checking.verdicts import say_results
+from harness.cli.latest import latest_run
 from harness.errors import VERDICT_CODES
 from harness.old_imports import attributes_of
 from nemeses.phrases import count
@@ -26,7 +27,8 @@ __getattr__ = attributes_of(__name__)
 
 def run(request: Request) -> int:
     """Check a history and print the verdict. Returns the verdict's exit code."""
-    found = checked(request)
+    history = latest_run(request.history, "history.jsonl", request.store) or request.history
+    found = checked(request._replace(history=history))
     if request.json:
         sys.stdout.write(printable(as_json(found)) + "\n")
     else:

@@ -19,7 +19,9 @@ def register(app: typer.Typer) -> None:
 
 
 def check(
-    history: Annotated[Path, typer.Argument(help="History file, or run directory.", metavar="HISTORY")],
+    history: Annotated[
+        Path, typer.Argument(help="History file, run directory, or `latest`.", metavar="HISTORY")
+    ],
     model: Annotated[
         str | None,
         typer.Option(
@@ -67,7 +69,10 @@ def check(
         bool, typer.Option("--assumptions", help="Also print options that state all that was guessed.")
     ] = False,
     verbose: VerboseOption = False,
+    store: Annotated[
+        Path | None, typer.Option(help="Directory in which `latest` is looked up.", metavar="DIR")
+    ] = None,
 ) -> int:
     """Check a history and print the verdict. Returns the verdict's exit code."""
     request = Request(history, model, workload, format, trace, engine, budget_s, budget_mb, option, report)
-    return run(request._replace(json=json, verbose=verbose, assumptions=assumptions))
+    return run(request._replace(json=json, verbose=verbose, assumptions=assumptions, store=store))

@@ -18,6 +18,7 @@ VALUED: dict[str, tuple[str, Callable[[str], Any]]] = {
     "--option": ("option", str),
     "--trace": ("trace", Path),
     "--report": ("report", Path),
+    "--store": ("store", Path),
     "--budget-s": ("budget_s", float),
     "--budget-mb": ("budget_mb", float),
 }

@@ -7,7 +7,8 @@ from typing import Annotated
 
 import typer
 
-from harness.cli.common import say
+from harness.cli.common import DEFAULT_STORE, StoreOption, say
+from harness.cli.latest import file_or_latest
 from harness.errors import INVALID, OK, UsageError, one_line, refused_file
 
 BYTES_MAX = 10_000_000
@@ -26,12 +27,14 @@ def register(app: typer.Typer) -> None:
 
 
 def verify(
-    file: Annotated[Path, typer.Argument(help="A run's evidence.json file.", metavar="FILE")],
+    file: Annotated[Path, typer.Argument(help="A run's evidence.json file, or `latest`.", metavar="FILE")],
+    store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Print each cluster member that the file proves to be Byzantine, or the reason why the proof fails."""
     from checkers.byzantine import evidence  # noqa: PLC0415
     from checkers.byzantine.signatures import NoCryptographyError  # noqa: PLC0415
 
+    file = file_or_latest(file, "evidence.json", store)
     try:
         with file.open("rb") as opened:
             data = opened.read(BYTES_MAX)

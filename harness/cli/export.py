@@ -12,6 +12,7 @@ import typer
 from checkers import formats
 from harness.checking import histories
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say, say_error
+from harness.cli.latest import latest_run
 from harness.errors import UsageError, nearest, refused_file
 from harness.storage.store import Store, write_atomic
 from splitbrain_io.printable import printable
@@ -33,7 +34,9 @@ def register(app: typer.Typer) -> None:
 
 
 def export(
-    history: Annotated[Path, typer.Argument(help="History file, or run directory.", metavar="HISTORY")],
+    history: Annotated[
+        Path, typer.Argument(help="History file, run directory, or `latest`.", metavar="HISTORY")
+    ],
     format: Annotated[  # noqa: A002
         str | None, typer.Option(help=f"Output format: {', '.join(FORMATS)}.", metavar="NAME")
     ] = None,
@@ -64,7 +67,7 @@ def export(
         raise UsageError(f"export: --from: unknown format {from_!r}{nearest(from_, histories.FORMATS)}")
     if output is None and format == "columns":
         raise UsageError("export: --format columns writes a binary file; specify its path with -o FILE")
-    path, found = histories.load(history, from_)
+    path, found = histories.load(latest_run(history, "history.jsonl", store) or history, from_)
     name = _MODULES.get(format, format)
     try:
         if output is None and sys.stdout.isatty():

@@ -101,10 +101,11 @@ def run(
     place = place_of(dask, jobs)
     where = open_store(store)
     known = of_systems(where, (run.spec for run in planned if run.expect == "valid"))
-    runner = CampaignRunner(content, planned, str(campaign), where, progress(console()), known)
+    runner = CampaignRunner(content, planned, str(campaign), where, progress(console(), planned), known)
     resumed = runner.open(resume=resume)
     size = _size(len(planned), len(runner.baseline_runs), len(tries(known)))
-    say(f"{content.name}: {_seeds(planned)}, {size}; again: {rerun_command(campaign, overrides, store)}")
+    command = rerun_command(campaign, overrides, store)
+    say(f"{content.name}: {_seeds(planned)}, {size}; again: {command}")
     if any(run.spec.env == "sim" for run in planned) and (slow := slow_python()):
         say(slow)
     if resumed:
@@ -112,15 +113,22 @@ def run(
     elif resume:
         say("nothing to resume: no unfinished campaign has these settings, so a new one is starting")
     processes = jobs or os.cpu_count() or 1
-    judgement = runner.run(place or processes)
-    if no_shrink:
-        say_failures(runner.folder, runner.state.runs)
-    else:
-        shrink_failures(runner.folder, runner.state.runs, processes, clusters=runner.clusters.limit)
-    remember(where, runner.folder, runner.state.runs, runner.state.known, utc_now())
-    page = campaign_report(runner.folder)
-    _copy_results(runner.folder, junit, summary)
-    say_outcome(runner.state, judgement, page)
+    try:
+        judgement = runner.run(place or processes)
+    except KeyboardInterrupt:
+        say(f"report of the runs so far: {campaign_report(runner.folder)}")
+        say(f"to continue: {command} --resume")
+        raise
+    try:
+        if no_shrink:
+            say_failures(runner.folder, runner.state.runs)
+        else:
+            shrink_failures(runner.folder, runner.state.runs, processes, clusters=runner.clusters.limit)
+    finally:  # all runs are done, so Ctrl-C skips only the shrinking
+        remember(where, runner.folder, runner.state.runs, runner.state.known, utc_now())
+        page = campaign_report(runner.folder)
+        _copy_results(runner.folder, junit, summary)
+        say_outcome(runner.state, judgement, page)
     say_refused(runner.state, campaign)
     return judgement.code
 

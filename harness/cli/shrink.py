@@ -17,6 +17,7 @@ from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import first_of_each_kind
 from harness.campaigns.runner import read_journal
 from harness.campaigns.shrink_failures import CAMPAIGN_S, Minimized, minimized
+from harness.campaigns.time_left import left_text
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say, status_line
 from harness.cli.replay import run_folder
 from harness.diagnosis.console import run_headline
@@ -71,7 +72,7 @@ def shrink(
     use = next((entry.use for entry in journal if Path(entry.folder).name == folder.resolve().name), None)
     with (
         in_original_directory(made_by),
-        progress_reporter() as on_progress,
+        progress_reporter(until) as on_progress,
         clusters_for(whole, jobs, use) as clusters,
     ):
         smallest, outcome = make_small(
@@ -170,7 +171,12 @@ def size(spec: RunSpec) -> str:
 
 
 @contextmanager
-def progress_reporter() -> Iterator[Callable[[RunSpec, int], None]]:
+def progress_reporter(until: float = math.inf) -> Iterator[Callable[[RunSpec, int], None]]:
     """Yield a callback that shows the progress of shrinking: a status line on a terminal, else periodic lines."""
     with status_line("shrinking") as show:
-        yield lambda spec, tried: show(f"still fails with {size(spec)}; {count(tried, 'run')} tried")
+
+        def report(spec: RunSpec, tried: int) -> None:
+            left = f"; at most {left_text(until - time.monotonic())}" if until < math.inf else ""
+            show(f"still fails with {size(spec)}; {count(tried, 'run')} tried{left}")
+
+        yield report

@@ -21,6 +21,7 @@ from harness.cli.common import (
     say_results,
     status_line,
 )
+from harness.cli.latest import file_or_latest
 from harness.cli.run_flags import stated_fields, with_flags
 from harness.diagnosis.console import LINES_MAX, run_headline
 from harness.errors import VERDICT_CODES, UsageError, one_line
@@ -47,7 +48,8 @@ def one_run(
     schedule: Annotated[
         Path | None,
         typer.Option(
-            help="Inject the faults listed in this file, such as a run's schedule.yaml.", metavar="FILE"
+            help="Inject the faults listed in this file, such as a run's schedule.yaml, or those of `latest`.",
+            metavar="FILE",
         ),
     ] = None,
     image: ImageOption = None,
@@ -74,6 +76,7 @@ def one_run(
     if image is not None:
         fields["options"]["image"] = image
     if schedule is not None:
+        schedule = file_or_latest(schedule, "schedule.yaml", store)
         fields["faults"] = _scheduled_faults(schedule, given["heal"], has_nemesis=bool(given["nemesis"]))
     fields |= parse_pairs(field or [], "test: --field")
     spec = resolve(fields, EXACT if exact else TEST, "test")
@@ -107,13 +110,14 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     is_extended = planned.spec.time_limit > spec.time_limit
     if is_extended:
         spec = planned.spec
-        say(
-            f"the time limit is {spec.time_limit:g} s, so that the faults can last as long as their names say"
-        )
     budget_s()  # rejects a malformed setting before the run, not after it
     where = open_store(store)
     folder = where.new(spec.name, spec.seed)
     say(f"seed {spec.seed}; again: splitbrain replay {folder}")
+    if is_extended:
+        say(
+            f"the time limit is {spec.time_limit:g} s, so that the faults can last as long as their names say"
+        )
     with node_data.bounded(where, folder), progress_reporter(spec, quiet_s(planned)) as progress:
         outcome = execute(planned, folder, report=False, on_progress=progress)
         if outcome.verdict == "invalid":

@@ -37,6 +37,7 @@ class _State(msgspec.Struct):
     """The fields of ``campaign.json`` that the web interface displays."""
 
     state: str = "running"
+    interrupted: bool = False
     started: str = ""
     seeds: str = ""
     code: int | None = None
@@ -97,7 +98,8 @@ class _CampaignReader:
             changed = True
             if entry.number >= 0:
                 self._entries[entry.number] = of_entry(entry, self._name, started)
-        under_way = self._under_way() if self._state.state == "running" else ()
+        is_running = self._state.state == "running" and not self._state.interrupted
+        under_way = self._under_way() if is_running else ()
         state = self._condition(under_way)
         if (
             self.shown is not None
@@ -153,6 +155,8 @@ class _CampaignReader:
     def _condition(self, under_way: tuple[str, ...]) -> Condition:
         if self._state.state != "running":
             return self._state.gate.conclusion(self._state.code).word
+        if self._state.interrupted:
+            return "interrupted"
         places = [self._folder, self._folder / JOURNAL_FILE]
         places += [
             self._folder / "runs" / name / file for name in under_way for file in ("", "history.jsonl")

@@ -215,11 +215,15 @@ def test_an_interrupted_campaign_goes_on(call: Call, monkeypatch: pytest.MonkeyP
     state = read_state(folder)
     assert state is not None
     assert (state.state, len(state.runs), len(state.baseline)) == ("running", 3, 1)
+    assert state.interrupted
+    assert "--resume" in out
+    assert "Interrupted" in (folder / "report.html").read_text()
     made = install(monkeypatch, lambda _: "valid")
     code, out = run(call, CAMPAIGN, "--resume")
     assert code == 0, out
     assert newest() == folder
     assert f"resuming {Path('store') / 'c' / folder.name}: 4 runs are done" in out
+    assert [line.split()[0] for line in out.splitlines() if " done  " in line] == ["5/7", "6/7", "7/7"]
     assert [(s.nemesis, s.seed) for s in made] == [(["pause"], 1), (["pause"], 2), (["pause"], 3)]
     state = read_state(folder)
     assert state is not None
@@ -275,6 +279,20 @@ def test_spoiled_runs_are_made_again(call: Call, monkeypatch: pytest.MonkeyPatch
     code, out = run(call, CAMPAIGN, "--resume")
     assert code == 0, out
     assert [(s.nemesis, s.seed) for s in made] == [(["kill"], 2), (["pause"], 2), (["pause"], 3)]
+
+
+def test_an_interruption_of_shrinking_leaves_the_results(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupt(*_: object, **__: object) -> None:
+        raise KeyboardInterrupt
+
+    install(monkeypatch, lambda _: "valid")
+    monkeypatch.setattr("harness.cli.run.shrink_failures", interrupt)
+    Path("c.yaml").write_text(CAMPAIGN)
+    called = call("run", "c.yaml", "--jobs", "1", "--junit", "j.xml")
+    assert called.code == 130
+    assert "--resume" not in called.out
+    assert (newest() / "report.html").is_file()
+    assert Path("j.xml").is_file()
 
 
 def test_copies_for_continuous_integration(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:

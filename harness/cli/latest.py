@@ -1,0 +1,35 @@
+"""Lets a command that reads a file take the word ``latest`` instead."""
+
+from __future__ import annotations
+
+import os
+import sys
+from contextlib import redirect_stdout
+from pathlib import Path
+
+from harness.errors import UsageError
+from harness.storage.store import DEFAULT_STORE, DROPPED, Store
+
+
+def latest_run(given: Path, needed: str, store: Path | None) -> Path | None:
+    """Return the run that ``given`` stands for, or None if it is an ordinary path, such as a file named ``latest``.
+
+    Raises UsageError if there is no run, or if it lacks the file ``needed``.
+    """
+    if str(given) != "latest" or given.exists():
+        return None
+    from harness.cli.replay import run_folder  # noqa: PLC0415 (`check FILE` must start quickly)
+
+    where = Store(store or Path(os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE))
+    with redirect_stdout(sys.stderr):  # standard output may be JSON or a history
+        directory = run_folder(where.find("latest"), where)
+    if not (directory / needed).is_file():
+        hint = "; restore it with: splitbrain replay latest" if needed in DROPPED else ""
+        raise UsageError(f"{directory}: this run has no {needed}{hint}")
+    return directory
+
+
+def file_or_latest(given: Path, name: str, store: Path) -> Path:
+    """Return the file ``given``, or for ``latest`` that run's file ``name``."""
+    directory = latest_run(given, name, store)
+    return given if directory is None else directory / name
