@@ -17,11 +17,11 @@ import msgspec
 from checkers.declarations import Anomalies
 from checkers.faults import FINAL, MAIN, Fault, faults, phase_position
 from checkers.history import NEMESIS, Op
-from checkers.liveness.service import Service
+from checkers.liveness.service import Ending, Service
 from checkers.operations import Operation, operations
 from checkers.record import Record
 from checkers.result import Result
-from checkers.runs.stats import PPM, answered
+from checkers.runs.stats import PPM
 from checkers.stepwise import SECOND, joined, span
 
 WINDOW_NS = 500_000_000
@@ -72,7 +72,7 @@ class Availability:
                 coverage={"operations": 0},
                 reason="no-operations",
             )
-        run = _run(history, Service(filter(answered, found)), applied)
+        run = _run(history, Service(found, Ending.OK, Ending.DECLINED), applied)
         calm = _calm_rate(run)
         rows = [_row(fault, run, calm) for fault in applied]
         gap = max(run.service.gaps(run.begin, run.end), key=lambda gap: gap[1] - gap[0])

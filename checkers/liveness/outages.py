@@ -14,10 +14,10 @@ from typing import Any, NamedTuple
 from checkers.exemptions import Exemption
 from checkers.formatting import listing, plural, seconds
 from checkers.liveness.contention import RETURNS, TAKES
-from checkers.liveness.excuses import Excuse
+from checkers.liveness.excuses import Context, Excuse, excuse_for
 from checkers.liveness.quorums import CONTESTED, Health, Quorum
-from checkers.liveness.service import Ending
-from checkers.liveness.streaks import Failure, Streak, error_text
+from checkers.liveness.service import Ending, Failure, Streak
+from checkers.liveness.streaks import error_text
 from checkers.liveness.timeline import Timeline
 from checkers.result import Tolerated
 from checkers.stepwise import SECOND, names
@@ -116,13 +116,13 @@ class Rule:
             if quorum is None and owing and not failure.excuse:
                 first -= CONTESTED * self._allowance
                 quorum = self._flapping(streak, failure, first) if first >= counted else None
-            if quorum is None:
+            context = Context(is_owed=bool(owing), is_ready=quorum is not None)
+            if excuse := failure.excuse or excuse_for(context):
                 if not streak.is_narrow and (failure.excuse or failure.sent - self._allowance >= counted):
-                    excuse = failure.excuse or (Excuse.UNREADY if owing else Excuse.ELECTING)
-                    self._excused[failure.op] = excuse.value
+                    self._excused[failure.op] = excuse.why
                     if streak.node is None and streak.key is None:
-                        self._gaps.append(((previous or failure).sent, failure.ended, excuse.value))
-            else:
+                        self._gaps.append(((previous or failure).sent, failure.ended, excuse.why))
+            elif quorum is not None:
                 found = found or Outage(streak, quorum, first, [])
                 found.overdue.append(failure)
                 if total or self._proves(streak, found.overdue, quorum):

@@ -32,8 +32,8 @@ from checkers.liveness.excuses import Excuse
 from checkers.liveness.outages import OVERDUE_MIN, Outage, Rule
 from checkers.liveness.pace import Window
 from checkers.liveness.quorums import KINDS, REAL_TIME_S, STEPS, Health
-from checkers.liveness.service import is_served
-from checkers.liveness.streaks import Streak, Streaks
+from checkers.liveness.service import Streak, is_served
+from checkers.liveness.streaks import Streaks
 from checkers.liveness.timeline import Timeline
 from checkers.record import Record, TraceEvent
 from checkers.result import SHORT_FAULTS, Anomaly, Result, Tolerated, partly_checked
@@ -172,7 +172,7 @@ class Progress(Running):
         if self._pace is not None and self._final is None and not conflict:
             self._pace.add(invoke, op, served=served)
         if not served and conflict != HELD:
-            self._streaks.failed(invoke, op, Excuse.CONTENDED if conflict else None)
+            self._streaks.failed(invoke, op, is_contended=bool(conflict))
             return
         self._streaks.succeeded(invoke, op)
         self._served += 1
@@ -318,7 +318,7 @@ class Progress(Running):
             kind = "no-progress-after-heal"
         elif streak.node is not None:
             alive = any(
-                scope[2] == streak.node and at > recovered for scope, at in self._streaks.served.items()
+                scope[2] == streak.node and at > recovered for scope, at in self._streaks.gaps.served.items()
             )
             kind, data["node"] = "dead-node" if for_good and not alive else "node-unavailable", streak.node
         else:

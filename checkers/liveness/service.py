@@ -4,15 +4,23 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable
+from collections.abc import Callable, Hashable, Iterable
 from enum import Enum, auto
 from itertools import accumulate, pairwise
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+
+import msgspec
 
 from checkers.history import Op
+from checkers.liveness.sporadic import Tally
 from checkers.lost_disks import EXCUSES
 from checkers.operations import Operation
-from checkers.runs.stats import ANSWERS, error_code, refused
+from checkers.runs.stats import ANSWERS, answers, error_code, refused
 
+if TYPE_CHECKING:
+    from checkers.liveness.excuses import Excuse
+
+T = TypeVar("T")
 CONFLICTS = ANSWERS | {30}
 """error codes that count as service: those of a missing key, a failed precondition or a transaction's conflict"""
 REJECTED_FIRST, REJECTED_LAST = "rejected at first", "no response in time, then rejected"
@@ -25,8 +33,11 @@ RAISED = re.compile(r"\w*[A-Z][a-z]\w+:|cannot (open|connect)")
 class Ending(Enum):
     """The ways in which a request can end."""
 
-    SERVED = auto()
-    """it succeeded, or met a conflict"""
+    OK = auto()
+    DECLINED = auto()
+    """it definitely failed on a missing key or a precondition"""
+    CONFLICT = auto()
+    """it met any other conflict"""
     REJECTED = auto()
     """a live node replied with another error"""
     TIMED_OUT = auto()
@@ -41,6 +52,8 @@ class Ending(Enum):
     """anything else, such as a lost connection"""
 
 
+SERVED = (Ending.OK, Ending.DECLINED, Ending.CONFLICT)
+"""the endings that show liveness. Throughput leaves out ``CONFLICT``, and recovery times count only ``OK``."""
 TIMEOUTS = (Ending.TIMED_OUT, Ending.PASSED_ON, Ending.REJECTED_LATE)
 RESPONSES = (Ending.REJECTED, Ending.PASSED_ON, Ending.REJECTED_LATE)
 """the failures in which the node that was asked first or last responded"""
@@ -53,8 +66,10 @@ def is_served(op: Op) -> bool:
 
 def ending_of(op: Op) -> Ending:
     """Classify a completion. Stored and imported histories show a timeout only in the text of the error."""
+    if op.type == "ok":
+        return Ending.OK
     if is_served(op):
-        return Ending.SERVED
+        return Ending.DECLINED if answers(op) else Ending.CONFLICT
     if refused(op.error):
         return Ending.REJECTED
     match op.error:
@@ -69,11 +84,94 @@ def ending_of(op: Op) -> Ending:
     return Ending.UNCODED if op.type == "fail" and error_code(op.error) is None else Ending.BROKEN
 
 
-class Service:
-    """The timeline of the ``served`` operations, in ns. The caller chooses them, such as all acknowledged writes."""
+Scope = tuple[str, tuple[str, ...], str | None, Hashable]
+"""(kind of request, the groups that it needs, node or None, key or None)"""
 
-    def __init__(self, served: Iterable[Operation]) -> None:
-        self.spans = sorted((one.invoke.time, one.completion.time) for one in served if one.completion)
+
+class Failure(NamedTuple):
+    """A request that was not served. ``others``: when its node had last served that kind of request."""
+
+    sent: int
+    ended: int
+    node: str
+    op: int
+    error: Any
+    ending: Ending
+    key: Any = None
+    others: int = -1
+    excuse: Excuse | None = None
+
+    def is_isolated(self, allowance: int) -> bool:
+        """Return whether its node had served other keys or operations within the allowance."""
+        return self.others >= max(0, self.sent - allowance)
+
+
+class Streak(msgspec.Struct):
+    """The failures of one ``kind`` of request after the success at ``since``: at a ``node``, on a ``key``, or all."""
+
+    kind: str
+    needs: tuple[str, ...] = ()
+    node: str | None = None
+    key: Hashable = None
+    since: int = -1
+    served_before: int = 0
+    failures: list[Failure] = []
+    is_open: bool = True
+    """whether such requests were never served again"""
+    is_narrow: bool = False
+    """whether it follows one operation, a key within transactions, or one key at one node"""
+    tallies: list[Tally] = []
+    """for a key: the sporadic errors up to each failure"""
+
+
+class Gaps:
+    """The gaps in service of each scope, from completions in order. It keeps one that ends if it ``is_long``."""
+
+    def __init__(self, is_long: Callable[[Streak], bool]) -> None:
+        self._is_long = is_long
+        self._open: dict[Scope, Streak] = {}
+        self._long: list[Streak] = []
+        self.served: dict[Scope, int] = {}
+        """when a request was last served"""
+
+    def all(self) -> list[Streak]:
+        return [*self._long, *self._open.values()]
+
+    def current(self, scope: Scope) -> Streak:
+        """Return the streak to which the scope's next failure must be added."""
+        if scope not in self._open:
+            self._open[scope] = Streak(*scope, self.served.get(scope, -1))
+        return self._open[scope]
+
+    def serve(self, scopes: list[Scope], time: int) -> None:
+        for scope in scopes:
+            self.served[scope] = time
+        self.close(scopes)
+
+    def close(self, scopes: Iterable[Scope]) -> None:
+        for scope in scopes if self._open else ():
+            if streak := self._open.pop(scope, None):
+                streak.is_open = False
+                if self._is_long(streak):
+                    self._long.append(streak)
+
+
+def until_served(requests: Iterable[T], completion: Callable[[T], Op]) -> tuple[list[T], int | None]:
+    """Follow one gap in either direction, reading no further. Return its failures, and the time of its edge."""
+    failed: list[T] = []
+    for request in requests:
+        if is_served(op := completion(request)):
+            return failed, op.time
+        failed.append(request)
+    return failed, None
+
+
+class Service:
+    """The timeline, in ns, of those operations of a finished history that have one of the ``counted`` endings."""
+
+    def __init__(self, operations: Iterable[Operation], *counted: Ending) -> None:
+        pairs = ((one.invoke, one.completion) for one in operations)
+        self.spans = sorted((invoke.time, op.time) for invoke, op in pairs if op and ending_of(op) in counted)
         ends = [end for _, end in self.spans]
         self.done = sorted(ends)
         self._earliest_end = list(accumulate(reversed(ends), min))[::-1]

@@ -10,9 +10,6 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import NamedTuple
 
-CHANCE_MAX = 1e-6
-"""a key is dead only if its failures are less likely than this; a run has hundreds of streaks"""
-
 
 class Tally(NamedTuple):
     """How many ``successes`` followed another request, and how many of them were ``recoveries`` from a failure."""
@@ -41,7 +38,7 @@ class SporadicErrors:
         """Note a change of faults or phases, which explains the recoveries that follow."""
         self._has_failed.clear()
 
-    def explain(self, failures: int, first: Tally, last: Tally) -> bool:
-        """Return whether so many failures in a row may be chance, at the rate between two tallies or of the run."""
+    def chance(self, failures: int, first: Tally, last: Tally) -> float:
+        """Return how likely so many failures in a row are, at the rate between two tallies or of the run."""
         rate = max(last.rate_since(first), self.tally.rate_since(Tally()))
-        return rate > 0 and rate**failures >= CHANCE_MAX
+        return rate**failures if rate else 0.0

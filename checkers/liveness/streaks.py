@@ -3,16 +3,25 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Container, Hashable, Iterable, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Container, Iterable, Mapping
+from typing import Any
 
 import msgspec
 
 from checkers.formatting import identity
 from checkers.history import Op
-from checkers.liveness.excuses import Excuse
-from checkers.liveness.service import RESPONSES, TIMEOUTS, Ending, ending_of, is_served
-from checkers.liveness.sporadic import SporadicErrors, Tally
+from checkers.liveness.excuses import Context, excuse_for
+from checkers.liveness.service import (
+    RESPONSES,
+    TIMEOUTS,
+    Failure,
+    Gaps,
+    Scope,
+    Streak,
+    ending_of,
+    is_served,
+)
+from checkers.liveness.sporadic import SporadicErrors
 from checkers.micro_ops import KINDS, R, is_transaction
 from checkers.runs.stats import error_code
 from checkers.stepwise import names
@@ -21,47 +30,6 @@ BAD_REQUESTS = frozenset({10, 12})
 """error codes of requests that a node need not serve, unless it has served that operation before"""
 SILENT_NS = 500_000_000
 """a timeout is evidence of an outage only if its client waited this long; in simulation, 1 / 8 allowance will do"""
-SHED_MAX = 100
-"""load shedding that hits the same kind of request this many times in a row is not chance"""
-
-Scope = tuple[str, tuple[str, ...], str | None, Hashable]
-"""(kind of request, the groups that it needs, node or None, key or None)"""
-
-
-class Failure(NamedTuple):
-    """A request that was not served. ``others``: when its node had last served that kind of request."""
-
-    sent: int
-    ended: int
-    node: str
-    op: int
-    error: Any
-    ending: Ending
-    key: Any = None
-    others: int = -1
-    excuse: Excuse | None = None
-
-    def is_isolated(self, allowance: int) -> bool:
-        """Return whether its node had served other keys or operations within the allowance."""
-        return self.others >= max(0, self.sent - allowance)
-
-
-class Streak(msgspec.Struct):
-    """The failures of one ``kind`` of request after the success at ``since``: at a ``node``, on a ``key``, or all."""
-
-    kind: str
-    needs: tuple[str, ...] = ()
-    node: str | None = None
-    key: Hashable = None
-    since: int = -1
-    served_before: int = 0
-    failures: list[Failure] = []
-    is_open: bool = True
-    """whether such requests were never served again"""
-    is_narrow: bool = False
-    """whether it follows one operation, a key within transactions, or one key at one node"""
-    tallies: list[Tally] = []
-    """for a key: the sporadic errors up to each failure"""
 
 
 class Streaks:
@@ -77,12 +45,9 @@ class Streaks:
         self._led = options.get("leader") != ""
         needs: Mapping[str, list[int]] = options.get("needs") or {}
         self._needs = {op: tuple(groups.split()) for groups, ops in needs.items() for op in ops}
-        self._open: dict[Scope, Streak] = {}
-        self._long: list[Streak] = []
-        self.served: dict[Scope, int] = {}
-        """when a request was last served"""
+        self.gaps = Gaps(lambda streak: streak.failures[-1].ended > streak.failures[0].sent + allowance)
         self._worked: dict[Scope, int] = {}
-        """the same, without the rejections that only may have been conflicts"""
+        """when a request was last served, without the rejections that only may have been conflicts"""
         self._busy: dict[str | None, int] = {}
         """node, or None for any -> when it last served a request that needs a quorum"""
         self._supported: set[tuple[str, str | None]] = set()
@@ -94,7 +59,7 @@ class Streaks:
 
     def all(self) -> list[Streak]:
         """Return the streaks that are open or lasted for the allowance, in the order in which they began."""
-        return sorted([*self._long, *self._open.values()], key=lambda s: (s.failures[0].sent, s.kind))
+        return sorted(self.gaps.all(), key=lambda s: (s.failures[0].sent, s.kind))
 
     def interrupt(self) -> None:
         """Note a change of faults or phases."""
@@ -106,9 +71,9 @@ class Streaks:
         if streak.key is None:
             return streak
         count = sum(failure.is_isolated(self._allowance) for failure in streak.failures)
-        if not self._sporadic[streak.kind].explain(count, streak.tallies[0], streak.tallies[-1]):
-            return streak
-        failures = [f._replace(excuse=f.excuse or Excuse.SPORADIC) for f in streak.failures]
+        chance = self._sporadic[streak.kind].chance(count, streak.tallies[0], streak.tallies[-1])
+        excuse = excuse_for(Context(chance=chance))
+        failures = [f._replace(excuse=f.excuse or excuse) for f in streak.failures]
         return msgspec.structs.replace(streak, failures=failures)
 
     def _sample(self, invoke: Op, scopes: Iterable[Scope], *, failed: bool) -> None:
@@ -149,29 +114,20 @@ class Streaks:
         self._count += 1
         if self._overload and invoke.f not in self._local:
             self._busy[None] = self._busy[invoke.node] = op.time
-        for scope in scopes:
-            self.served[scope] = op.time
+        self.gaps.serve(scopes, op.time)
+        self.gaps.close(narrow)
         if is_served(op):
             self._worked.update(dict.fromkeys(scopes, op.time))
-        for scope in (*scopes, *narrow) if self._open else ():
-            if scope in self._open:
-                self._close(scope)
 
-    def _close(self, scope: Scope) -> None:
-        streak = self._open.pop(scope)
-        streak.is_open = False
-        if streak.failures[-1].ended > streak.failures[0].sent + self._allowance:
-            self._long.append(streak)
-
-    def failed(self, invoke: Op, op: Op, excuse: Excuse | None = None) -> None:
+    def failed(self, invoke: Op, op: Op, *, is_contended: bool = False) -> None:
         """Add a request that was not served."""
         if error_code(op.error) in BAD_REQUESTS and (invoke.f, invoke.node) not in self._supported:
             return
         ending = ending_of(op)
         if is_overload := self._overload is not None and self._overload in error_text(op.error):
             self._overloaded_until = op.time + SILENT_NS
-        else:
-            excuse = self._excuse(ending, op.time - invoke.time) or excuse
+        waited = op.time - invoke.time
+        context = Context(None if is_overload else ending, waited, self._patience, is_contended=is_contended)
         shed = is_overload or (ending in TIMEOUTS and invoke.time <= self._overloaded_until)
         responded = ending in RESPONSES or (is_overload and ending not in TIMEOUTS)
         scopes, narrow = self._scopes(invoke)
@@ -186,35 +142,25 @@ class Streaks:
             ending,
             invoke.key,
             others,
-            excuse,
+            excuse_for(context),
         )
         for scope in (*scopes, *narrow):
             if scope[2] is not None and self._led and responded:
-                if scope in self._open:  # a backup may reject requests, and only has to respond
-                    self._close(scope)
+                self.gaps.close([scope])  # a backup may reject requests, and only has to respond
                 if scope not in narrow:
-                    self.served[(*scope[:3], False)] = op.time
+                    self.gaps.served[(*scope[:3], False)] = op.time
                 continue
-            if scope not in self._open:
-                since = max(self.served.get(scope, -1), self.served.get((*scope[:3], False), -1))
-                self._open[scope] = Streak(*scope, since, self._count, [], is_narrow=scope in narrow)
-            streak = self._open[scope]
+            streak = self.gaps.current(scope)
+            if not streak.failures:
+                streak.since = max(streak.since, self.gaps.served.get((*scope[:3], False), -1))
+                streak.served_before, streak.is_narrow = self._count, scope in narrow
             own = failure._replace(key=narrow[scope]) if scope in narrow else failure
-            if shed and self._is_shedding(streak, op.time):
-                own = own._replace(excuse=Excuse.SHED)
+            if shed and streak.node in self._busy and op.time - self._busy[streak.node] <= self._allowance:
+                in_a_row = min(len(streak.failures), self._count - streak.served_before)
+                own = own._replace(excuse=excuse_for(context._replace(shed_in_a_row=in_a_row)))
             streak.failures.append(own)
             if streak.key is not None:
                 streak.tallies.append(self._sporadic[streak.kind].tally)
-
-    def _excuse(self, ending: Ending, waited: int) -> Excuse | None:
-        if ending in TIMEOUTS and waited < self._patience:
-            return Excuse.IMPATIENT
-        return Excuse.UNCODED if ending is Ending.UNCODED else None
-
-    def _is_shedding(self, streak: Streak, now: int) -> bool:
-        """Return whether the streak's node or cluster is busy, and may have shed its requests by chance."""
-        is_busy = streak.node in self._busy and now - self._busy[streak.node] <= self._allowance
-        return is_busy and min(len(streak.failures), self._count - streak.served_before) < SHED_MAX
 
 
 def _operation(invoke: Op) -> str:

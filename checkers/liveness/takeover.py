@@ -19,8 +19,7 @@ from checkers.history import Op
 from checkers.liveness.held import Held
 from checkers.liveness.outages import Rule
 from checkers.liveness.quorums import STATES, Health
-from checkers.liveness.service import Ending, ending_of
-from checkers.liveness.streaks import Failure, Streak
+from checkers.liveness.service import SERVED, Failure, Gaps, Streak, ending_of
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result, partly_checked
@@ -29,6 +28,7 @@ from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, names, number
 
 LED = frozenset({LIFE, MESSAGES, EXECUTION})
 """what a leader needs in order to lead: a running process that is not paused, and messages (checkers/faults.py)"""
+ALL_REQUESTS = ("requests", (), None, None)
 PATIENCE_S = 2.0
 """the lower limit of ``patience_s``: a shorter time without answers is never a standstill"""
 UNKNOWN_S = 5.0
@@ -78,8 +78,7 @@ class Takeover(Stepwise):
         # The harness passes a list if the system states its tolerance, and 0 if it does not.
         is_stated = "assumed" in self.options and "may_fail" not in names(self.options, "assumed")
         self._health.assumes_minority = not (is_stated or self.options.get("may_fail"))
-        self._streaks = [Streak("requests")]
-        """those that lasted for the patience, and the current one"""
+        self._gaps = Gaps(lambda streak: streak.failures[-1].ended > streak.since + self._patience)
         self._held = Held()
 
     def observe(self, op: Op) -> None:
@@ -99,13 +98,11 @@ class Takeover(Stepwise):
             self._served[node] = op.time
         elif op.type == "fail" and refused(op.error):
             self._served.setdefault(node, None)
-        streak = self._streaks[-1]
-        if (ending := ending_of(op)) is not Ending.SERVED:
-            streak.failures.append(Failure(invoke.time, op.time, node, invoke.index, op.error, ending))
-        elif streak.failures and streak.failures[-1].ended > streak.since + self._patience:
-            self._streaks.append(Streak("requests", since=op.time))
+        if (ending := ending_of(op)) in SERVED:
+            self._gaps.serve([ALL_REQUESTS], op.time)
         else:
-            streak.since, streak.failures = op.time, []
+            failure = Failure(invoke.time, op.time, node, invoke.index, op.error, ending)
+            self._gaps.current(ALL_REQUESTS).failures.append(failure)
 
     def observe_trace(self, event: TraceEvent) -> None:
         if event.kind in STATES:
@@ -171,8 +168,8 @@ class Takeover(Stepwise):
         """Return an anomaly if the cluster had an outage while only this fault was active."""
         assert fault.start is not None
         start, old = fault.start.time, self._disabled_leader(fault)
-        for streak in self._streaks:
-            if not streak.failures or streak.failures[-1].ended < start + self._patience:
+        for streak in self._gaps.all():
+            if streak.failures[-1].ended < start + self._patience:
                 continue
             alone = [f for f in streak.failures if faults.during(f.sent, f.ended) == [fault]]
             outage = alone and rule.outage(Streak(streak.kind, since=streak.since, failures=alone), start)

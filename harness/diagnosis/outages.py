@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import NamedTuple
 
 from checkers.facts import Facts
-from checkers.liveness.service import is_served
+from checkers.liveness.service import until_served
 from checkers.liveness.streaks import only_reads
 from harness.diagnosis import prose
 from harness.diagnosis.damage import READS
-from harness.diagnosis.operations import Operation, Operations, contacted_node, end_time, error_of
+from harness.diagnosis.operations import Operation, Operations, contacted_node, error_of
 
 
 class Silence(NamedTuple):
@@ -44,17 +45,10 @@ def silence(operations: Operations, facts: Facts, cited: Sequence[Operation], si
         nouns = "request", f"`{op.f}` request", "read" if only_reads(op, reads) else "write"
         return noun in nouns and node in ("", contacted_node(operation)) and key in (None, *keys)
 
-    def served(operation: Operation) -> bool:
-        return operation.complete is not None and is_served(operation.complete)
-
     earlier = filter(is_affected, operations.completed(times <= since, -1))
-    last = next(map(end_time, filter(served, earlier)), None)
-    failed, again = [], None
-    for operation in filter(is_affected, operations.completed(times > (-1 if last is None else last))):
-        if served(operation):
-            again = end_time(operation)
-            break
-        failed.append(operation)
+    _, last = until_served(earlier, attrgetter("complete"))
+    later = filter(is_affected, operations.completed(times > (-1 if last is None else last)))
+    failed, again = until_served(later, attrgetter("complete"))
     if not failed or (again is not None and again < (facts.until_ns or 0)):
         return None  # the checker means fewer requests than these
     request = noun if key is None else f"{noun} on key {prose.shorten(str(key), 80)}"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from checkers.faults import faults
 from checkers.history import read
-from checkers.liveness.service import Service
+from checkers.liveness.service import Ending, Service
 from checkers.operations import operations
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.leads import Lead
@@ -120,9 +120,9 @@ def _recovery_s(spec: RunSpec, folder: Path) -> float | None:
     reads = looked_up(spec).workload.reads
     found = operations(history)
     writes = [one for one in found if one.f not in reads]
-    first = Service(one for one in writes if one.type == "ok").resumed(healed)
+    first = Service(writes, Ending.OK).resumed(healed)
     if first is None:
-        first = Service(one for one in found if one.type == "ok").resumed(healed)
+        first = Service(found, Ending.OK).resumed(healed)
         if first is None or any(write.invoke.time > first for write in writes):
             return None
     return round((first - healed) / SECOND, 3)

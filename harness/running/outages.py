@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from checkers.faults import faults
 from checkers.history import Op
-from checkers.liveness.service import Service
+from checkers.liveness.service import Ending, Service
 from checkers.operations import operations
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
@@ -22,7 +22,7 @@ def outages_s(subject: Subject, history: Sequence[Op]) -> dict[str, float]:
     greater fault, during which no write succeeded. Both end when a write that began later is acknowledged.
     """
     reads = subject.workload.reads
-    writes = Service(one for one in operations(history) if one.type == "ok" and one.f not in reads)
+    writes = Service((one for one in operations(history) if one.f not in reads), Ending.OK)
     found: dict[str, float] = {}
     for fault in faults(history):
         if fault.family not in REMOVING or fault.start is None:

@@ -82,7 +82,7 @@ def test_each_excuse_is_needed_shown_and_limited(excuse):
     checked, covered, uncovered = CASES[excuse]
     result = checked(covered)
     assert result.verdict == "valid"
-    assert [e.why for e in exemptions(result) if e.unit == "request"] == [excuse.value]
+    assert [e.why for e in exemptions(result) if e.unit == "request"] == [excuse.why]
     assert checked(uncovered).verdict == "invalid"
 
 

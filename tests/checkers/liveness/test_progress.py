@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from checkers.liveness.availability import Availability
+from checkers.liveness.excuses import SHED_MAX
 from checkers.liveness.outages import OVERDUE_MIN, SHOWN_MAX
 from checkers.liveness.progress import Progress
-from checkers.liveness.streaks import SHED_MAX
 from checkers.record import Record
 from tests.checkers.histories import History, types
 from tests.checkers.liveness.test_availability import STEADY, run
