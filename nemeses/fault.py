@@ -43,7 +43,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     A ``permanent`` fault is never healed. Its effect is verified at the time at which it would have been.
 
     A ``when_ready`` fault waits until the faults before it have healed, no node is still starting, and each driver
-    of an application has succeeded again. The rest of the schedule moves with it.
+    of an application has succeeded again; on another real cluster, a write. The rest of the schedule moves
+    with it.
     """
 
     start_ms: Milliseconds

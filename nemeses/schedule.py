@@ -336,7 +336,7 @@ def _next_series(
     for planned in track:
         shape = weighted(stream, planned.shapes)
         length = length or max(LENGTH_MS_MIN, interval_ms * stream.between(*shape.percent) // 100)
-        if least_ms and _may_depose(planned.family, shape):
+        if least_ms and may_depose(planned.family, shape):
             length = max(length, least_ms)
         elif least_ms and LIFE in planned.family.takes and all(way in NO_QUORUM for way, _ in shape.targets):
             length = min(length, least_ms // 4)  # nothing is served meanwhile, and the restart needs the time
@@ -357,7 +357,7 @@ def _next_series(
     return found
 
 
-def _may_depose(family: Family, shape: Shape) -> bool:
+def may_depose(family: Family, shape: Shape) -> bool:
     """Return whether such a fault may take the leader away from a quorum that can replace it."""
     removes = not {LIFE, EXECUTION, MESSAGES}.isdisjoint(family.takes)
     return removes and any(way not in NO_SUCCESSOR for way, _ in shape.targets)

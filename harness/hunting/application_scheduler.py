@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import math
-import time
 from collections import deque
 from contextlib import suppress
 from pathlib import Path
@@ -19,7 +17,7 @@ from harness.campaigns.side_by_side import RECENT
 from harness.hunting.display import HuntProgress
 from harness.hunting.preparation import Prepared
 from harness.hunting.recipe import Generated
-from harness.hunting.scheduler import Bounds, Scheduler
+from harness.hunting.scheduler import ANY_FAILURE, Bounds, Goal, Scheduler
 from harness.hunting.service_runs import grouped, service_run
 from harness.hunting.space import tried
 from harness.planning.random_streams import Streams
@@ -38,10 +36,11 @@ DRAWS = 20
 class ApplicationScheduler(Scheduler):
     """Chooses the runs of the hunt of a Compose stack. Each has several faults, which shrinking separates."""
 
-    def __init__(self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress) -> None:
-        super().__init__(prepared, seed, bounds, progress)
+    def __init__(
+        self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress, goal: Goal = ANY_FAILURE
+    ) -> None:
+        super().__init__(prepared, seed, bounds, progress, goal)
         space = self.space
-        self._began = time.monotonic()
         self._start_s = prepared.trials.start_s
         self._unfinished = grouped(space, space.turns[: space.first_pass])
         """the faults of each run of the first pass that has not ended"""
@@ -110,18 +109,11 @@ class ApplicationScheduler(Scheduler):
         found = tried(self.space, runs)
         if self._unfinished and not self.has_failed:
             total = self.space.first_pass
+            left = (service_run(self.space, names, self._seed).spec for names in self._unfinished)
             found.first_pass = FirstPass(
-                total - sum(map(len, self._unfinished)), total, self._needed_minutes()
+                total - sum(map(len, self._unfinished)), total, self._needed_minutes(left)
             )
         return found
-
-    def _needed_minutes(self) -> int:
-        """Estimate how long a hunt needs for its first pass: the time so far, and the runs that are left."""
-        specs = (service_run(self.space, names, self._seed).spec for names in self._unfinished)
-        runs_s = [self.expected_s(spec) for spec in specs]
-        left_s = max(sum(runs_s) / self.clusters.limit, *runs_s)
-        preparation_s = self._start_s + ENDING_S
-        return math.ceil((preparation_s + time.monotonic() - self._began + left_s) / 60)
 
 
 def _effective(directory: Path, origins: list[str]) -> set[str]:

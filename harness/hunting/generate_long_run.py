@@ -9,9 +9,9 @@ from functools import partial
 from msgspec.structs import replace
 
 from checkers.replicas.growth import ENTRIES_SLACK, INTERVALS
-from harness.hunting.first_runs import choices, first_runs
-from harness.hunting.recipe import Draft, Generated, Recipe, generate, upgrading
-from harness.hunting.space import LIVE_NODES, SearchSpace, runnable
+from harness.hunting.first_runs import choices
+from harness.hunting.recipe import Draft, Generated, Recipe, generate
+from harness.hunting.space import SearchSpace, runnable
 from harness.planning.maintenance import without_maintenance
 from harness.planning.random_settings import RECOVERIES, varied
 from harness.planning.random_streams import Stream, Streams
@@ -56,23 +56,17 @@ PACE = ("rate", "time_limit", "concurrency")
 
 
 def long_run(space: SearchSpace, seed: int, number: int = 0) -> Generated:
-    """Generate a run by one of ``RECIPES``.
-
-    ``number`` is the run's index, from 0. On real clusters, where runs are slow, the most telling runs come first.
-    """
-    opening = [] if space.base.simulated else first_runs(space)[number : number + 1]
-    draft = Draft(space, Streams(seed), partial(_usual_run, number=number, opening=opening))
-    return Generated("opening", upgrading(space, draft.usual)) if opening else generate(RECIPES, draft)
+    """Generate a run by one of ``RECIPES``. ``number`` is the run's index, from 0."""
+    return generate(RECIPES, Draft(space, Streams(seed), partial(_usual_run, number=number)))
 
 
 def drawn(space: SearchSpace, seed: int, number: int = 0) -> RunSpec:
     return long_run(space, seed, number).spec
 
 
-def _usual_run(space: SearchSpace, streams: Streams, number: int, opening: list[tuple[str, str]]) -> RunSpec:
-    """Generate a run with random settings. Its workload and faults are random too, unless ``opening`` has them."""
+def _usual_run(space: SearchSpace, streams: Streams, number: int) -> RunSpec:
+    """Generate a run with a random workload, faults and settings."""
     draws, system = streams.stream("hunt"), space.system
-    first = [fault for _, fault in opening]
     # Of the faults that only the simulator has, long runs get just the operator's requests.
     # Maintenance is added later, beside the others (maintenance.py).
     lasting = {
@@ -84,21 +78,16 @@ def _usual_run(space: SearchSpace, streams: Streams, number: int, opening: list[
     spec = replace(
         space.base,
         seed=streams.seed,
-        workload=opening[0][0] if opening else draws.choice(choices(space)),
-        nemesis=first or space.nemesis or _nemesis(draws, lasting),
+        workload=draws.choice(choices(space)),
+        nemesis=space.nemesis or _nemesis(draws, lasting),
     )
-    if space.nemesis and not (first and first[0] in space.nemesis):
+    if space.nemesis:
         spec.nemesis = draws.shuffle(space.nemesis)[: weighted(draws, FAMILIES)]
     elif asked and not draws.below(4):
         spec.nemesis = [*spec.nemesis, draws.choice(asked)]
     spec = varied(_with_disk_variants(space, spec), space.system, space.stated)
     if not spec.simulated and number % DEQUEUES_ONE_IN != DEQUEUES_ONE_IN - 1:
         spec = enqueuing(spec)
-    if opening and "nodes" not in space.stated:
-        spec.nodes = LIVE_NODES
-    if system.is_probed and first and first[0].startswith("partition:"):
-        # With latency the harness carries every packet, which slows the copying of data when a cluster starts.
-        spec.options = space.base.options | {k: v for k, v in spec.options.items() if k == "workload"}
     if _is_timed(spec) and system.timeouts_grow and "op_timeout" not in space.stated:
         spec.op_timeout = max(min(600.0, spec.op_timeout), client_timeout_s(spec.recovery_s or 0.0))
     return spec

@@ -11,7 +11,6 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from harness.campaigns.campaign import Planned
 from harness.campaigns.side_by_side import UNLIMITED_RATE
 from harness.hunting.space import LIVE_NODES, SearchSpace
 from harness.planning.random_streams import Streams
@@ -97,46 +96,3 @@ def contended(spec: RunSpec, hunt_seed: int, turn: int) -> RunSpec:
         draws = Streams(hunt_seed).stream(f"contention {spec.workload} {name} {lap}")
         chosen[name] = draws.shuffle(list(CONTENTION[name]))[position]
     return replace(spec, options={**spec.options, "workload": chosen | spec.options.get("workload", {})})
-
-
-class LoadRuns:
-    """Decides when a hunt on real clusters makes a load run, and of which workload.
-
-    Each workload begins with one. Further ones get a share of the time, which is greater if the system has
-    transactions. ``most`` limits their number.
-    """
-
-    SHARE = 0.1
-    ISOLATION_SHARE = 0.4
-
-    def __init__(self, most: float) -> None:
-        self._most = most
-        self._begun: list[str] = []
-        """the workload of each load run so far"""
-        self._load_s = 0.0
-        self._other_s = 0.0
-
-    def due(self, wanted: str, isolating: Sequence[str], telling: Sequence[str]) -> tuple[str, float] | None:
-        """Return the workload and length of the load run that must precede a run of ``wanted``, if there is one.
-
-        ``isolating`` are the workloads that test isolation, the best first, and ``telling`` the best for each goal.
-        """
-        if len(self._begun) >= self._most:
-            return None
-        if isolating and isolating[0] not in self._begun:
-            return isolating[0], LATER_S
-        if wanted not in self._begun:
-            return wanted, FIRST_S
-        share = self.ISOLATION_SHARE if isolating else self.SHARE
-        if self._load_s >= share * (self._load_s + self._other_s):
-            return None
-        rotation = [*isolating[:1], *isolating[:1], *isolating] or telling
-        return rotation[len(self._begun) % len(rotation)], LATER_S
-
-    def count(self, run: Planned, expected_s: float, clusters: int = 1) -> None:
-        """Note that a run of any kind has begun. Other runs than load runs share their time among ``clusters``."""
-        if run.recipe != LOAD:
-            self._other_s += expected_s / clusters
-            return
-        self._begun.append(run.spec.workload)
-        self._load_s += expected_s

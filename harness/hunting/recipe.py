@@ -10,6 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.hunting.frontier import Frontier
+from harness.hunting.real_state import RealState
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
@@ -29,6 +30,8 @@ class Draft:
     """what the earlier short runs of the series have reached"""
     new_ms: int | None = None
     """If further runs may be derived from this one, its recipe sets this to the time from which it is new."""
+    hunt: RealState = field(default_factory=RealState)
+    """on real clusters, what the hunt has done so far"""
 
     @cached_property
     def usual(self) -> RunSpec:
@@ -42,7 +45,7 @@ class Recipe(NamedTuple):
     name: str
     build: Callable[[Draft, Stream], RunSpec | None]
     share_ppm: int | Callable[[Draft], int] | None = None
-    """its share of the runs that the recipes above it leave; None: all"""
+    """its share of the runs that the recipes above it leave, or on real clusters of the time; None: all"""
     applies: Callable[[Draft], bool] = lambda _: True
     sets: tuple[str, ...] = ()
     """the fields of a run that it must set. It is skipped if the user has fixed one of them"""
@@ -50,6 +53,15 @@ class Recipe(NamedTuple):
     """the stream for its share and ``build``, if it has none of its own. Another name gives seeds other runs"""
     gives_leads: bool = False
     """whether the gate may add faults to its runs, where these meet the change (focus.py)"""
+
+    def is_possible(self, draft: Draft) -> bool:
+        return draft.space.stated.isdisjoint(self.sets) and self.applies(draft)
+
+    def share_in(self, draft: Draft) -> int | None:
+        return self.share_ppm(draft) if callable(self.share_ppm) else self.share_ppm
+
+    def draws(self, draft: Draft) -> Stream:
+        return draft.streams.stream(self.stream or f"recipe {self.name}")
 
 
 class Generated(NamedTuple):
@@ -63,10 +75,9 @@ class Generated(NamedTuple):
 def generate(recipes: Iterable[Recipe], draft: Draft) -> Generated:
     """Generate a run by the first recipe that applies and is chosen. The last must take every run."""
     for recipe in recipes:
-        if draft.space.stated.intersection(recipe.sets) or not recipe.applies(draft):
+        if not recipe.is_possible(draft):
             continue
-        draws = draft.streams.stream(recipe.stream or f"recipe {recipe.name}")
-        share_ppm = recipe.share_ppm(draft) if callable(recipe.share_ppm) else recipe.share_ppm
+        draws, share_ppm = recipe.draws(draft), recipe.share_in(draft)
         is_chosen = share_ppm is None or (share_ppm > 0 and draws.chance(share_ppm))
         if is_chosen and (spec := recipe.build(draft, draws)):
             if "op_timeout" in draft.space.stated:

@@ -6,6 +6,7 @@ reserves time for shrinking only if two runs would fit in that time.
 
 from __future__ import annotations
 
+import math
 import time
 from abc import ABC, abstractmethod
 from collections import deque
@@ -198,6 +199,7 @@ class Scheduler(WorkSource, ABC):
 
     def covers(self, failure: RunSpec) -> bool:
         judged = {setting for setting in settings(failure) if setting.startswith("checker.")}
+        judged.discard("checker.any_fault=True")  # the first pass sets it, and it makes no run invalid
         return (
             failure.workload in self.space.workloads
             and families(failure) <= self.space.faults.keys()
@@ -214,6 +216,14 @@ class Scheduler(WorkSource, ABC):
         tried.unconfirmed = self.retries.unconfirmed()
         overview = lines(runs, tried, together=True) if is_final else []
         return Summary(Gate(unknown=self.runs // 2), tried, tuple(overview))
+
+    def _needed_minutes(self, left: Iterable[RunSpec]) -> int:
+        """Estimate how long a hunt needs for its first pass: the time so far, and the runs that are ``left``."""
+        runs_s = [self.expected_s(spec) for spec in left]
+        left_s = max(sum(runs_s) / self.clusters.limit, *runs_s)
+        preparation_s = self._prepared.use.elapsed_s if self._prepared.use else self._prepared.trials.start_s
+        searched_s = time.monotonic() - (self._until - self._bounds.seconds)
+        return math.ceil((preparation_s + searched_s + left_s) / 60)
 
     def _long_enough(self, spec: RunSpec, within_s: float) -> RunSpec:
         """Extend a run as far as the system needs and ``within_s`` allows."""

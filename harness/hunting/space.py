@@ -106,25 +106,6 @@ class SearchSpace(msgspec.Struct, frozen=True, dict=True):
             one.covers(fault) and (one.shape is None or one.shape.name == fault.shape) for one in aims
         )
 
-    @property
-    def gravest(self) -> list[str]:
-        """The most severe fault variants: first those that target all nodes, then those that target the leader.
-
-        Each of the two groups has at most one variant per fault family, and is sorted by severity.
-        """
-        families = sorted((nemeses.get(name) for name in self.faults), key=lambda family: family.words.rank)
-        gravest: list[str] = []
-        for way in ("all", "leader"):
-            for family in families:
-                hit = [
-                    f"{family.name}:{s.name}"
-                    for s in family.shapes
-                    if s.targets == ((way, 1),) and s.nodes_min <= LIVE_NODES
-                    if not s.third_party
-                ]
-                gravest += filter(self.has, hit[:1])
-        return gravest
-
 
 def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[str] = ()) -> SearchSpace:
     """Find a system's workloads and faults, unless they are named. Raises UsageError if none fits."""

@@ -8,10 +8,9 @@ from msgspec.structs import replace
 
 from harness.campaigns.hunt_coverage import CrashPoints
 from harness.hunting import load
-from harness.hunting.first_runs import OPENING, isolating, telling
+from harness.hunting.first_runs import isolating, telling
 from harness.hunting.generate_long_run import DEQUEUES_ONE_IN, enqueuing
 from harness.hunting.space import LIVE_NODES, SearchSpace
-from harness.planning.maintenance import without_maintenance
 from harness.planning.plan import looked_up
 from harness.planning.random_settings import varied
 from harness.planning.random_streams import Streams
@@ -26,13 +25,9 @@ _, HOLDS = crash_points.HOLDS
 SWEEP, HOLD_SWEEP = "sweep", "holds"
 """the recipes of the two kinds of sweep"""
 HOLDS_S = 25.0
-HOLDS_ONE_IN = 4
-HOLDS_DELAY = 1
-"""Sweeps of holds last ``HOLDS_S``. They are one in ``HOLDS_ONE_IN`` runs with faults, after this many others."""
+"""the length of a sweep of holds"""
 ONE_IN = 3
-"""one in this many runs is a sweep, and one in this many sweeps cuts the power"""
-QUICK_S = 5.0
-"""If a system takes longer to recover, a sweep has time for few crashes, so the severe faults come first."""
+"""one in this many sweeps cuts the power"""
 RECOVERIES, TIME_LIMIT_S = 12, (30.0, 120.0)
 LAST_S = 15.0
 """the shortest sweep for which the end of a hunt must leave time"""
@@ -40,19 +35,6 @@ RATES, CLIENTS = (100, 200), "4n"
 """A held thread matters only if requests are under way, so sweeps send more of them than other runs."""
 OP_TIMEOUT_S_MIN = 1.0
 """clients outwait a hold, so that they receive what the other threads acknowledge"""
-
-
-def is_due(space: SearchSpace, runs: int, sweeps: int) -> bool:
-    """Return whether the next run should sweep, after ``runs`` runs of which ``sweeps`` did."""
-    if not space.has(KILLS) or space.nemesis:
-        return False
-    delay = 0 if (space.base.recovery_s or 0.0) <= QUICK_S else len(OPENING)
-    return sweeps * ONE_IN < runs - delay
-
-
-def is_sweep(spec: RunSpec) -> bool:
-    """Return whether a run is a sweep of either kind. With ``--nemesis``, one of any recipe can be."""
-    return HOLDS in spec.nemesis or without_maintenance(spec.nemesis) in ([KILLS], [POWER_LOSSES])
 
 
 def sweep_run(space: SearchSpace, seed: int, number: int, *, power: bool) -> RunSpec:
@@ -78,14 +60,6 @@ def sweep_run(space: SearchSpace, seed: int, number: int, *, power: bool) -> Run
     if workload != drivers.NAME:
         spec = space.unless_stated(spec, rate=draws.choice(RATES), concurrency=CLIENTS)
     return spec if number % DEQUEUES_ONE_IN == DEQUEUES_ONE_IN - 1 else enqueuing(spec)
-
-
-def are_holds_due(space: SearchSpace, runs: int, sweeps: int) -> bool:
-    """Return whether the next run should hold threads, after ``runs`` with faults of which ``sweeps`` did."""
-    if not space.has(HOLDS) or space.nemesis:
-        return False
-    delay = HOLDS_DELAY if (space.base.recovery_s or 0.0) <= QUICK_S else len(OPENING)
-    return sweeps * HOLDS_ONE_IN < runs - delay
 
 
 def holds_run(space: SearchSpace, seed: int, number: int) -> RunSpec:

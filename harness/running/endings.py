@@ -12,8 +12,9 @@ from harness.planning.spec import SECOND
 from harness.planning.timeouts import allowance_s, quiet_s, settle_s
 from harness.running.client_threads import Interpreter
 from harness.running.early_end import EarlyEnd, Simulated, UntilWell, await_backlog
+from harness.running.nemesis_driver import AwaitedWrite
 from harness.running.online_checking import Until
-from harness.running.recovery_wait import await_allowance
+from harness.running.recovery_wait import await_allowance, write_patience_ns
 from harness.running.self_checks.ledger import Ledger
 from nemeses.types.membership import UNFINISHED
 from workloads.generators import Gen, time_limit
@@ -50,8 +51,8 @@ class Ending:
         await self._cluster.rest_until(self._cluster.now() + int(seconds * SECOND))
 
 
-class ApplicationEnding(Ending):
-    """The ending of a run whose faults wait for its services. Drivers go on until the last fault has healed."""
+class WaitingEnding(Ending):
+    """The ending of a run whose faults wait for service. Clients go on until the last fault has healed."""
 
     def __init__(self, planned: Plan, cluster: Cluster, ledger: Ledger) -> None:
         super().__init__(planned, cluster, ledger)
@@ -99,12 +100,22 @@ class ShortEnding(Ending):
         """Do nothing, because the run has waited in its main phase."""
 
 
+def awaited_write(planned: Plan, reads: frozenset[str]) -> AwaitedWrite | None:
+    """Return what the ``when_ready`` faults of a real cluster wait for: long enough to prove an outage."""
+    spec = planned.spec
+    if spec.simulated or spec.operations or planned.sut.is_application:
+        return None
+    if not any(fault.when_ready for fault in planned.schedule.faults):
+        return None
+    return AwaitedWrite(reads, write_patience_ns(planned))
+
+
 def ending_of(planned: Plan, cluster: Cluster, ledger: Ledger, reads: frozenset[str]) -> Ending:
     """Return the ending that the run asks for. ``reads`` names the workload's read-only operations."""
     if planned.spec.short_ns:
         return ShortEnding(planned, cluster, ledger, reads)
-    if planned.sut.is_application:
-        return ApplicationEnding(planned, cluster, ledger)
+    if planned.sut.is_application or awaited_write(planned, reads):
+        return WaitingEnding(planned, cluster, ledger)
     return Ending(planned, cluster, ledger)
 
 

@@ -10,6 +10,7 @@ import msgspec
 
 from checkers.faults import KEPT
 from checkers.history import Op
+from checkers.liveness.streaks import only_reads
 from harness.planning.environment import Cluster
 from harness.planning.random_streams import Stream, Streams
 from harness.running.failed_requests import failed_during
@@ -18,6 +19,7 @@ from harness.running.point_crashes import Applied, PointCrashes
 from harness.running.point_holds import PointHolds
 from harness.running.point_sweep import Sweep, Sweeping
 from harness.running.point_tally import PointTally
+from harness.running.recovery_wait import is_written
 from harness.running.self_checks.ledger import Ledger
 from harness.runtime import Mailbox, Runtime
 from nemeses import crash_points
@@ -37,6 +39,8 @@ READY_NS = 60_000 * MS
 """how long a ``when_ready`` fault waits for nodes to start. After one such wait in vain, no later fault waits"""
 CALM_NS_MAX = 2_000 * MS
 """Nodes that were ready late then get half of the planned time between the faults, up to this."""
+SERVING_NS = 500 * MS
+"""how long a cluster that serves again is left alone, so that the next fault has writes to lose"""
 
 
 class AwaitedCalls(NamedTuple):
@@ -44,6 +48,24 @@ class AwaitedCalls(NamedTuple):
 
     drivers: frozenset[str]
     limit_ns: int
+
+    def missing(self, ledger: Ledger) -> str:
+        """Name what has not succeeded since the last fault; "" if the system serves again."""
+        down = self.drivers - {op.f for op in ledger.since_last_fault if op.type == "ok"}
+        return f"call of {listing(sorted(down))}" if down else ""
+
+
+class AwaitedWrite(NamedTuple):
+    """The same for a cluster, which serves once it acknowledges a write. ``reads`` are the other operations."""
+
+    reads: frozenset[str]
+    limit_ns: int
+
+    def missing(self, ledger: Ledger) -> str:
+        if any(is_written(op, self.reads) for op in ledger.since_last_fault):
+            return ""
+        has_writes = any(op.type == "invoke" and not only_reads(op, self.reads) for op in ledger.ops)
+        return "write" if has_writes else ""
 
 
 class Waiting(msgspec.Struct):
@@ -105,7 +127,7 @@ class NemesisDriver:
         triggers: Triggers,
         watch: Watch,
         sweeping: Sweeping | None = None,
-        awaited: AwaitedCalls | None = None,
+        awaited: AwaitedCalls | AwaitedWrite | None = None,
     ) -> None:
         self.schedule = schedule
         """the planned faults, in which the crashes that a sweep has chosen replace it"""
@@ -125,7 +147,7 @@ class NemesisDriver:
         self._awaits_nodes = True
         self._awaited = None if self._guarded else awaited
         self._why_stuck = ""
-        """once a fault has waited in vain for the drivers: for which, and how long"""
+        """once a fault has waited in vain for service: for what, and how long"""
 
     async def prepare(self) -> frozenset[str]:
         """Keep down the nodes that never start, and return them. Call this before the cluster starts."""
@@ -139,7 +161,7 @@ class NemesisDriver:
         or, if they are permanent, verified.
 
         If an online checker finds a violation, active faults are healed immediately and the rest are skipped. They
-        are also skipped once an application stays out of service, because they could restart what is stuck.
+        are also skipped once the system stays out of service, because they could restart what is stuck.
         """
         self._origin_ns = origin_ns
         done = self._runtime.mailbox()
@@ -158,11 +180,17 @@ class NemesisDriver:
             self._runtime.spawn(self._play(number, fault, before, healed, done))
         for _ in planned:
             await self._runtime.receive(done, None)
+        if isinstance(self._awaited, AwaitedWrite) and not self._why_stuck:
+            await self._await_calls(self._runtime.now())  # the final requests only read
 
     async def _await_turn(self, planned: Sequence[Fault], number: int) -> None:
         """Wait for the faults that end before this one, and for the nodes. Delay the schedule to fit."""
         fault, runtime = planned[number], self._runtime
         earlier = {n: one.end_ms for n, one in enumerate(planned[:number]) if one.end_ms <= fault.start_ms}
+        if number == 0 and isinstance(self._awaited, AwaitedWrite):  # a new cluster may have no leader yet
+            await self._watch.sleep_until(runtime, self._origin_ns + fault.start_ms * MS)
+            await self._await_calls(runtime.now())
+            self._origin_ns = runtime.now() - fault.start_ms * MS
         if not earlier:
             return
         while not self._ended.issuperset(earlier):
@@ -179,19 +207,19 @@ class NemesisDriver:
         self._origin_ns = max(self._origin_ns, max(due_ns, runtime.now()) - fault.start_ms * MS)
 
     async def _await_calls(self, healed_ns: int) -> None:
-        """Wait until each driver has succeeded since the last fault, or note that the application is stuck."""
+        """Wait until the system has served since the last fault, or note that it is stuck."""
         awaited = self._awaited
         if awaited is None:
             return
-        while down := awaited.drivers - {op.f for op in self._recorder.since_last_fault if op.type == "ok"}:
+        while missing := awaited.missing(self._recorder):
             if self._runtime.now() >= healed_ns + awaited.limit_ns:
-                self._why_stuck = (
-                    f"no call of {listing(sorted(down))} succeeded within {duration(awaited.limit_ns)} "
-                    "after the last injected fault"
-                )
+                since = "the last injected fault" if self._ended else "the start"
+                self._why_stuck = f"no {missing} succeeded within {duration(awaited.limit_ns)} after {since}"
             if self._why_stuck or self._watch.over():
                 return
             await self._runtime.sleep_until(self._runtime.now() + POLL_NS)
+        if isinstance(awaited, AwaitedWrite):
+            await self._watch.sleep_until(self._runtime, self._runtime.now() + SERVING_NS)
 
     async def _is_any_starting(self) -> bool:
         return any(state.starting for state in (await self._port.observe()).values())

@@ -21,7 +21,7 @@ from harness.running import requests
 from harness.running.caller import PAUSE_NS, Caller, Wire
 from harness.running.client_threads import POLL_NS, Interpreter
 from harness.running.driver_calls import DriverCalls
-from harness.running.endings import ending_of
+from harness.running.endings import awaited_write, ending_of
 from harness.running.functions import Functions
 from harness.running.large_values import with_large_values
 from harness.running.leader_routing import LeaderRouting
@@ -131,7 +131,7 @@ class _Run:
             triggers,
             guard,
             Sweeping(PointTally(planned.points_file, spec.workload), reads, groups),
-            None if self._calls is None else self._calls.between_faults(),
+            awaited_write(planned, reads) or (None if self._calls is None else self._calls.between_faults()),
         )
         self._ending = ending_of(planned, cluster, ledger, reads)
 

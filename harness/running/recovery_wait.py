@@ -43,12 +43,17 @@ class _UntilWritten(msgspec.Struct, frozen=True):
         return None if answer is None else (answer[0], _UntilWritten(self.reads, answer[1]))
 
     def update(self, ctx: Context, op: Op) -> Gen:
-        is_over = self.is_over or _is_written(op, self.reads)
+        is_over = self.is_over or is_written(op, self.reads)
         return _UntilWritten(self.reads, self.gen.update(ctx, op), is_over)
 
 
-def _is_written(op: Op, reads: frozenset[str]) -> bool:
+def is_written(op: Op, reads: frozenset[str]) -> bool:
     return is_served(op) and not only_reads(op, reads)
+
+
+def write_patience_ns(planned: Plan) -> int:
+    """Return for how long after a fault writes are tried without success."""
+    return int(2 * (allowance_s(planned) + planned.spec.op_timeout) * SECOND)
 
 
 async def retry_writes(
@@ -59,12 +64,12 @@ async def retry_writes(
     The final requests only read, so a system that comes back read-only would otherwise pass.
     """
     reads = planned.workload.reads
-    if any(_is_written(op, reads) for op in ledger.since_last_fault):
+    if any(is_written(op, reads) for op in ledger.since_last_fault):
         return
-    since_written = takewhile(lambda op: not _is_written(op, reads), reversed(ledger.ops))
+    since_written = takewhile(lambda op: not is_written(op, reads), reversed(ledger.ops))
     if all(op.process == NEMESIS or op.type == "invoke" or is_served(op) for op in since_written):
         return
-    due = ledger.last_fault_ns + int(2 * (allowance_s(planned) + planned.spec.op_timeout) * SECOND)
+    due = ledger.last_fault_ns + write_patience_ns(planned)
     if runtime.now() < due:
         await interpreter.run(time_limit(due - runtime.now(), _UntilWritten(reads, main)))
 

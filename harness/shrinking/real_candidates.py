@@ -65,8 +65,9 @@ class Failure:
         self._leaders = [(self._ms(e.time), e.node) for e in events if e.kind == "role" and leads(e.data)]
         cited = [op for op in history if op.index in proof.op_indexes and op.process != NEMESIS]
         witnesses: Sequence[Op | TraceEvent] = cited or [e for e in events if e.index in proof.trace_indexes]
+        main_ms = self._main_ms(history)
         times = [self._ms(witness.time) for witness in witnesses]
-        self._times = [time for time in times if time < spec.time_limit * 1_000]
+        self._times = [time for time in times if time < main_ms]
         is_dated = times and times == self._times and not proof.facts.undated
         self._seen_ms = max(times) if is_dated else None
         """when the anomaly was complete; None if that took the final reads or checks"""
@@ -84,6 +85,14 @@ class Failure:
 
     def _ms(self, time: int) -> int:
         return max(0, time - self._origin) // MS
+
+    def _main_ms(self, history: Sequence[Op]) -> float:
+        """Return the length of the main phase, which faults extend if they wait for service."""
+        limit_ms = self._spec.time_limit * 1_000
+        if not any(fault.when_ready for fault in self._spec.faults):
+            return limit_ms
+        heals_ms = [self._ms(one.stop.time) for one in recorded.faults(history) if one.stop]
+        return max(limit_ms, max(heals_ms, default=0) + MARGIN_MS)
 
     def _repeated(self, planned: Fault, one: recorded.Fault) -> list[_Hit]:
         """Return a fault with its actual time and nodes. Another run elects another leader, so it keeps roles."""

@@ -22,20 +22,22 @@ def runs(call, monkeypatch):
     return run
 
 
-def test_each_workload_begins_at_saturation_and_transactions_come_first(runs):
+def test_each_workload_runs_at_saturation_and_transactions_come_first(runs):
     made = runs("--runs", "40")
     assert made[0].workload == "txn-list-append"
     for workload in SPACE.workloads:
-        first = next(spec for spec in made if spec.workload == workload)
-        assert (first.nemesis, first.rate) == ([], UNLIMITED_RATE)
+        first = next(spec for spec in made if spec.workload == workload and not spec.disturbances())
+        assert first.rate == UNLIMITED_RATE
         assert first.clients() >= 8
     assert any(spec.nemesis and spec.rate == HEAVY_RATE for spec in made)
-    assert sum(not spec.nemesis for spec in made) <= 10
+    assert sum(not spec.disturbances() for spec in made) <= 10
 
 
 @pytest.mark.parametrize(("flags", "nemesis"), [(("--rate", "7"), []), ((), ["kill"])])
 def test_a_rate_or_named_faults_leave_no_run_without_faults(runs, flags, nemesis):
-    assert all(spec.nemesis for spec in runs("--runs", "8", *flags, space=replace(SPACE, nemesis=nemesis)))
+    assert all(
+        spec.disturbances() for spec in runs("--runs", "8", *flags, space=replace(SPACE, nemesis=nemesis))
+    )
 
 
 def test_every_run_keeps_the_users_clients_and_keys(runs):

@@ -14,10 +14,9 @@ from checkers.result import Verdict
 from harness.campaigns.failover_trial import FailoverTrial, Recovery
 from harness.campaigns.recovery_calibration import NO_FAILOVER_S
 from harness.errors import UsageError
-from harness.hunting import preparation, trials
+from harness.hunting import first_pass, preparation, trials
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.preparation import Prepared, prepare
-from harness.hunting.recipe import Generated
 from harness.hunting.space import SearchSpace, calibrated, search_space
 from harness.hunting.trials import Trials
 from harness.live.cut_off import CutOffError
@@ -81,21 +80,6 @@ def hunted(
     return called.code, called.out + called.err
 
 
-def test_the_most_telling_runs_come_first() -> None:
-    runs = [drawn(SPACE, number, number) for number in range(6)]
-    assert [(run.workload, *run.disturbances()) for run in runs] == [
-        ("g-set", "partition:isolated-leader"),
-        ("register", "partition:isolated-leader"),
-        ("g-set", "kill:all"),
-        ("register", "kill:leader"),
-        ("g-set", "kill:leader"),
-        ("register", "kill:all"),
-    ]
-    assert {run.nodes for run in runs} == {3}
-    without = msgspec.structs.replace(SPACE, workloads=SPACE.workloads[:3])
-    assert drawn(without, 0).workload == "txn-list-append"
-
-
 @pytest.mark.parametrize(
     ("found", "sizes"), [(Recovery(restart_s=1.0, waited_s=10.0), set()), (Recovery(failover_s=1.0), {3})]
 )
@@ -154,7 +138,9 @@ def test_a_client_names_its_workloads(call: Call) -> None:
 def test_without_a_leader_the_first_faults_hit_a_random_node() -> None:
     space = search_space(BASE)
     runs = [drawn(space, number, number) for number in range(30)]
-    assert ["kill:one"] in [run.nemesis for run in runs[:4]]
+    first = [first_pass.spec_of(space, run, 1) for run in first_pass.fault_runs(space)]
+    assert any("kill:one" in run.disturbances() for run in first)
+    runs += first
     assert not {fault.target for run in runs for fault in make_plan(run).schedule.faults} & set(LEADERS)
 
 
@@ -189,9 +175,7 @@ def test_workloads_that_are_tried_later_join_the_hunt(call: Call, monkeypatch: p
     made = install(monkeypatch, lambda _: "valid")
     code, out = hunted(call, monkeypatch, "--runs", "30", "--clusters", "1", pending=("g-counter",))
     assert (code, len(made)) == (0, 30), out
-    order = [spec.workload for spec in made if spec.nemesis]
-    third = next(number for number, name in enumerate(order) if order[:number].count(name) == 2)
-    assert set(order[:third]) == set(found.served), "each has a run before any has a third"
+    assert {spec.workload for spec in made if spec.faults} == set(found.served)
 
 
 @pytest.mark.parametrize(("flags", "longest"), [((), 90), (("--time-limit", "7"), 7)])
@@ -210,22 +194,20 @@ def test_a_run_that_was_too_short_for_its_leases_is_followed_by_a_longer_one(
     side_by_side(monkeypatch)
     made = install(monkeypatch, lambda _: "valid")
     space = SearchSpace(msgspec.structs.replace(BASE, time_limit=7), ["register", "g-set", "lease"], FAULTS)
-    assert hunted(call, monkeypatch, "--runs", "8", "--clusters", "1", *flags, space=space)[0] == 0
+    assert hunted(call, monkeypatch, "--runs", "20", "--clusters", "1", *flags, space=space)[0] == 0
     assert max(spec.time_limit for spec in made if spec.workload == "lease") == longest
-    assert max(spec.time_limit for spec in made if spec.workload != "lease") <= min(12, longest)
+    assert max(spec.time_limit for spec in made if spec.workload != "lease") <= min(25, longest)
     asked = [spec.options.get("workload") for spec in made]
     assert flags or {"ttl_ms": 10_000} in asked
 
 
 @pytest.mark.nightly
 def test_the_first_failure_stops_the_other_clusters(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    def by_seed(space: SearchSpace, seed: int, *_: object) -> RunSpec:
+    def by_seed(space: SearchSpace, _: object, seed: int) -> RunSpec:
         fields = {"nodes": 1, "workload": "g-set", "quiet": 0, "rate": 20}
         return msgspec.structs.replace(space.base, seed=seed, time_limit=1 if seed == 2 else 3000, **fields)
 
-    monkeypatch.setattr(
-        "harness.hunting.real_scheduler.long_run", lambda *a: Generated("faults", by_seed(*a))
-    )
+    monkeypatch.setattr(first_pass, "spec_of", by_seed)
     code, out = hunted(call, monkeypatch, "--first", "--clusters", "2", "--minutes", "100", "--rate", "20")
     assert code == 1, out
     assert [folder.name[-2:] for folder in Path("store/hunt-db/latest/runs").iterdir()] == ["-2"]
@@ -267,7 +249,7 @@ def test_a_slow_first_start_does_not_switch_a_fault_type_off(
     code, out = hunted(call, monkeypatch, "--runs", "20", "--clusters", "1")
     assert code == 0, out
     assert "stopped injecting" not in out
-    assert any(name.startswith("clock") for spec in made for name in spec.nemesis)
+    assert any(name.startswith("clock") for spec in made for name in spec.disturbances())
 
 
 def test_no_run_begins_that_cannot_end_in_time_and_one_that_is_cut_off_does_not_count(

@@ -61,15 +61,19 @@ def stalled_space() -> SearchSpace:
     return calibrated(SPACE, STALLED, lambda _: None)
 
 
+def is_retry(spec: RunSpec) -> bool:
+    return any(not fault.when_ready for fault in spec.faults)
+
+
 def test_the_wait_for_a_cluster_that_never_serves_is_no_recovery_time() -> None:
     assert planned_s(STALLED) == planned_s(replace(STALLED, stalled_s=12.0)) == NO_FAILOVER_S
 
 
 def test_an_outage_is_stored_and_repeated_first(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    made = install(monkeypatch, lambda spec: "invalid" if spec.faults else "valid")
+    made = install(monkeypatch, lambda spec: "invalid" if is_retry(spec) else "valid")
     code, out = hunted(call, monkeypatch, "--runs", "2", "--clusters", "1", space=stalled_space())
     assert code == 1, out
-    assert [spec.disturbances() for spec in made] == [["kill:all"], *[["partition:isolated-leader"]] * 2]
+    assert [spec.disturbances() for spec in made] == [["kill:all"], *[["partition:isolated-node"]] * 2]
     [stored] = Path("store/hunt-db/latest/preparation").iterdir()
     assert list(read(stored / "history.jsonl")) == STALLED.history
     assert "journal" in (stored / "n0.log").read_text()
@@ -81,7 +85,7 @@ def test_a_slow_cluster_corrects_the_recovery_time(call: Call, monkeypatch: pyte
     side_by_side(monkeypatch)
     made = install(
         monkeypatch,
-        lambda spec: "invalid" if spec.faults else "valid",
+        lambda spec: "invalid" if is_retry(spec) else "valid",
         lambda _: ("progress", "quorum-unavailable"),
     )
     code, out = hunted(call, monkeypatch, "--runs", "3", "--clusters", "2", space=stalled_space())
@@ -91,7 +95,7 @@ def test_a_slow_cluster_corrects_the_recovery_time(call: Call, monkeypatch: pyte
 
 def test_a_slow_cluster_that_loses_data_still_fails(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(retries, "_recovery_s", lambda *_: 31.0)
-    install(monkeypatch, lambda spec: "invalid" if spec.faults else "valid")
+    install(monkeypatch, lambda spec: "invalid" if is_retry(spec) else "valid")
     assert hunted(call, monkeypatch, "--runs", "1", "--clusters", "1", space=stalled_space())[0] == 1
 
 

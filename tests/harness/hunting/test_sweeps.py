@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from harness.campaigns.hunt_coverage import CrashPoints
 from harness.hunting import sweeps
-from harness.hunting.first_runs import OPENING
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.space import SearchSpace, search_space, tried
 from harness.live.faults.intercept import file_pattern
@@ -18,19 +17,6 @@ from harness.running.point_tally import PointTally, tally_file
 
 BASE = RunSpec(system="etcd", env="process", recovery_s=1.0)
 SPACE = SearchSpace(BASE, ["register", "txn-list-append"], {"step": [sweeps.KILLS, sweeps.POWER_LOSSES]})
-
-
-def positions(space: SearchSpace, runs: int) -> list[int]:
-    found: list[int] = []
-    for number in range(runs):
-        found += [number] if sweeps.is_due(space, number, len(found)) else []
-    return found
-
-
-def test_sweeps_begin_early_unless_the_system_recovers_slowly() -> None:
-    assert positions(SPACE, 9) == [1, 4, 7]
-    assert positions(replace(SPACE, base=replace(BASE, recovery_s=30.0)), 9) == [len(OPENING) + 1]
-    assert positions(replace(SPACE, faults={}), 9) == []
 
 
 def test_the_first_sweeps_see_lost_writes_and_keep_what_the_user_stated() -> None:

@@ -10,7 +10,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from harness.hunting.first_runs import first_runs
+from harness.hunting.first_pass import fault_runs
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.space import search_space
 from harness.live.faults.disk_errors import DiskCounts, FaultyDisk
@@ -110,7 +110,9 @@ def spec_of(tmp_path: Path, on_error: str) -> RunSpec:
 @pytest.mark.needs("fuse")
 def test_a_hunt_has_disk_errors_and_restarts_but_damages_no_data(tmp_path: Path) -> None:
     space = search_space(spec_of(tmp_path, "raise"), ["g-set"])
-    assert {"disk:full", "disk:failed-sync", "restart:all"} <= {fault for _, fault in first_runs(space)}
+    assert {"disk:full", "disk:failed-sync", "restart:all"} <= {
+        fault for run in fault_runs(space) for fault in run.faults
+    }
     names = {name for number in range(100) for name in drawn(space, number, number).nemesis}
     assert {name for name in names if name.startswith("disk")} == {"disk:full", "disk:failed-sync"}
 

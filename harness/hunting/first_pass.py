@@ -1,0 +1,263 @@
+"""Plans the first pass of a hunt on real clusters: each fault type and each workload once, in short runs.
+
+Several faults share a run. Each waits until the cluster acknowledges writes again, so the run needs no margins.
+Crashes come first in a run, because a restart would revive a node that an earlier fault has left stuck.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from harness.campaigns.journal_entry import Entry
+from harness.hunting.first_runs import telling
+from harness.hunting.generate_long_run import drawn
+from harness.hunting.real_state import PassRun
+from harness.hunting.risky_faults import AT_START
+from harness.hunting.space import DRIFT, LIVE_NODES, SearchSpace
+from harness.planning.random_streams import Stream, Streams
+from harness.planning.spec import RunSpec
+from nemeses import registry as nemeses
+from nemeses.aiming import without_leader
+from nemeses.family import LIFE, Family, Shape, Slot, single
+from nemeses.fault import Fault
+from nemeses.schedule import FIRST_MS, may_depose, outlasting_ms
+
+RECIPE = "first-pass"
+"""the recipe of these runs"""
+LOST_WRITES, STALE_READS = 0, -1
+"""the positions in ``telling`` of the workloads that best detect these defects"""
+ISOLATION = ("partition:isolated-leader", "partition:isolated-node")
+CRASH = ("kill:all",)
+FAILOVER = ("kill:leader", "kill:one")
+SEVERE = (
+    (LOST_WRITES, ISOLATION),
+    (STALE_READS, ISOLATION),
+    (LOST_WRITES, ("power-loss:all",)),
+    (LOST_WRITES, CRASH),
+    (STALE_READS, CRASH),
+    (STALE_READS, FAILOVER),
+    (LOST_WRITES, FAILOVER),
+    (LOST_WRITES, ("disk:failed-sync",)),
+    (LOST_WRITES, ("disk:full",)),
+    (STALE_READS, ("pause:leader", "pause:one")),
+    (LOST_WRITES, ("restart:all",)),
+    (STALE_READS, ("clock:jump",)),
+)
+"""what comes first: a workload, and fault variants of which it gets the first that the system has"""
+SHARING = frozenset(
+    {"partition", "link", "lose-reply", "kill", "power-loss", "restart", "pause", "clock", "disk", "resource"}
+)
+"""The fault types that can take turns in a run. Others need planning of their own, such as spare nodes."""
+FAULTS_MAX, RUN_MS = 4, 25_000
+"""the most fault variants in one run, and the time after which it gets no further one"""
+REPEATED_MS = 12_000
+"""the faults of a run are repeated as often as fits in this time"""
+CRASH_MS, OTHER_MS, CALM_MS = 300, 2_000, 1_000
+"""the lengths of a crash and of another fault that need not outlast a failover, and the time between two faults"""
+RATE = 100.0
+"""the least rate for a third-party system, so that a brief fault meets requests"""
+
+
+class Progress:
+    """How far a hunt has got with its first pass. It keeps the runs that have not begun in ``waiting``."""
+
+    def __init__(self, space: SearchSpace, waiting: list[PassRun]) -> None:
+        self.tried = 0
+        """the number of faults in the runs that have ended"""
+        self._waiting = waiting
+        self._waiting += fault_runs(space)
+        self._workloads = {run.workload for run in waiting}
+        self._running: dict[int, PassRun] = {}
+        self.add_workloads(space)
+
+    @property
+    def unfinished(self) -> list[PassRun]:
+        return [*self._running.values(), *self._waiting]
+
+    def add_workloads(self, space: SearchSpace) -> None:
+        """Add a run for each workload that has none yet."""
+        self._waiting += workload_runs(
+            space, [name for name in space.workloads if name not in self._workloads]
+        )
+        self._workloads.update(space.workloads)
+
+    def prefer(self, can_begin: Callable[[PassRun], bool]) -> None:
+        """Move the first run that can begin to the front."""
+        if run := next(filter(can_begin, self._waiting), None):
+            self._waiting.remove(run)
+            self._waiting.insert(0, run)
+
+    def begin(self, number: int) -> None:
+        """Note that the first waiting run has begun under this number."""
+        self._running[number] = self._waiting.pop(0)
+
+    def put_back(self, number: int, dropped: Iterable[str]) -> None:
+        """Let a run whose cluster did not start wait again, and forget the runs with a ``dropped`` fault type."""
+        if run := self._running.pop(number, None):
+            self._waiting.insert(0, run)
+        self._waiting[:] = [run for run in self._waiting if run.types.isdisjoint(dropped)]
+
+    def end(self, entry: Entry) -> None:
+        """Note the end of any run. If it stopped after some of its faults, the others get a new run."""
+        if (run := self._running.pop(entry.number, None)) is None:
+            return
+        injected = {name for name, faults in entry.shapes.items() if faults.effective or faults.ineffective}
+        left = tuple(name for name in run.faults if name not in injected)
+        self.tried += len(run.faults)
+        if left and left != run.faults:
+            self.tried -= len(left)
+            self._waiting.insert(0, PassRun(run.workload, left))
+
+
+def fault_runs(space: SearchSpace) -> list[PassRun]:
+    """Return runs that together have every fault type except sweeps, the most severe faults first."""
+    best = telling(space.workloads)
+    turns = [(best[goal], name) for goal, variants in SEVERE for name in _available(space, variants)]
+    covered = {name for _, variant in turns for name in (variant, variant.partition(":")[0])}
+    wanted = space.nemesis or [name for name in space.faults if name not in nemeses.SIMULATED]
+    turns += [(best[LOST_WRITES], _usual_variant(space, name)) for name in wanted if name not in covered]
+    return _packed(space, dict.fromkeys(turns))
+
+
+def workload_runs(space: SearchSpace, names: Iterable[str]) -> list[PassRun]:
+    """Return one run for each of these workloads, with a crash and a partition if both fit."""
+    faults = [*_available(space, CRASH), *_available(space, ISOLATION)]
+    faults = faults or [run.faults[0] for run in fault_runs(space)[:1]]
+    return [run for name in names for run in _packed(space, [(name, fault) for fault in faults])[:1]]
+
+
+def _available(space: SearchSpace, variants: Sequence[str]) -> list[str]:
+    """Return the first of these variants that the hunt may aim at any node; nothing if there is none."""
+    if space.base.nodes == 1 and variants == FAILOVER:
+        return []
+    named = set(space.nemesis or space.faults)
+    return [name for name in variants if space.has(name) and named & {name, name.partition(":")[0]}][:1]
+
+
+def _usual_variant(space: SearchSpace, name: str) -> str:
+    """Return the most frequent variant of a fault type that is a simple one, or else the name as it is."""
+    variants = [variant for variant in space.faults.get(name, ()) if _is_simple(space, variant)]
+    return max(variants, key=lambda variant: _parsed(variant)[1].weight, default=name)
+
+
+def _parsed(variant: str) -> tuple[Family, Shape]:
+    family, shape = nemeses.parse(variant)
+    assert shape is not None
+    return family, shape
+
+
+def _nodes(space: SearchSpace) -> int:
+    is_fixed = "nodes" in space.stated or space.base.groups
+    return space.base.nodes if is_fixed else max(LIVE_NODES, space.system.nodes_min)
+
+
+def _can_share(space: SearchSpace, name: str) -> bool:
+    """Return whether a fault can take turns with others. During an upgrade, none can wait for its turn."""
+    return space.base.upgrade_from is None and _is_simple(space, name)
+
+
+def _is_simple(space: SearchSpace, name: str) -> bool:
+    """Return whether a name stands for one fault that needs no further planning, and no larger cluster."""
+    if not space.has(name) or name == DRIFT:
+        return False
+    family, shape = _parsed(name)
+    is_simple = family.name in SHARING and nemeses.built_in(family.name) and shape.series is single
+    return is_simple and shape.nodes_min <= _nodes(space)
+
+
+def _packed(space: SearchSpace, turns: Iterable[tuple[str, str]]) -> list[PassRun]:
+    """Divide pairs of a workload and a fault among runs. Each goes into the earliest run that has room for it."""
+    runs: list[PassRun] = []
+    for workload, name in turns:
+        for position, run in enumerate(runs):
+            joined = PassRun(workload, (*run.faults, name))
+            if run.workload == workload and _is_one_run(space, joined):
+                runs[position] = joined
+                break
+        else:
+            runs.append(PassRun(workload, (name,)))
+    return runs
+
+
+def _is_one_run(space: SearchSpace, run: PassRun) -> bool:
+    """Return whether these faults fit in one run. If the system may not start under a type, that stays alone."""
+    if len(run.faults) > FAULTS_MAX or not all(_can_share(space, name) for name in run.faults):
+        return False
+    is_risky = len(run.types) > 1 and not AT_START.isdisjoint(run.types)
+    return not is_risky and _round_ms(space, run.faults) <= _room_ms(space, RUN_MS)
+
+
+def _room_ms(space: SearchSpace, usual_ms: int) -> int:
+    return round(1000 * space.base.time_limit) - FIRST_MS if "time_limit" in space.stated else usual_ms
+
+
+def _recovery_ms(spec: RunSpec) -> int:
+    return round(1000 * (spec.recovery_s or 1.0))
+
+
+def _length_ms(space: SearchSpace, name: str) -> int:
+    family, shape = _parsed(name)
+    if _nodes(space) > 1 and may_depose(family, shape):
+        return outlasting_ms(_recovery_ms(space.base))
+    return CRASH_MS if LIFE in family.takes else OTHER_MS
+
+
+def _round_ms(space: SearchSpace, names: Sequence[str]) -> int:
+    """Estimate the time for one fault of each name, with the waits after them."""
+    return sum(_length_ms(space, name) + CALM_MS + _wait_ms(space.base) for name in names)
+
+
+def _wait_ms(spec: RunSpec) -> int:
+    """Estimate the wait for service after a fault. After about half of them, the cluster serves at once."""
+    return _recovery_ms(spec) // 2
+
+
+def waiting_s(spec: RunSpec) -> float:
+    """Estimate by how much a run's main phase outlasts its time limit, because its faults wait for service."""
+    return sum(fault.when_ready for fault in spec.faults) * _wait_ms(spec) / 1000
+
+
+def spec_of(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:
+    """Generate a run of the first pass. A fault that cannot share a run gets a random schedule."""
+    usual = _usual_run(space, run, seed)
+    if not all(_can_share(space, name) for name in run.faults):
+        return usual
+    repeats = _room_ms(space, REPEATED_MS) // _round_ms(space, run.faults)
+    if repeats < 1 and "time_limit" in space.stated:
+        return usual
+    names = sorted(run.faults * max(1, repeats), key=lambda name: LIFE not in _parsed(name)[0].takes)
+    faults = list(_in_turn(space, usual.member_names(), names, Streams(seed).stream(RECIPE)))
+    # One fault without an effect does not waste the run. The hunt lists it as untested.
+    checker = {"any_fault": True, **usual.options.get("checker", {})}
+    spec = replace(usual, nemesis=[], faults=faults, options={**usual.options, "checker": checker})
+    if space.system.is_probed and not spec.drivers:
+        spec = space.unless_stated(spec, rate=max(RATE, spec.rate))
+    return space.unless_stated(spec, time_limit=(faults[-1].end_ms + CALM_MS) / 1000)
+
+
+def _usual_run(space: SearchSpace, run: PassRun, seed: int) -> RunSpec:
+    """Return a run with random settings, but no random latency, for which the harness would carry every packet."""
+    narrow = replace(space, workloads=[run.workload], nemesis=list(run.faults))
+    if all(_is_simple(space, name) for name in run.faults):
+        narrow = replace(
+            narrow, base=replace(space.base, nodes=_nodes(space)), stated=space.stated | {"nodes"}
+        )
+    spec = drawn(narrow, seed)
+    if "latency" not in space.base.options:
+        spec.options.pop("latency", None)
+    return spec
+
+
+def _in_turn(
+    space: SearchSpace, nodes: tuple[str, ...], names: Iterable[str], draws: Stream
+) -> Iterator[Fault]:
+    start_ms = FIRST_MS
+    for name in names:
+        family, shape = _parsed(name)
+        [fault] = single(family.name, shape, Slot(start_ms, _length_ms(space, name), nodes, draws))
+        if not space.system.has_leader and name not in space.nemesis:
+            fault = without_leader(family, fault, len(nodes))
+        yield replace(fault, when_ready=True)
+        start_ms = fault.end_ms + CALM_MS

@@ -1,0 +1,52 @@
+"""What the recipes of a hunt on real clusters know of its earlier runs, and of the time that is left."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from harness.hunting.run_length import Expiry
+from harness.planning.spec import RunSpec
+
+
+class PassRun(NamedTuple):
+    """A run of the first pass: its workload, and the names of its faults."""
+
+    workload: str
+    faults: tuple[str, ...]
+
+    @property
+    def types(self) -> set[str]:
+        return {name.partition(":")[0] for name in self.faults}
+
+
+@dataclass
+class RealState:
+    """The state of a hunt on real clusters. Only its scheduler changes it."""
+
+    workloads: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+    """recipe -> the workload of each of its runs"""
+    spent_s: defaultdict[str, float] = field(default_factory=lambda: defaultdict(float))
+    """recipe -> the expected time of its runs. One that saturates the machine counts for all clusters"""
+    waiting: list[PassRun] = field(default_factory=list)
+    """the runs of the first pass that have not begun"""
+    expiries: dict[str, Expiry] = field(default_factory=dict)
+    too_short: list[str] = field(default_factory=list)
+    """the workloads whose last run ended before their locks or leases could expire"""
+    barred: set[str] = field(default_factory=set)
+    """the fault types that no new run may have"""
+    unproven: set[str] = field(default_factory=set)
+    """the fault types under which the system has not started yet"""
+    is_saturated: bool = False
+    """whether a run that takes all the CPU that it gets is under way"""
+    load_runs_max: float = math.inf
+    spare_s: Callable[[RunSpec], float] = lambda _: math.inf
+    """returns the time that the hunt would have left after a run; negative if it would not end in time"""
+
+    @property
+    def runs(self) -> defaultdict[str, int]:
+        """The number of runs of each recipe."""
+        return defaultdict(int, {recipe: len(names) for recipe, names in self.workloads.items()})

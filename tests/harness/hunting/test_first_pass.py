@@ -1,0 +1,119 @@
+"""The first pass of a hunt on real clusters, and how the recipes share the time after it."""
+
+import asyncio
+from pathlib import Path
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+from msgspec.structs import replace
+
+from checkers.history import Op
+from harness.campaigns.journal_entry import Bite
+from harness.campaigns.runner import read_state
+from harness.hunting import first_pass, sweeps
+from harness.hunting.real_state import PassRun
+from harness.hunting.space import search_space
+from harness.planning.plan import make_plan
+from harness.planning.spec import SECOND, RunSpec
+from harness.running.nemesis_driver import SERVING_NS, AwaitedWrite, NemesisDriver, Triggers
+from nemeses.fault import Fault
+from nemeses.schedule import Schedule
+from tests.harness.campaigns.fakes import install, side_by_side
+from tests.harness.hunting.test_real_clusters import BASE, FAULTS, SPACE, client, hunted  # noqa: F401
+from tests.harness.running.test_nemesis_driver import Application
+from tests.text import mentions
+
+WIDE = replace(
+    SPACE,
+    faults=FAULTS
+    | {
+        "pause": ["pause:one"],
+        "link": ["link:delay"],
+        "power-loss": ["power-loss:one", "power-loss:all"],
+        "disk": ["disk:full", "disk:failed-sync"],
+        "step": [sweeps.KILLS, sweeps.HOLDS],
+    },
+)
+
+
+def specs(space):
+    return [first_pass.spec_of(space, run, 1) for run in first_pass.fault_runs(space)]
+
+
+def test_sweeps_follow_a_pass_over_all_fault_types_and_workloads(call, monkeypatch):
+    side_by_side(monkeypatch)
+    made = install(monkeypatch, lambda _: "valid")
+    assert hunted(call, monkeypatch, "--runs=40", "--clusters=1", space=WIDE)[0] == 0
+    runs = read_state(Path("store/latest")).runs
+    recipes = [run.recipe for run in runs]
+    first = recipes.index("sweep")
+    assert set(recipes[:first]) == {"load", "first-pass"}
+    assert set(recipes[first:]) - {"load"} == {"sweep", "holds", "faults"}
+    passed = [run for run in runs if run.recipe == "first-pass"]
+    assert {name.partition(":")[0] for run in passed for name in run.nemesis} == WIDE.faults.keys() - {"step"}
+    assert {run.workload for run in passed} == set(WIDE.workloads)
+    swept_s = sum(spec.time_limit for spec in made if sweeps.KILLS in spec.nemesis)
+    assert 0.25 < swept_s / sum(spec.time_limit for spec in made[first:]) < 0.55
+
+
+def test_faults_share_a_run_in_which_crashes_come_first():
+    first = specs(WIDE)[0]
+    assert (first.workload, first.nodes) == ("g-set", 3)
+    assert [fault.family for fault in first.faults] == ["kill", "kill", "partition", "link"]
+    assert all(fault.when_ready for fault in first.faults)
+
+
+def test_a_slow_failover_gets_the_first_run_to_itself():
+    [fault] = specs(replace(WIDE, base=replace(BASE, recovery_s=30.0)))[0].faults
+    assert fault.family == "partition"
+    assert fault.stop_ms - fault.start_ms > 30_000
+
+
+@pytest.mark.parametrize("base", [BASE, replace(BASE, nodes=1), RunSpec(env="process", recovery_s=1.0)])
+def test_every_run_can_be_planned(base):
+    space = replace(search_space(base, ["register"]), stated=frozenset({"nodes"}))
+    planned = {fault.family for spec in specs(space) for fault in make_plan(spec).schedule.faults}
+    assert planned == space.faults.keys() - {"step"}
+
+
+@pytest.mark.parametrize("time_limit", [1.0, 7.0])
+def test_the_pass_keeps_the_users_faults_and_time(time_limit):
+    space = search_space(replace(BASE, time_limit=time_limit), ["g-set"], ["kill:all", "pause:n1"])
+    runs = specs(replace(space, stated=frozenset({"time_limit"})))
+    assert [run.disturbances() for run in runs] == [["kill:all"], ["pause:n1"]]
+    assert {run.time_limit for run in runs} == {time_limit}
+    assert all(fault.end_ms <= 1000 * time_limit for fault in runs[0].faults)
+
+
+def test_the_faults_after_a_failure_get_another_run():
+    waiting = []
+    progress = first_pass.Progress(SPACE, waiting)
+    progress.begin(0)
+    progress.end(Mock(number=0, shapes={"kill:all": Bite(1), "kill:leader": Bite(unfired=1)}))
+    assert waiting[0] == PassRun("g-set", ("partition:isolated-leader", "kill:leader"))
+    assert progress.tried == 1
+
+
+def test_a_hunt_says_that_its_pass_is_unfinished(call, monkeypatch):
+    side_by_side(monkeypatch)
+    install(monkeypatch, lambda _: "valid")
+    _, out = hunted(call, monkeypatch, "--minutes=0.01", "--clusters=1")
+    assert mentions(out.splitlines()[-1], "unfinished", "--minutes")
+
+
+@pytest.mark.parametrize(("recovery_s", "is_stuck"), [(4, False), (40, False), (9999, True)])
+def test_a_fault_follows_as_soon_as_a_write_succeeds(recovery_s, is_stuck):
+    kill = {"family": "kill", "shape": "all", "target": "all", "when_ready": True}
+    faults = [Fault(start_ms=start, stop_ms=start + 300, **kill) for start in (0, 1000)]
+    runtime = Application(recovery_s)
+    runtime.ledger.ops.append(Op(0, 0, 1, "invoke", "write"))
+    port = Mock(observe=AsyncMock(return_value={}))
+    watch = Mock(over=lambda: False, sleep_until=lambda _, time: runtime.sleep_until(time))
+    awaited = AwaitedWrite(frozenset({"read"}), 60 * SECOND)
+    driver = NemesisDriver(
+        Schedule(faults=faults), {}, runtime, port, runtime.ledger, Mock(), Triggers(), watch, awaited=awaited
+    )
+    driver._ended = {0}
+    asyncio.run(driver._await_turn(faults, 1))
+    assert bool(driver._why_stuck) is is_stuck
+    assert is_stuck or driver._origin_ns + SECOND == recovery_s * SECOND + SERVING_NS
