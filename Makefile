@@ -3,7 +3,10 @@
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
+RUNTIME := $(VENV)/.runtime
+TOOLS := $(VENV)/.tools
 STAMP := $(VENV)/.ready
+INSTALL := $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile
 SEED ?= 7
 BUG ?= short-read-quorum
 TESTS ?=
@@ -14,11 +17,12 @@ PACKAGE ?= harness
 BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo fleet-demo test gate nightly lint bench quick bugs wheel modules reference screenshot clean
+.PHONY: help runtime tools setup demo fleet-demo test gate nightly lint bench quick bugs wheel modules reference screenshot clean
 
 help:
 	@echo "make demo [SEED=n]  simulate Raft, gossip and BFT under faults, and find a planted bug"
 	@echo "make fleet-demo     kill agents that share notes and tasks, and check that nothing is lost (3 min)"
+	@echo "make setup          install the development tools, and compile the checkers and the simulator"
 	@echo "make test           run the tests for every change"
 	@echo "make gate           decide whether the changes to protocols since BASE=main can be merged"
 	@echo "make nightly        run the long checks (root on Debian); STEPS='a b' picks from .ci/nightly --list"
@@ -31,31 +35,56 @@ help:
 	@echo "make reference      regenerate the reference pages of faults, checkers, workloads and System"
 	@echo "make screenshot     regenerate the pictures in the README (needs Chromium)"
 
+# Python starts hundreds of times, which takes much longer without cached bytecode.
+unexport PYTHONDONTWRITEBYTECODE
+
+# The environment is built in three stages, each of which includes those before it.
+runtime: $(RUNTIME)
+tools: $(TOOLS)
 setup: $(STAMP)
 
-# Dependencies are pinned by version and hash. The project is installed in editable mode, and the checkers' inner
-# loops and the simulator's core are compiled if a C compiler is available.
-TYPES := $(wildcard checkers/kernels/*.pxd harness/*/*.pxd)
-$(STAMP): requirements.lock pyproject.toml setup.py harness/compiled.py $(TYPES) $(TYPES:.pxd=.py)
+# The part of requirements.lock that Splitbrain needs in order to run. If a name is missing, pip fails and names it.
+RUNTIME_PACKAGES := annotated-doc annotated-types bcrypt certifi cffi charset-normalizer coverage cryptography \
+  detect-secrets docker idna invoke jinja2 markdown-it-py markupsafe mdurl msgspec numpy paramiko \
+  psutil pycparser pydantic pydantic-core pygments pynacl pyyaml requests rich setuptools shellingham \
+  typer typing-extensions typing-inspection urllib3
+
+$(RUNTIME): requirements.lock pyproject.toml
+	@echo "installing Splitbrain and its dependencies in $(VENV)"
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
 	  || { echo "splitbrain needs Python 3.11 or later: make PYTHON=python3.12"; exit 1; }
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV) \
 	  || { echo "cannot create a virtual environment: install your system's python3-venv"; exit 1; }
 	@$(BIN)/python -m pip --version >/dev/null 2>&1 || $(BIN)/python -m ensurepip >/dev/null # uv installs no pip
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
+	@awk -F== '/^[^ ]/ { wanted = index(" $(RUNTIME_PACKAGES) ", " " $$1 " ") } wanted' requirements.lock >$@.lock
+	@$(INSTALL) --require-hashes -r $@.lock
+	@SPLITBRAIN_PURE=1 $(INSTALL) --no-index --no-build-isolation -e .
+	@touch $@
+
+# Bytecode is written for the first stage's packages. Most modules of the tools are never imported.
+$(TOOLS): $(RUNTIME)
+	@echo "installing the development tools"
+	@$(BIN)/python -m compileall -qq -j0 -x 'site-packages/.*/tests/' $(VENV)/lib || true
+	@$(INSTALL) --require-hashes -r requirements.lock
+	@touch $@
+
+# Only the modules that have changed are compiled again.
+TYPES := $(wildcard checkers/kernels/*.pxd harness/*/*.pxd)
+$(STAMP): requirements.lock pyproject.toml setup.py harness/compiled.py $(TYPES) $(TYPES:.pxd=.py)
+	@$(MAKE) --silent tools
+	@$(BIN)/python setup.py --quiet build_ext --inplace --build-lib build/inplace $(if $(filter setup.py,$?),--force)
 	@$(BIN)/python -c 'from checkers.kernels import COMPILED; COMPILED or print("no C compiler: the checkers and the simulator will run uncompiled, which is slower")'
 	@touch $@
 
-demo: $(STAMP)
+# The demonstration needs no compiled code, but it must not run any that is outdated.
+demo: $(if $(wildcard checkers/kernels/*.so),$(STAMP),$(RUNTIME))
 	@$(BIN)/python -m harness.demos.cluster --seed '$(SEED)' --bug '$(BUG)'
 
 fleet-demo: $(STAMP)
 	@$(BIN)/python -m harness.demos.fleet_board
 
-# tests start Python hundreds of times, which takes much longer without cached bytecode
 test: $(STAMP)
-	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n auto -m 'not nightly' $(TESTS)
+	$(BIN)/python -m pytest -n auto -m 'not nightly' $(TESTS)
 
 gate: $(STAMP)
 	$(BIN)/splitbrain gate --base '$(BASE)' $(FLAGS)
@@ -63,7 +92,7 @@ gate: $(STAMP)
 nightly:
 	.ci/nightly $(STEPS)
 
-lint: $(STAMP)
+lint: $(TOOLS)
 	$(BIN)/ruff check
 	$(BIN)/ruff format --check
 	$(BIN)/python .ci/complexity.py

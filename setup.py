@@ -6,13 +6,15 @@ compiled the install goes on, and the same files run as they are, slower: `check
 machine.
 """
 
+import sys
+from contextlib import suppress
 from os import cpu_count, environ
 from pathlib import Path
 from runpy import run_path
 from shutil import rmtree
 
-from Cython.Build import cythonize
 from setuptools import Extension, setup
+from setuptools.command.build_ext import build_ext
 
 KERNELS = Path("checkers/kernels")
 SHARED = "checkers.kernels.shared"
@@ -35,6 +37,18 @@ SEARCH = {
 """except where the search for an order spends its time: -O3 makes that a fifth faster"""
 
 
+class AnnouncedBuild(build_ext):
+    """Says why the installation takes long."""
+
+    def run(self) -> None:
+        notice = "compiling Splitbrain's checkers and simulator, which can take a few minutes\n"
+        sys.stderr.write(notice)
+        if not sys.stderr.isatty():  # pip and uv hide the output of a build
+            with suppress(OSError), Path("/dev/tty").open("r+b", buffering=0) as terminal:
+                terminal.write(f"\n{notice}".encode())
+        super().run()
+
+
 def kernel(name: str, *sources: str, flags: list[str] = FLAGS) -> Extension:
     limited = ("Py_LIMITED_API", OLDEST[0])
     return Extension(
@@ -43,6 +57,8 @@ def kernel(name: str, *sources: str, flags: list[str] = FLAGS) -> Extension:
 
 
 def compiled() -> list[Extension]:
+    from Cython.Build import cythonize  # noqa: PLC0415 (a pure install works without Cython)
+
     modules = cythonize(
         [
             kernel(SHARED),
@@ -78,6 +94,8 @@ def simulator() -> list[Extension]:
 
     It is built for this version of Python alone: the stable interface makes its many calls into Python too slow.
     """
+    from Cython.Build import cythonize  # noqa: PLC0415 (a pure install works without Cython)
+
     loader = run_path("harness/compiled.py")
     folder = Path("harness", loader["folder"]().name)
     for earlier in folder.parent.glob(f"{loader['PREFIX']}*"):
@@ -109,6 +127,7 @@ if __name__ == "__main__":  # the processes that generate C begin by importing t
     else:
         setup(
             ext_modules=[*simulator(), *compiled()],
+            cmdclass={"build_ext": AnnouncedBuild},
             options={
                 "build_ext": {"parallel": cpu_count() or 1},
                 "bdist_wheel": {"py_limited_api": OLDEST[1]},

@@ -80,24 +80,13 @@ pythons() {
   newest=$(printf '%s\n' "${!found[@]}" | sort -V | tail -1)
 }
 
-# dependencies VERSION: a virtual environment with all that the lock names, made once. It does not touch this folder.
-dependencies() {
-  [ "$1" != "$oldest" ] && [ ! -e "$scratch/$1" ] || return 0
-  "${found[$1]}" -m venv "$scratch/$1"
-  "$scratch/$1/bin/python" -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
-}
-
-# environment VERSION: the path of a Python with all that the lock names and this folder, made once. Kernels are compiled
-# by make for all of them.
+# environment VERSION [STAGE]: the path of a Python with this folder and all that the lock names, or only the Makefile's
+# STAGE. It is made once. `make setup` compiles the kernels for all of them.
 environment() {
   if [ "$1" = "$oldest" ]; then
     echo "$PWD/.venv/bin/python"
     return
   fi
-  local python=$scratch/$1/bin/python
-  if [ ! -x "$scratch/$1/bin/splitbrain" ]; then
-    dependencies "$1"
-    CC=/bin/false "$python" -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
-  fi
-  echo "$python"
+  make --silent PYTHON="${found[$1]}" VENV="$scratch/$1" "${2:-tools}" >&2 || return
+  echo "$scratch/$1/bin/python"
 }

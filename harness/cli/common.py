@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -10,6 +11,8 @@ from typing import Annotated
 
 import typer
 
+from checkers.kernels import COMPILED
+from harness import compiled
 from harness.checking.verdicts import STYLES, checker_lines, result_lines, say_results
 from harness.storage.opening import open_store
 from harness.storage.store import DEFAULT_STORE
@@ -64,6 +67,16 @@ NoShrinkOption = Annotated[bool, typer.Option("--no-shrink", help="Do not shrink
 VerboseOption = Annotated[
     bool, typer.Option("--verbose", "-v", help="Print every checker's result and proofs.")
 ]
+
+
+def say_if_uncompiled() -> None:
+    """Say how to get the faster build, unless it is in use or the user has turned it off."""
+    if os.environ.get("SPLITBRAIN_PURE") or (COMPILED and compiled.extensions()):
+        return
+    root = Path(compiled.__file__).parents[1]
+    is_clone = (root / "Makefile").is_file()
+    remedy = f"run `make setup` in {root}" if is_clone else "install it from source without SPLITBRAIN_PURE"
+    say(f"Splitbrain is running uncompiled. For the faster build, {remedy} (needs a C compiler).")
 
 
 @contextmanager

@@ -24,6 +24,7 @@ from harness.cli.common import (
     console,
     open_store,
     say,
+    say_if_uncompiled,
 )
 from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.run import say_known
@@ -93,6 +94,8 @@ class _Printer(HuntObserver):
         say(f"seed {self._seed}; again: {self._command}")
         if scheduler.real_base is not None:
             say(scheduler.clusters.in_words())
+        else:
+            say_if_uncompiled()
 
     def shrinking(self, time_s: float) -> None:
         say_shrinking(time_s)
