@@ -49,6 +49,7 @@ RUNTIME_PACKAGES := annotated-doc annotated-types bcrypt certifi cffi charset-no
   psutil pycparser pydantic pydantic-core pygments pynacl pyyaml requests rich setuptools shellingham \
   typer typing-extensions typing-inspection urllib3
 
+# pip uses one core, so another writes our bytecode meanwhile.
 $(RUNTIME): requirements.lock pyproject.toml
 	@echo "installing Splitbrain and its dependencies in $(VENV)"
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
@@ -57,7 +58,8 @@ $(RUNTIME): requirements.lock pyproject.toml
 	  || { echo "cannot create a virtual environment: install your system's python3-venv"; exit 1; }
 	@$(BIN)/python -m pip --version >/dev/null 2>&1 || $(BIN)/python -m ensurepip >/dev/null # uv installs no pip
 	@awk -F== '/^[^ ]/ { wanted = index(" $(RUNTIME_PACKAGES) ", " " $$1 " ") } wanted' requirements.lock >$@.lock
-	@$(INSTALL) --require-hashes -r $@.lock
+	@$(BIN)/python -m compileall -qq checkers harness nemeses nodes workloads & \
+	  $(INSTALL) --require-hashes -r $@.lock; status=$$?; wait; exit $$status
 	@SPLITBRAIN_PURE=1 $(INSTALL) --no-index --no-build-isolation -e .
 	@touch $@
 

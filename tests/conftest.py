@@ -7,11 +7,14 @@ import gc
 import os
 import signal
 import sys
+import threading
+import time
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from _pytest.pathlib import LOCK_TIMEOUT, cleanup_numbered_dir
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
@@ -24,7 +27,11 @@ pytest_plugins = ["pytest_splitbrain", "tests.needs.plugin"]
 
 # A busy machine is no defect, so Hypothesis sets no deadline. Only large samples differ from one session to the next.
 settings.register_profile(
-    "house", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=sized(True, False)
+    "house",
+    deadline=None,
+    suppress_health_check=[HealthCheck.too_slow],
+    derandomize=sized(True, False),
+    max_examples=sized(40, 100),
 )
 settings.load_profile("house")
 
@@ -32,8 +39,9 @@ settings.load_profile("house")
 if sized(True, False):
     providers.is_local_module_file = lambda _: False
 
-# Hundreds of tests provoke a failure. Only those of the experiments pay for replaying it.
+# Hundreds of tests provoke a failure. Only those of the experiments and diagrams pay for replaying it.
 os.environ.setdefault("SPLITBRAIN_EXPERIMENTS_S", "0")
+os.environ.setdefault("SPLITBRAIN_STEPS", "0")
 
 # numpy starts a thread for each core when it is imported, in each of the hundreds of processes that tests start
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
@@ -80,6 +88,18 @@ def pytest_xdist_auto_num_workers() -> int:
     return cores + 4
 
 
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_setupnodes(config: pytest.Config) -> None:
+    """Delete old sessions' files while the tests run. pytest would do it afterwards, for minutes on some disks."""
+    if config.option.basetemp:
+        return
+    root = config._tmp_path_factory.getbasetemp().parent
+    kept = int(config.getini("tmp_path_retention_count"))
+    threading.Thread(
+        target=cleanup_numbered_dir, args=(root, "pytest-", kept, time.time() - LOCK_TIMEOUT)
+    ).start()
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_collection():
     """Keep the garbage collector away from the collected tests, which it would otherwise scan again and again."""
@@ -100,6 +120,21 @@ def pytest_make_collect_report(collector: pytest.Collector):
     with collector.path.open("rb") as source:
         fcntl.flock(source, fcntl.LOCK_EX)
         return (yield)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem():
+    """Apply the marker ``nightly_except`` to the cases of one test function."""
+    made = yield
+    if isinstance(made, list) and made and (marker := made[0].get_closest_marker("nightly_except")):
+        cases = {item.callspec.id: item for item in made}
+        if unknown := set(marker.args) - cases.keys():
+            pytest.fail(
+                f"{made[0].originalname}: nightly_except: no cases {sorted(unknown)} among {list(cases)}"
+            )
+        for name in cases.keys() - marker.args:
+            cases[name].add_marker(pytest.mark.nightly)
+    return made
 
 
 @pytest.hookimpl(trylast=True)

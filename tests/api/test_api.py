@@ -29,6 +29,7 @@ def never_holds(_):
     return False
 
 
+@pytest.mark.nightly
 @pytest.mark.splitbrain(seeds=sized(1, 2))
 def test_raft_gives_the_same_run_as_the_command_and_a_campaign(seed, call, tmp_path):
     result = splitbrain.run(nemesis=["kill"], **RUN)
@@ -153,6 +154,7 @@ def test_a_hunt_can_plan_its_runs_if_no_node_may_fail(tmp_path):
         assert checked(drawn(space, seed)).spec.nodes >= 3
 
 
+@pytest.mark.nightly
 def test_the_gate_finds_the_bug_in_a_project_that_has_our_names(call, tmp_path):
     pytest_of = partial(pytest_in, tmp_path)
     call("init", "--protocol")

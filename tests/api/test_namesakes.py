@@ -121,13 +121,14 @@ print(running.result().verdict)
     assert output(project, program) == "invalid\n"
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("file", "env"),
     [
         ("nodes/raft/system.py", "sim"),
-        pytest.param("nodes/raft/system.py", "process", marks=nightly),
-        pytest.param("mine.py", "sim", marks=nightly),
-        pytest.param("mine.py", "process", marks=nightly),
+        ("nodes/raft/system.py", "process"),
+        ("mine.py", "sim"),
+        ("mine.py", "process"),
     ],
 )
 def test_a_correct_protocol_is_valid_on_the_command_line(project, file, env):
@@ -170,7 +171,8 @@ def test_pytest_runs_such_a_projects_tests(project):
     assert "1 passed" in pytest_in(project, "test_mine.py")
 
 
-@pytest.mark.parametrize("strategy", ["raft", pytest.param("bft", marks=nightly)])
+@pytest.mark.nightly
+@pytest.mark.parametrize("strategy", ["raft", "bft"])
 def test_the_client_of_a_fleet_works_beside_them(project, strategy):
     fleet = [sys.executable, "-P", "-m", "splitbrain", "fleet"]
     try:

@@ -55,6 +55,7 @@ def test_workers_share_a_random_seed_and_lf_repeats_what_failed_with_it(project)
     assert commands(out)[-1].endswith("--splitbrain-effort=2")
 
 
+@pytest.mark.nightly
 def test_pdb_stops_in_the_test_and_its_command_repeats_it_under_coverage(project):
     out = pytest_in(project, "--pdb", "-k", "seed7", "--splitbrain-seed=6", stdin="p seed * 111\ncontinue\n")
     assert "(Pdb) 777" in out, out
@@ -69,6 +70,7 @@ def test_pdb_stops_in_the_test_and_its_command_repeats_it_under_coverage(project
     assert in_a_handler in data.lines(str(project / "protocol.py"))
 
 
+@pytest.mark.nightly
 def test_a_green_hunt_counts_its_verdicts_in_the_terminal_and_in_its_summary(tmp_path):
     (tmp_path / "test_gate.py").write_text(
         "import splitbrain\n"
@@ -177,6 +179,7 @@ def test_passes():
 """
 
 
+@pytest.mark.nightly
 def test_a_failed_test_is_latest_and_its_report_and_issue_repeat_it_with_pytest(call, tmp_path):
     (tmp_path / "conftest.py").write_text("import pytest\n@pytest.fixture\ndef limit(): return 1")
     (tmp_path / "test_closure.py").write_text(CLOSURE)

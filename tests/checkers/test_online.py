@@ -57,7 +57,7 @@ def test_online_says_what_the_batch_says_on_every_prefix(
 ) -> None:
     verdicts: set[str] = set()
     for seed in range(40):
-        if seed >= sized(8, 40) and verdicts >= {"valid", "invalid"}:
+        if seed >= sized(4, 40) and verdicts >= {"valid", "invalid"}:
             break
         ops = scramble(kind, seed, 36, wrong=seed % 4 * 4)
         online = registry.online(name, options)

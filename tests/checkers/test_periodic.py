@@ -61,7 +61,7 @@ def test_a_violation_is_told_before_the_run_has_grown_by_half(
 ) -> None:
     told = 0
     for seed in range(20):
-        if told == sized(3, 20):
+        if told == sized(1, 20):
             break
         ops = make(seed)
         online = judge(name, options)
@@ -75,13 +75,15 @@ def test_a_violation_is_told_before_the_run_has_grown_by_half(
                 told += 1
                 break
             assert not impossible or count < impossible * 3 / 2
-    assert 2 < told < 20
+    assert sized(1, 3) <= told < 20
 
 
 @cases
 def test_the_verdict_is_that_of_the_batch_at_any_time(name: str, options: dict[str, Any], make: Any) -> None:
     verdicts = set()
     for seed in range(8):
+        if seed >= sized(2, 8) and verdicts >= {"valid", "invalid"}:
+            break
         ops = make(seed)
         online = judge(name, options)
         for count, op in enumerate(ops, 1):

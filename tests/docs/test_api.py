@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.api.projects import CORRECT_PROTOCOL, pytest_in
 from tests.docs import pages
 from tests.sample_size import sized
@@ -38,6 +40,7 @@ PROJECT = {
 }
 
 
+@pytest.mark.nightly
 def test_the_pages_word_for_word(tmp_path: Path) -> None:
     for page in ("api.md", "pytest.md"):
         assert len(pages.files(page)) == pages.text(page).count("```python")

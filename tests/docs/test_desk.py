@@ -39,6 +39,7 @@ def run(folder: Path, workload: str, **options: Any) -> Outcome:
     return execute(spec, folder, report=False)
 
 
+@pytest.mark.nightly_except("queue")
 @pytest.mark.parametrize("workload", FLAWS)
 def test_a_desk_that_keeps_its_promise(tmp_path: Path, workload: str) -> None:
     outcome = run(tmp_path, workload)
@@ -46,6 +47,7 @@ def test_a_desk_that_keeps_its_promise(tmp_path: Path, workload: str) -> None:
     assert outcome.summary["ok"] > 10
 
 
+@pytest.mark.nightly_except("queue-loses")
 @pytest.mark.parametrize(("workload", "flaw"), [(name, flaw) for name in FLAWS for flaw in FLAWS[name]])
 def test_a_desk_that_breaks_it(tmp_path: Path, workload: str, flaw: str) -> None:
     outcome = run(tmp_path, workload, config={"flaw": flaw})

@@ -19,6 +19,7 @@ def example(tmp_path: Path) -> Path:
     return shutil.copytree((pages.DOCS / PAGE).parent, tmp_path / "example")
 
 
+@pytest.mark.nightly
 def test_the_page_word_for_word(example: Path, call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(example)
     assert pages.follow(PAGE, example, sized(call, None)) == 1

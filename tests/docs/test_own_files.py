@@ -125,6 +125,7 @@ FAMILY = Family("mine", "fails to heal", (Shape("one", "one node", 1),), applied
 """
 
 
+@pytest.mark.nightly_except("end", "no-effect")
 @pytest.mark.parametrize(
     ("text", "spec", "words"),
     [

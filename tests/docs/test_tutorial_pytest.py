@@ -13,9 +13,10 @@ from tests.docs import pages
 PAGE = "tutorial.md"
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     ("backup_reads", "summary"),
-    [(True, "= 1 failed"), pytest.param(False, "= 5 passed in ", marks=pytest.mark.nightly)],
+    [(True, "= 1 failed"), (False, "= 5 passed in ")],
 )
 def test_the_gate_fails_until_the_service_is_fixed(tmp_path: Path, backup_reads: bool, summary: str) -> None:
     assert len(pages.files(PAGE)) == pages.text(PAGE).count("```python")

@@ -105,6 +105,7 @@ def test_notes_and_locks_from_the_shell(fleet, call, monkeypatch):
     assert json.loads(fleet("status", "--json"))["locks"] == []
 
 
+@pytest.mark.nightly
 def test_down_all_stops_workers_and_their_commands(fleet, tmp_path):
     fleet("add", "long")
     with worker("--lease", "3600", "--", "sh", "-c", "echo $$ > new; mv new pid; exec sleep 1000") as one:
@@ -115,6 +116,7 @@ def test_down_all_stops_workers_and_their_commands(fleet, tmp_path):
     assert "tasks: 1 ready" in fleet("up")
 
 
+@pytest.mark.nightly
 def test_a_command_gets_the_results_of_dependencies_and_finds_the_fleet_from_any_folder(fleet):
     results = {"api": {"routes": 3}, "db": "ü" * 200_000}
     with Fleet() as board:
@@ -130,6 +132,7 @@ def test_a_command_gets_the_results_of_dependencies_and_finds_the_fleet_from_any
     assert json.loads(Path("results.json").read_bytes()) == results
 
 
+@pytest.mark.nightly
 def test_a_command_that_fails_is_tried_again(fleet):
     fleet("add", "hopeless")
     fleet("add", "next", "--after", "hopeless")
@@ -145,6 +148,7 @@ def test_a_command_that_fails_is_tried_again(fleet):
     assert "failed" not in fleet("status")
 
 
+@pytest.mark.nightly
 def test_a_worker_that_is_told_to_stop_ends_its_command_and_gives_the_task_back(fleet, tmp_path):
     fleet("add", "long")
     with worker("--name", "w1", "--", "sh", "-c", "sleep 1000 & echo $! > pid; wait") as one:
@@ -157,6 +161,7 @@ def test_a_worker_that_is_told_to_stop_ends_its_command_and_gives_the_task_back(
     assert tasks(fleet)["ready"] == 1
 
 
+@pytest.mark.nightly
 def test_who_comes_late_is_refused_by_name(fleet, tmp_path):
     fleet("add", "build")
     late = (
@@ -204,6 +209,7 @@ def test_a_fleet_outlives_its_shell_and_grows(fleet, call):
     assert [line.split()[0] for line in shown.splitlines()[-3:]] == ["n2", "n3", "n7"]
 
 
+@pytest.mark.nightly
 def test_another_machine_joins_with_the_line_that_the_first_one_prints(call, tmp_path, monkeypatch):
     first, second = tmp_path / "a", tmp_path / "b"
     try:
@@ -229,6 +235,7 @@ def test_another_machine_joins_with_the_line_that_the_first_one_prints(call, tmp
         Local(second).stop()
 
 
+@pytest.mark.nightly
 def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch):
     """Each machine runs the same line. The second one needs the key of the first."""
     hosts = ("--strategy", "gossip", "--hosts", "127.0.0.2,127.0.0.3", "--port", str(free_port("127.0.0.1")))
@@ -311,6 +318,7 @@ def test_what_is_refused(call: Call, words: str, expected: tuple[str, ...]) -> N
     refused(call("fleet", *words.split()), *expected)
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("fleet")
 def test_a_task_that_fits_into_no_environment_fails_alone():
     with Local(Path.cwd()).client() as board:

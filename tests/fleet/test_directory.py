@@ -36,7 +36,8 @@ def at(call, tmp_path, monkeypatch):
     end(started)
 
 
-@pytest.mark.parametrize("recorded", [True, pytest.param(False, marks=pytest.mark.nightly)])
+@pytest.mark.nightly
+@pytest.mark.parametrize("recorded", [True, False])
 def test_a_copy_never_reaches_the_original_and_becomes_a_separate_board(at, tmp_path, recorded):
     at("a", "up")
     at("a", "note", "k", "original")
@@ -114,6 +115,7 @@ def test_two_first_starts_make_one_fleet_which_exits_when_it_is_deleted(tmp_path
         local.stop()
 
 
+@pytest.mark.nightly
 def test_a_member_restarts_after_what_a_full_disk_leaves_and_without_its_record(at, tmp_path):
     at("a", "up")
     at("a", "note", "k", "kept")

@@ -178,7 +178,8 @@ def setting(call):
     return json.loads(call("fleet", "status", "--json").out)["encryption"]
 
 
-@pytest.mark.parametrize("strategy", ["raft", pytest.param("hybrid", marks=pytest.mark.nightly)])
+@pytest.mark.nightly
+@pytest.mark.parametrize("strategy", ["raft", "hybrid"])
 def test_the_setting_is_shown_and_outlasts_a_restart(call, tmp_path, strategy):
     try:
         assert "unencrypted connections: accepted" in call("fleet", "up", "--strategy", strategy).out

@@ -20,6 +20,7 @@ def nodes(tmp_path):
         yield nodes
 
 
+@pytest.mark.nightly_except("9")
 @pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP])
 def test_each_note_is_written_once_while_the_leader_fails(tmp_path, nodes, fault):
     async def write(fleet, agent, begun):

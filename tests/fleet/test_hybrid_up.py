@@ -45,6 +45,7 @@ def agents(directory: Path) -> set[str]:
     return {agent for machine in topology(directory)["machines"].values() for agent in machine["agents"]}
 
 
+@pytest.mark.nightly
 def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
     a, b, c = (tmp_path / name for name in "abc")
     founded = at("a", *HYBRID, "--voters", "5", "--host", "127.0.0.2").out
@@ -107,6 +108,7 @@ def test_bad_configuration_changes_nothing(at, tmp_path, monkeypatch, words, exp
     assert not any((tmp_path / "a").iterdir())
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("more", [(), ("--host", "127.0.0.2")])
 def test_a_node_that_has_lost_its_log_does_not_start_again(at, tmp_path, more):
     """The first machine would create a second cluster, which grants the same locks."""

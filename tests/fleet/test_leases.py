@@ -90,6 +90,7 @@ def is_running():
     return bool(start_time(int(Path("pid").read_text())))
 
 
+@pytest.mark.nightly_except("cut off")
 @pytest.mark.parametrize("fault", ["cut off", "frozen", "killed"])
 def test_a_command_ends_with_its_lease_whatever_happens_to_its_worker(node, board, worker, fault):
     board.add("t")
@@ -308,6 +309,7 @@ def test_a_lost_lock_ends_all_processes_of_its_command(board, call, monkeypatch)
     until(lambda: not is_running())
 
 
+@pytest.mark.nightly_except("")
 @pytest.mark.usefixtures("board")
 @pytest.mark.parametrize("daemon", ["", "setsid"])
 def test_only_a_daemon_outlives_a_command_that_exits(call, daemon, monkeypatch):

@@ -30,6 +30,7 @@ def local(tmp_path):
         local.stop()
 
 
+@pytest.mark.nightly
 def test_a_fleet_replaces_its_only_member_grows_and_keeps_its_notes(local):
     with local.client() as fleet:
         fleet.put("plan", "x")
@@ -56,6 +57,7 @@ def test_the_figures_are_at_metrics(local):
     assert "\nsplitbrain_tasks_ready 1\n" in page
 
 
+@pytest.mark.nightly
 def test_a_member_that_cannot_start_says_why(local):
     local.stop()
     host, _, port = local.processes["n1"].address.rpartition(":")

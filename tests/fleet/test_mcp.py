@@ -410,6 +410,7 @@ def test_the_official_client_speaks_the_latest_revision(folder, mode):
     asyncio.run(main())
 
 
+@pytest.mark.nightly
 def test_the_official_client_takes_it(folder):
     pytest.importorskip("mcp", reason="the environment is older than this dependency: make setup")
     command = [sys.executable, ROOT / "tests/fleet/official.py", sys.executable, folder]

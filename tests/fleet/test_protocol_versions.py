@@ -84,6 +84,7 @@ def test_both_releases_apply_a_log_alike_and_read_each_others_snapshots(tmp_path
         )
 
 
+@pytest.mark.nightly
 @pytest.mark.external  # a shallow clone lacks the history
 @pytest.mark.needs("git")
 def test_the_last_release_applies_a_log_alike_even_after_the_import_of_an_edited_export(tmp_path):

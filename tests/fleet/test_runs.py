@@ -11,6 +11,7 @@ from harness.running.run import execute
 SPEC = {"system": "fleet", "nodes": 3, "time_limit": 4.0, "interval": 1.0, "seed": 3}
 
 
+@pytest.mark.nightly_except("tasks")
 @pytest.mark.parametrize("workload", ["register", "g-set", "lock", "tasks"])
 def test_a_run_is_valid(workload, tmp_path):
     outcome = execute(
@@ -31,6 +32,7 @@ def test_a_network_that_takes_longer_than_a_lease(tmp_path):
     assert (tasks.verdict, tasks.coverage["finished"]) == ("valid", tasks.coverage["tasks"])
 
 
+@pytest.mark.nightly
 def test_a_run_repeats_byte_for_byte(tmp_path):
     spec = RunSpec(**SPEC, workload="tasks", nemesis=["partition", "pause"])
     for name in ("one", "other"):

@@ -90,6 +90,7 @@ def test_status_reads_summaries_and_a_listing_reads_pages(board, call, exchanges
     assert max(size for _, size in exchanges) < 1.1 * PAGE_BYTES
 
 
+@pytest.mark.nightly
 def test_locks_come_in_pages(board, exchanges):
     padding = "\0" * 190  # six bytes each in JSON
     held = [board.lock(f"{-i}{padding}", holder=padding) for i in range(250)]
@@ -128,6 +129,7 @@ def test_a_lease_is_renewed_while_the_results_are_read(board, exchanges, monkeyp
         agent.close()
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("slow_read", [1, 2], ids=["before the command", "after it"])
 def test_a_worker_renews_its_lease_while_it_reads_its_task(board, exchanges, monkeypatch, slow_read):
     board.add("t")

@@ -108,6 +108,7 @@ def test_no_chunk_is_repeated_while_it_is_on_its_way(mbit):
     assert board.bytes[Chunk, "n3"] < 1_200_000 + 4 * 200_000, "only the last ones come from several peers"
 
 
+@pytest.mark.nightly
 def test_a_download_ends_although_newer_snapshots_differ_in_every_chunk():
     board = lagging(1)
     for length in range(1, 70):
@@ -120,6 +121,7 @@ def test_a_download_ends_although_newer_snapshots_differ_in_every_chunk():
     assert len(board.ledger("n0").decisions) <= 13, "the loan has ended"
 
 
+@pytest.mark.nightly
 def test_a_download_that_never_ends_keeps_a_limited_history():
     board = lagging(1, snapshot_bytes=1000)
     board.run(5000, lambda: board.bytes[Chunk, "n3"])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from hashlib import sha256
 
 import msgspec
+import pytest
 
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
@@ -43,6 +44,7 @@ def gossip(seed, nodes=1000):
     return cluster, events
 
 
+@pytest.mark.nightly
 def test_a_rumor_reaches_a_thousand_nodes_in_about_log_n_rounds():
     cluster, events = gossip(1)
     heard = events.of("heard")

@@ -39,9 +39,10 @@ def test_what_a_core_keeps_is_measured_and_nothing_else() -> None:
     assert data_bytes(Core(kept=1 << 70)) is None
 
 
+@pytest.mark.nightly_except("{}")
 @pytest.mark.parametrize(
     "where",
-    [{}, {"env": "process"}, pytest.param({"env": "process", "transport": "tcp"}, marks=pytest.mark.nightly)],
+    [{}, {"env": "process"}, {"env": "process", "transport": "tcp"}],
     ids=str,
 )
 def test_members_tell_now_and_then_what_they_hold_and_have_sent(

@@ -25,6 +25,7 @@ OP = "{:process 1, :type :ok, :f :read, :value %s}"
 
 
 def read(path: Path, text: str | bytes, form: str = "edn") -> list[Op]:
+    path.unlink(missing_ok=True)  # ext4 flushes a file that is overwritten
     path.write_bytes(text if isinstance(text, bytes) else text.encode())
     return list(formats.read(path, form))
 

@@ -37,6 +37,7 @@ def outcome(line: bytes) -> Op | None:
 
 
 def read(path: Path, data: bytes) -> list[Op]:
+    path.unlink(missing_ok=True)  # ext4 flushes a file that is overwritten
     path.write_bytes(data)
     return list(jsonl.read(path))
 

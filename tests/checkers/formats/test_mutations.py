@@ -49,6 +49,7 @@ def test_a_damaged_file_is_refused_with_its_place_or_judged(form: str, tmp_path:
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     for number in range(FILES // len(formats.NAMES) + 1):
         data = mutator.mutated(files[number % len(files)])
+        path.unlink(missing_ok=True)  # ext4 flushes a file that is overwritten
         path.write_bytes(data)
         try:
             history = formats.read(path, form)

@@ -113,12 +113,14 @@ def test_a_line_of_a_log_that_looks_like_an_op_is_not_passed_over(
     )  # all that was written yet
 
 
+@pytest.mark.nightly_except("as installed-ops alone")
 @pytest.mark.parametrize("text", [JEPSEN_LOG, BARE, VECTORS], ids=["log", "ops alone", "vectors"])
 def test_an_op_that_was_broken_over_two_lines_is_refused(text: str, tmp_path: Path) -> None:
     """Only the reason of an error may continue on the next line."""
     path = tmp_path / "h"
 
     def read() -> list[Op]:
+        path.unlink(missing_ok=True)  # ext4 flushes a file that is overwritten
         path.write_text(broken)
         return [
             structs.replace(op, index=0, error=None) for op in formats.read(path) if op.process != "nemesis"

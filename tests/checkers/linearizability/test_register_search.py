@@ -140,6 +140,7 @@ def test_agrees_with_brute_force_on_every_order_of_four_operations_on_two_values
         assert (status == VALID) == linearizable(steps), steps
 
 
+@pytest.mark.nightly_except("0")
 @pytest.mark.parametrize("seed", range(3))
 def test_agrees_with_brute_force_on_sampled_histories(seed):
     random = Random(seed)

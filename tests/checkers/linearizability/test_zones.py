@@ -150,7 +150,7 @@ def ops_of(steps):
     return history(steps, key="x")
 
 
-@pytest.mark.parametrize("seed", range(sized(2, 6)))
+@pytest.mark.parametrize("seed", range(sized(1, 6)))
 def test_agrees_with_brute_force_on_sampled_histories_up_to_the_first_impossible_completion(seed):
     random = Random(seed)
     seen = {VALID: 0, INVALID: 0, DECLINED: 0}

@@ -36,6 +36,7 @@ def test_a_node_that_never_forwards_is_caught_although_clients_fail_over(tmp_pat
     assert any("ContactUsed" in one.explanation for result in outcome.results for one in result.anomalies)
 
 
+@pytest.mark.nightly
 def test_a_spare_that_never_gets_its_notes_is_caught(tmp_path, monkeypatch):
     """`voter-replacement` does not count such a spare, so another checker has to report it."""
     receive = Hybrid._on_receive
@@ -65,6 +66,7 @@ def test_the_order_of_notes_is_checked_by_their_timestamps(tmp_path):
     assert all(op["value"]["timestamp"] > 0 for op in writes)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(("voters", "node", "spared"), [(1, "n0", ["n0"]), (1, "n1", None), (3, "n0", None)])
 def test_corruption_spares_a_core_that_tolerates_no_failure(tmp_path, voters, node, spared):
     fault = Fault(
@@ -85,6 +87,7 @@ def test_corruption_spares_a_core_that_tolerates_no_failure(tmp_path, voters, no
     assert start["detail"].get("spared") == spared
 
 
+@pytest.mark.nightly
 def test_a_replacement_by_a_leader_that_has_left_gossip_passes_the_checks(tmp_path):
     faults = [
         Fault(start_ms=1000, stop_ms=5000, family="membership", shape="remove", target="leader"),
@@ -106,6 +109,7 @@ def test_a_replacement_by_a_leader_that_has_left_gossip_passes_the_checks(tmp_pa
     assert [event["data"]["dead_ms"] for event in events if event["kind"] == "replacing"] == [0]
 
 
+@pytest.mark.nightly
 def test_a_run_repeats_byte_for_byte(tmp_path):
     spec = RunSpec(
         system="hybrid", workload="notes-tasks-locks", nemesis=["kill"], time_limit=1.0, rate=50, nodes=4
@@ -122,6 +126,7 @@ def benchmark(monkeypatch):
     return import_module("hybrid")
 
 
+@pytest.mark.nightly
 def test_the_scenario_of_the_benchmark_passes_on_a_small_cluster(benchmark):
     assert benchmark.scenario(benchmark.scenario_spec(10, seed=1, wait_s=1.0, speed=8)) == []
 

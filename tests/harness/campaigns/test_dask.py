@@ -62,6 +62,7 @@ def test_runs_come_back_as_local_ones_do(call: Call, cluster: Any) -> None:
     assert sums[0] == sums[1]
 
 
+@pytest.mark.nightly
 def test_short_runs_of_a_hunt_go_to_workers_in_batches(call: Call, cluster: Any) -> None:
     flags = (
         "--runs",
@@ -79,6 +80,7 @@ def test_short_runs_of_a_hunt_go_to_workers_in_batches(call: Call, cluster: Any)
     assert "of the protocol's" in hunted.out
 
 
+@pytest.mark.nightly
 def test_limits_hold_on_workers(call: Call, cluster: Any) -> None:
     Path("c.yaml").write_text(CAMPAIGN.replace("time_limit: 1", "time_limit: 3000") + "limits: {real_s: 1}\n")
     called = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
@@ -135,6 +137,7 @@ def test_what_cannot_be_used_is_refused_before_anything_runs(
     assert not Path("store").exists()
 
 
+@pytest.mark.nightly
 def test_real_clusters_go_to_workers_that_have_what_they_need(
     call: Call, cluster: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -159,6 +162,7 @@ def test_real_clusters_go_to_workers_that_have_what_they_need(
     assert Path("store/c/latest", entry.folder, "nodes/n0/stderr.log").is_file()
 
 
+@pytest.mark.nightly
 def test_a_run_whose_workers_have_all_left_executes_locally(
     cluster: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -171,6 +175,7 @@ def test_a_run_whose_workers_have_all_left_executes_locally(
         assert [outcome for _, outcome in outcomes] == ["done"]
 
 
+@pytest.mark.nightly
 def test_a_worker_that_dies_costs_no_run(call: Call, cluster: Any) -> None:
     from distributed import Client  # noqa: PLC0415  too slow for every worker that collects this file
 

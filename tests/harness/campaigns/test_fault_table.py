@@ -102,6 +102,7 @@ def test_without_an_engine_one_line_gives_the_other_environments(
     refused(call("run", "protocols"), "engine", "--env process", "--env sim")
 
 
+@pytest.mark.nightly
 def test_protocols_shows_the_guarantees_and_their_limits(tmp_path: Path, call: Call) -> None:
     [command] = pages.commands("campaigns.md")
     done = call(*command.split()[1:], "--jobs", "1")

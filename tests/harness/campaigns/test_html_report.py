@@ -125,6 +125,7 @@ def test_a_running_campaign_says_so(tmp_path):
     assert "No run has finished" in write(tmp_path, [], state="running")
 
 
+@pytest.mark.nightly
 def test_ten_thousand_runs_still_fit(tmp_path):
     runs = [entry(seed=n, why="because " * 20, verdict="valid" if n else "unknown") for n in range(10_000)]
     page = write(tmp_path, runs)

@@ -160,6 +160,7 @@ def test_the_first_line_announces_every_run_that_is_counted(
     assert "1 runs" not in out
 
 
+@pytest.mark.nightly
 def test_a_failure_is_tried_only_under_its_own_settings(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     call("init")
     with Path("splitbrain/client.py").open("a") as client:

@@ -78,6 +78,7 @@ def test_exit_codes(call: Call, monkeypatch: pytest.MonkeyPatch, verdicts: list[
     assert found == code, out
 
 
+@pytest.mark.nightly
 def test_runs_under_way_are_shown(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.campaigns.jobs.PATIENCE_S", 0.05)  # a worker process takes longer to start
     Path("c.yaml").write_text(

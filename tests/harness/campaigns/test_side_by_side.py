@@ -243,6 +243,7 @@ def test_the_meter_counts_a_daemon_that_names_the_runs_folder(
     assert marked.use.memory_mb - other.use.memory_mb >= 70
 
 
+@pytest.mark.nightly
 def test_two_real_clusters_run_in_workers(call: Call) -> None:
     call("init")
     text = (

@@ -22,6 +22,7 @@ def raft_run(recall):
     return yaml.safe_load((RUN / "run.yaml").read_text())
 
 
+@pytest.mark.nightly
 def test_each_checker_repeats_its_verdict(call):
     call(
         "test", "--system", "hybrid", "--nemesis", "kill", "--time-limit", "3", "--rate", "20", "--seed", "1"

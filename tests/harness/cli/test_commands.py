@@ -184,6 +184,7 @@ CAMPAIGN = (
 )
 
 
+@pytest.mark.nightly
 def test_results_do_not_depend_on_the_number_of_jobs(tmp_path: Path, call: Call) -> None:
     (tmp_path / "c.yaml").write_text(CAMPAIGN.replace("rate: 50", sized("rate: 20, nodes: 3", "rate: 50")))
     found = []
@@ -234,6 +235,7 @@ def gone(pid: int) -> bool:
         return True
 
 
+@pytest.mark.nightly_except("2")
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="looks for processes in /proc")
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_ended_in_the_middle(tmp_path: Path, number: signal.Signals) -> None:

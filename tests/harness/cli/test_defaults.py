@@ -22,6 +22,7 @@ def planned(tmp_path, text):
     return [run.spec for run in plan(load(tmp_path / "c.yaml"), Overrides(), "c.yaml")]
 
 
+@pytest.mark.nightly_except("gossip")
 @pytest.mark.parametrize("system", ["gossip", "notes", "hybrid"])
 def test_a_system_without_linearizable_registers_passes_by_default(call, system):
     assert call("test", "--system", system, "--time-limit", "1", "--rate", "50", "--seed", "1").code == 0
@@ -96,6 +97,7 @@ def test_starvation_is_named_beside_the_verdict(tmp_path, starved, warns):
     assert ("starved" in run_headline(directory)[0], "starved" in header) == (warns, warns)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("is_starved", [True, False])
 def test_a_real_run_reports_what_it_measured(call, monkeypatch, is_starved):
     monkeypatch.setattr(resource_use, "SAMPLE_S", 0.1)

@@ -58,6 +58,7 @@ def test_faults_that_were_given_are_played_again(call: Call, folder: Path) -> No
     assert "identical: trace.jsonl" in call("replay", called.out.split()[5]).out
 
 
+@pytest.mark.nightly
 def test_a_schedule_is_played_in_another_environment(call: Call) -> None:
     folder = Path(call(*RUN, "--nodes", "2", "--rate", "20").out.split()[5])
     called = call("replay", str(folder), "--env", "process")
@@ -149,6 +150,7 @@ def test_the_first_difference_of_equal_files_is_none(tmp_path: Path) -> None:
     assert (found.line, found.recorded, found.time_ns) == (2, "", 2)
 
 
+@pytest.mark.nightly
 def test_a_run_in_real_time_is_repeated_and_counted_from_any_folder(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -37,6 +37,7 @@ def test_each_command_has_the_flags_that_are_declared_for_it(call):
     assert "--heal" not in of_hunt
 
 
+@pytest.mark.nightly
 def test_a_hunt_gives_the_stated_fields_to_its_runs_and_to_its_command(call):
     Path("mine.py").write_text(
         "def check(operations): yield 'odd', operations[:1], 'odd'\ndef holds(nodes): return True"

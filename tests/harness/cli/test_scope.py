@@ -64,6 +64,7 @@ def test_the_flag_beside_a_pass_makes_the_run_fail(call: Call) -> None:
     assert SetFull.guarantee not in page
 
 
+@pytest.mark.nightly_except("print()-")
 @pytest.mark.parametrize(
     ("mistake", "quoted"),
     [

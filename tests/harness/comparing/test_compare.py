@@ -64,6 +64,7 @@ def test_a_build_that_loses_data_is_worse(call) -> None:
     assert re.search(r"failed: 14 of 14.* 0 of 14", told.out)
 
 
+@pytest.mark.nightly
 def test_equal_builds_are_not_worse_in_twenty_repetitions(call) -> None:
     random = np.random.default_rng(9)
     for n in range(20):

@@ -76,6 +76,7 @@ def rejected(checker: str, directory: Path) -> Iterator[Case]:
             yield of_history(columnar(record.history), [result], trace)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("system", PLANTED)
 def test_a_planted_bug_gets_the_same_diagnosis_in_other_words(tmp_path, system):
     spec = RunSpec(system=system, time_limit=2, interval=0.5, quiet=1, rate=40, **PLANTED[system])

@@ -45,6 +45,7 @@ def change_of(project):
     return Change(project.root, versions.tree_of(project.root, "main"))
 
 
+@pytest.mark.nightly_except("fresh")
 @pytest.mark.parametrize("how", ["fresh", "stale", "lazy", "mapped"])
 def test_an_installed_copy_of_changed_code_is_rejected(project, tmp_path_factory, how):
     name, site = f"shop_{how}", tmp_path_factory.mktemp("site")

@@ -169,6 +169,7 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
     assert mentions(" ".join(cause.lines()), "Node.recover", "store.py", "n0")
 
 
+@pytest.mark.nightly_except("beside-a-moved-statement", "constant")
 @pytest.mark.parametrize(
     ("change", "names"),
     [
@@ -176,7 +177,6 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
             [FORGETS, REORDERS],
             ["Node.recover"],
             id="beside-another-change-of-behaviour",
-            marks=pytest.mark.nightly,
         ),
         pytest.param([FORGETS, *MOVES], ["Node.recover"], id="beside-a-moved-statement"),
         pytest.param([("SKIPPED = 0", "SKIPPED = 8"), *HARMLESS], ["SKIPPED"], id="constant"),
@@ -184,7 +184,6 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
             [("bool = True", "bool = False"), SLOWER],
             ["Config.replays"],
             id="default",
-            marks=pytest.mark.nightly,
         ),
         pytest.param([FORGETS, ("recover(", "restore("), *HARMLESS], ["Node.restore"], id="renamed"),
         pytest.param(
@@ -202,7 +201,6 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
             ],
             ["Node.recover"],
             id="in-the-caller-of-a-new-helper",
-            marks=pytest.mark.nightly,
         ),
         pytest.param(
             [
@@ -212,7 +210,6 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
             ],
             ["Node.recover"],
             id="with-a-new-parameter",
-            marks=pytest.mark.nightly,
         ),
         pytest.param(
             [
@@ -222,7 +219,6 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
             ],
             ["Node.recover"],
             id="in-a-statement-that-needs-a-new-signature",
-            marks=pytest.mark.nightly,
         ),
         pytest.param(
             [
@@ -232,7 +228,6 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
             ],
             ["Node.handle"],
             id="in-an-optional-argument",
-            marks=pytest.mark.nightly,
         ),
         pytest.param(
             [
@@ -242,7 +237,6 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
             ],
             ["Node.handle", "Node.recover"],
             id="in-new-state",
-            marks=pytest.mark.nightly,
         ),
         pytest.param(
             [
@@ -257,7 +251,6 @@ def test_names_the_function_its_line_and_the_step(tmp_path):
             [("records[SKIPPED:]", "records[SKIPPED:] or ()"), ("record.body", "record.text"), *HARMLESS],
             ["Node.recover"],
             id="exception",
-            marks=pytest.mark.nightly,
         ),
     ],
 )
@@ -267,6 +260,7 @@ def test_finds_the_bug_wherever_it_is(tmp_path, change, names):
     assert cause.moment is not None
 
 
+@pytest.mark.nightly
 def test_a_field_that_is_renamed_in_python_but_not_on_disk_is_set_aside(tmp_path):
     renamed = [
         ("import Struct", "import Struct, field"),
@@ -276,6 +270,7 @@ def test_a_field_that_is_renamed_in_python_but_not_on_disk_is_set_aside(tmp_path
     assert cause_of(tmp_path, [*renamed, ("SKIPPED = 0", "SKIPPED = 8")]).names == ["SKIPPED"]
 
 
+@pytest.mark.nightly
 def test_an_edit_that_cannot_be_reverted_does_not_hide_the_cause(tmp_path):
     # Mixtures keep the working tree's order of definitions, in which the base's value of FIRST is undefined.
     base = edited([("SKIPPED = 0", "SKIPPED = 0\nFIRST = SKIPPED")])
@@ -292,12 +287,14 @@ def test_a_deleted_override_is_named(tmp_path):
     assert [(edit.function, edit.is_deleted) for edit in cause.edits] == [("Node.recover", True)]
 
 
+@pytest.mark.nightly
 def test_shows_the_exception_that_the_change_raises(tmp_path):
     cause = cause_of(tmp_path, [("record.body", "record.text")])
     assert mentions(cause.moment.changed, "AttributeError")
     assert mentions(cause.moment.base, "tick")
 
 
+@pytest.mark.nightly
 def test_a_change_of_timing_that_exposes_an_older_bug_is_not_blamed(tmp_path):
     # After the restart at 170 ms the base ticks at 180 and 190 ms, and the change at 181 ms.
     older = (

@@ -104,12 +104,14 @@ def test_a_break_in_a_message_that_no_run_sends_is_reported_with_its_line(deploy
     assert Path(place.file).read_text().splitlines()[place.first - 1] == "    term: str"
 
 
+@pytest.mark.nightly
 def test_a_break_that_both_the_types_and_a_run_show_is_one_finding(deploy):
     [found] = deploy("commit: int", "decided: int").findings
     assert found.key == "message:ping.commit"
     assert (Path(found.run) / "report.html").is_file()
 
 
+@pytest.mark.nightly
 def test_a_new_message_is_a_warning_until_it_is_sent(deploy):
     answer = deploy(*NEWS)
     assert (answer.verdict, keys(answer)) == ("valid", [("warning", "message:news")])
@@ -123,6 +125,7 @@ def test_a_break_inside_bytes_is_found_by_a_run(deploy):
     assert keys(deploy("state 1", "state 2")) == [("failure", deployment.MIXED)]
 
 
+@pytest.mark.nightly
 def test_the_consequences_of_a_break_are_no_further_findings(deploy):
     assert keys(deploy('tag="saved"', 'tag="kept"')) == [("failure", "record:saved")]
 
@@ -133,12 +136,14 @@ def test_a_failure_of_the_new_version_alone_cannot_be_accepted(deploy):
     assert mentions(found.text, "new version")
 
 
+@pytest.mark.nightly
 def test_a_failure_that_the_base_has_is_a_warning(deploy):
     answer = deploy(*CRASH, old=CRASH)
     assert keys(answer) == [("warning", "")]
     assert answer.verdict != "invalid"
 
 
+@pytest.mark.nightly
 def test_runs_in_which_nothing_succeeds_decide_nothing(deploy):
     silent = ("return [*pings, Reply(", "return pings or [Reply(")
     assert deploy(*silent, old=silent).verdict == "unknown"

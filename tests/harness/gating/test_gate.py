@@ -131,6 +131,7 @@ def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
     assert "1 known failure" in fixed.out
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("only_the_hunt")
 def test_a_failure_of_the_base_is_only_a_warning(project, monkeypatch):
     monkeypatch.setattr(correctness, "RUNS_MIN", 2)  # most runs show the failure
@@ -160,6 +161,7 @@ def test_a_node_that_hangs_does_not_pass(project, monkeypatch):
     assert project.gate("--minutes=30").code == 2
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("only_the_hunt")
 @pytest.mark.usefixtures("no_code_coverage")
 def test_a_new_protocol_is_hunted_alone(project, monkeypatch):
@@ -212,6 +214,7 @@ def slowdown(monkeypatch):
     monkeypatch.setattr(correctness, "answer", lambda *_, **__: Answer(summary="Skipped."))
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("slowdown")
 def test_a_line_accepts_only_its_own_change(project):
     file = project.root / acceptance.FILE
@@ -294,11 +297,14 @@ def test_a_protocol_depends_on_what_it_imports_or_names(tmp_path, name):
     assert tmp_path / "built.so" not in files
 
 
+@pytest.mark.nightly_except(
+    "fleet/notes.py-simulated2-as_processes2", "nodes/__main__.py-simulated4-as_processes4"
+)
 @pytest.mark.parametrize(
     ("file", "simulated", "as_processes"),
     [
         ("nodes/raft/core.py", {"raft", "fleet", "fleet-bft", "hybrid"}, set()),
-        pytest.param("nodes/bft/rules.py", {"bft", "fleet-bft"}, set(), marks=pytest.mark.nightly),
+        ("nodes/bft/rules.py", {"bft", "fleet-bft"}, set()),
         ("fleet/notes.py", {"notes", "hybrid"}, set()),
         ("nodes/wal.py", set(SYSTEMS), set(SYSTEMS)),
         ("nodes/__main__.py", set(), set(SYSTEMS)),

@@ -56,6 +56,7 @@ def line_of(source, text):
     return source[: source.index(text)].count("\n") + 1
 
 
+@pytest.mark.nightly_except("")
 @pytest.mark.parametrize("header", ["", "# coding: latin-1"])
 def test_a_mutant_differs_only_where_its_trigger_is_met(tmp_path, header):
     file = tmp_path / "code.py"
@@ -218,6 +219,7 @@ def gated(project, only_the_hunt, monkeypatch):  # noqa: F811, ARG001
     return project
 
 
+@pytest.mark.nightly
 @pytest.mark.needs("git")
 def test_the_gate_points_at_guards_that_never_rejected_anything(gated):
     gated.commit(CORRECT.replace(COUNT, GUARD + COUNT))

@@ -60,6 +60,7 @@ def test_sending_the_whole_state_is_found(ask) -> None:
     assert [row[0] for row in found.table if row[-1] == "worse"] == ["bytes"]
 
 
+@pytest.mark.nightly
 def test_a_version_that_never_catches_up_is_found(ask) -> None:
     found = ask("if acked < self.sequence:", "if acked < self.sequence < 20:", "restart")
     assert [finding.key for finding in found.findings] == ["stalls"]

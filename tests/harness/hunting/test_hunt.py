@@ -30,6 +30,7 @@ def newest(name: str) -> Path:
     return (Path("store") / name / "latest").resolve()
 
 
+@pytest.mark.nightly
 def test_the_sound_build_passes_and_the_account_says_what_was_tried(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -105,6 +105,7 @@ def test_other_systems_get_neither_kind_of_run():
     assert not any(strained_run(space, seed) for seed in range(300))
 
 
+@pytest.mark.nightly
 def test_the_messages_of_a_run_on_slow_links_can_be_replayed(tmp_path):
     options = {"value_bytes": 10_000, "link_bytes_s": 200_000}
     spec = RunSpec(nodes=3, seed=1, rate=3, time_limit=1, nemesis=[], options=options)

@@ -38,7 +38,7 @@ YEAR_NS = 365 * 86_400 * SECOND
 
 
 def everywhere(*, nightly: tuple[str, ...]) -> pytest.MarkDecorator:
-    """Play a scene in every place, but only nightly in those that share the code in question with another."""
+    """Play a scene in every place, but in some only nightly."""
     cases = []
     for name in PLACES:
         marks = [pytest.mark.needs(*NEEDS.get(name, []))]
@@ -151,7 +151,7 @@ def test_a_node_that_restarts_behind_a_cut_hears_nothing_before_it_heals(play: P
     play(scene, 3)
 
 
-@everywhere(nightly=("ssh",))
+@everywhere(nightly=("docker", "ssh"))
 def test_a_rule_alters_what_a_link_carries_until_it_is_released(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)
@@ -214,7 +214,7 @@ def test_kills_pauses_power_losses_and_clocks_are_seen_and_what_was_acknowledged
     assert [e.kind for e in events if e.node == "n0" and e.kind in acts][:4] == [*acts]
 
 
-@everywhere(nightly=("tcp", "ssh"))
+@everywhere(nightly=("tcp", "docker", "ssh"))
 def test_a_bad_disk_and_a_share_of_a_processor_are_seen_and_undone(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)
@@ -259,7 +259,7 @@ def test_a_bad_disk_and_a_share_of_a_processor_are_seen_and_undone(play: Play) -
     play(scene, 1)
 
 
-@everywhere(nightly=("tcp", "ssh"))
+@everywhere(nightly=("tcp", "docker", "ssh"))
 def test_a_disk_that_is_lost_comes_back_empty_for_good(play: Play) -> None:
     async def scene(cluster: Cluster) -> None:
         client = Client(cluster)

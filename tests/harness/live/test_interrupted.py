@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from harness.live.trace import merged
 from tests.command_line import Call
@@ -17,6 +18,7 @@ ROOT = Path(__file__).parents[3]
 SPLITBRAIN = (sys.executable, "-c", "import sys; from harness.cli import main; sys.exit(main())")
 
 
+@pytest.mark.nightly
 def test_after_sigkill_the_history_is_judged_and_the_nodes_traces_are_there(
     tmp_path: Path, call: Call
 ) -> None:

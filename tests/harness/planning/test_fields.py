@@ -190,12 +190,13 @@ def repeating_command(directory: Path) -> list[str] | None:
     return found and shlex.split(found[1])
 
 
+@pytest.mark.nightly_except("nemesis")
 @pytest.mark.parametrize(
     "fields",
     [
         {"nemesis": "pause,kill", "swarm": 1, "heal": "quorum", "spares": 2, "recovery_s": 0.3},
         {"faults": [KILL], "options": {"latency": {"mean_us": 700}}},
-        pytest.param({"system": "hybrid", "nodes": 4}, marks=pytest.mark.nightly),
+        {"system": "hybrid", "nodes": 4},
     ],
     ids=["nemesis", "faults", "hybrid"],
 )

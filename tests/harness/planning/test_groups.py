@@ -151,6 +151,7 @@ def test_an_invalid_group_is_rejected(fields):
         Group(**{"name": "api", **fields})
 
 
+@pytest.mark.nightly
 def test_a_hunt_of_a_grouped_system_gives_a_verdict(tmp_path):
     found = splitbrain.hunt(
         replace(shards.SYSTEM, tolerates=frozenset()), runs=12, shrink=False, store=tmp_path
@@ -218,6 +219,7 @@ def test_each_group_of_a_client_file_has_its_own_command_and_ports(tmp_path):
     assert {event["node"] for event in events if event["kind"] == "ready"} == {"db"}
 
 
+@pytest.mark.nightly
 def test_a_pause_of_the_database_takes_effect_through_failed_requests(tmp_path):
     (tmp_path / "app.py").write_text(APPLICATION)
     pause = {"start_ms": 600, "stop_ms": 1500, "family": "pause", "shape": "explicit", "target": ["db"]}

@@ -65,9 +65,10 @@ def test_an_explicit_panics_max_tolerates_exceptions(tmp_path: Path) -> None:
     assert startup(run(tmp_path, "message", panics_max=3)).verdict == "valid"
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     "defect",
-    [*(pytest.param(one, marks=pytest.mark.nightly) for one in ("build", "held-message")), "os-error"],
+    ["build", "held-message", "os-error"],
 )
 def test_the_same_as_processes(tmp_path: Path, defect: str) -> None:
     flags = (

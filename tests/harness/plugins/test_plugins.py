@@ -147,6 +147,7 @@ THREE = [
 ]
 
 
+@pytest.mark.nightly_except("sim")
 @pytest.mark.parametrize(
     "env",
     [
@@ -210,6 +211,7 @@ def test_defects_that_only_monitors_see(
 # --- a system that never comes to rest ------------------------------------------------------------------------
 
 
+@pytest.mark.nightly
 def test_a_storm_ends_the_run_and_says_who(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     spec = {"nemesis": ["partition", "link"], "workload": "txn-list-append", "time_limit": 8.0}
     spec |= {"nodes": 3, "rate": 50.0, "seed": 1}

@@ -89,6 +89,7 @@ def test_every_family_of_the_simulation_is_tried() -> None:
     )
 
 
+@pytest.mark.nightly_except("partition", "kill", "clock", "byzantine")
 @pytest.mark.parametrize("family", PRIMITIVES)
 def test_in_simulation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, family: str) -> None:
     sound = run(tmp_path / "sound", "sim", [BORNE.get(family, family)])

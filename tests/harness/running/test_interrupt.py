@@ -113,7 +113,8 @@ seeds: {start: 1, count: 2}
 """
 
 
-@pytest.mark.parametrize("number", [pytest.param(signal.SIGINT, marks=pytest.mark.nightly), signal.SIGKILL])
+@pytest.mark.nightly
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_a_campaign_on_real_processes(tmp_path: Path, call: Call, number: signal.Signals) -> None:
     (tmp_path / "c.yaml").write_text(CAMPAIGN)
     running = start(tmp_path, "run", "c.yaml", "--jobs", "1")

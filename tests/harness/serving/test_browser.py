@@ -68,6 +68,7 @@ def test_a_run_is_found_by_keyboard(page, served) -> None:
     assert page.errors == []
 
 
+@pytest.mark.nightly
 def test_news_come_by_themselves_and_leave_the_reader_in_place(page, served, tmp_path) -> None:
     page.visit(f"{served.url}?find=nightly")
     assert "120 of 121 runs" in told(page, "120 of 121 runs")
@@ -79,6 +80,7 @@ def test_news_come_by_themselves_and_leave_the_reader_in_place(page, served, tmp
     assert page.errors == []
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("dark", [False, True])
 def test_it_fits_a_phone(page, served, dark) -> None:
     for place in ("", "?campaign=nightly", "store/nightly/", "store/raft/20261124T120000Z-7/"):

@@ -59,6 +59,7 @@ def test_a_run_that_passed_cannot_shrink(call: Call) -> None:
     refused(call("shrink", "latest"), "no violation")
 
 
+@pytest.mark.nightly
 def test_a_campaign_shrinks_the_first_failure_of_a_kind(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -78,6 +79,7 @@ def test_a_campaign_shrinks_the_first_failure_of_a_kind(
     assert not list(tmp_path.glob("store/c/latest/runs/*/shrunk"))
 
 
+@pytest.mark.nightly
 def test_so_it_does_on_a_real_cluster_and_the_test_runs(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cli.shrink_failures, "__defaults__", (600.0,))
     call("init")

@@ -91,6 +91,7 @@ def test_the_same_seed_gives_the_same_bytes_twice_in_one_process(here, tmp_path)
     assert again.summary["draws"] == here[1].summary["draws"]
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("workload", sized(["txn-list-append"], ["txn-list-append", "broadcast"]))
 def test_other_workloads_and_all_families_repeat_themselves(tmp_path, workload):
     run = spec(

@@ -58,6 +58,7 @@ def chain(folder: Path, nemesis: str, **options: Any) -> Outcome:
     return execute(spec, folder, report=False)
 
 
+@pytest.mark.nightly_except("equivocate")
 @pytest.mark.parametrize("shape", ["equivocate", "twin", "amnesia", "censor"])
 def test_of_four_members_of_a_chain_one_may_lie(tmp_path: Path, shape: str) -> None:
     assert chain(tmp_path, f"byzantine:{shape}").verdict == "valid"

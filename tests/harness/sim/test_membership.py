@@ -40,9 +40,8 @@ def test_what_cannot_change_its_members_is_refused(change: dict[str, object], sa
         make_plan(replace(SPEC, **change))
 
 
-@pytest.mark.parametrize(
-    "nemesis", [pytest.param(["membership"], marks=pytest.mark.nightly), ["membership", "kill", "partition"]]
-)
+@pytest.mark.nightly_except("raft-register-nemesis1")
+@pytest.mark.parametrize("nemesis", [["membership"], ["membership", "kill", "partition"]])
 @pytest.mark.parametrize(("system", "workload"), [("gossip", "g-set"), ("raft", "register")])
 def test_members_come_and_go_and_nothing_is_lost(
     system: str, workload: str, nemesis: list[str], tmp_path
@@ -58,12 +57,14 @@ def test_members_come_and_go_and_nothing_is_lost(
     assert len([shape for shape in bit if shape.startswith("membership:")]) > 2
 
 
+@pytest.mark.nightly_except("broadcast")
 @pytest.mark.parametrize("workload", ["broadcast", "pn-counter"])
 def test_no_spare_is_asked_before_a_run_begins(workload: str, tmp_path) -> None:
     outcome = execute(replace(SPEC, workload=workload, time_limit=3.0), tmp_path, report=False)
     assert outcome.verdict == "valid"
 
 
+@pytest.mark.nightly
 def test_replacing_every_member_keeps_the_cluster_size(tmp_path) -> None:
     fault = Fault(start_ms=500, stop_ms=3000, family="membership", shape="turnover", target="all")
     spec = replace(SPEC, nemesis=[], faults=[fault], spares=5)

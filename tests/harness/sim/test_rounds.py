@@ -172,6 +172,7 @@ def test_no_more_nodes_fail_than_the_system_tolerates(system):
     assert counts >= {0, 1}
 
 
+@pytest.mark.nightly
 def test_a_failure_shrinks_to_steps_that_are_all_needed(tmp_path):
     space = prepare(RunSpec(bug="commits-earlier-terms")).space
     specs = (generated(space, seed) for seed in range(200))
@@ -196,6 +197,7 @@ SYSTEM = replace(RAFT, name="optimist", may_fail=lambda n: n - 2, membership=Non
 """
 
 
+@pytest.mark.nightly
 def test_a_protocol_that_tolerates_less_than_it_claims_fails_after_the_rounds(tmp_path):
     (tmp_path / "optimist.py").write_text(OPTIMIST)
     space = prepare(RunSpec(system=str(tmp_path / "optimist.py"), nodes=4)).space

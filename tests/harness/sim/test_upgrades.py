@@ -101,6 +101,7 @@ def executed(spec: RunSpec):
     return recording, {result.checker: result for result in recording.results()}
 
 
+@pytest.mark.nightly_except("edits1", "edits5")
 @pytest.mark.parametrize(
     "edits",
     [
@@ -130,6 +131,7 @@ def test_compatible_changes_pass(tmp_path, edits):
     assert coverage["messages"]["ping"]
 
 
+@pytest.mark.nightly_except("edits0-expected0", "edits2-expected2", "edits6-expected6")
 @pytest.mark.parametrize(
     ("edits", "expected"),
     [

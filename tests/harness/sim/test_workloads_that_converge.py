@@ -41,6 +41,7 @@ def spec(workload: str, seed: int = 4) -> RunSpec:
     )
 
 
+@pytest.mark.nightly_except("g-set", "or-set", "membership")
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_the_sound_build_is_valid(tmp_path: Path, workload: str) -> None:
     found = execute(spec(workload), tmp_path, report=workload == "g-set")
@@ -54,6 +55,7 @@ def test_the_sound_build_is_valid(tmp_path: Path, workload: str) -> None:
         assert payload((tmp_path / "report.html").read_text())["spreading"]
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("workload", sized(["g-set"], ["g-set", "lww-register"]))
 def test_members_that_lose_their_disks_get_from_the_others_what_these_have(
     tmp_path: Path, workload: str
@@ -66,6 +68,7 @@ def test_members_that_lose_their_disks_get_from_the_others_what_these_have(
     assert found.summary["bite"]["disk"]["bit"] > 3
 
 
+@pytest.mark.nightly
 def test_what_a_lost_disk_excuses_stops_no_run(tmp_path: Path) -> None:
     run = msgspec.structs.replace(
         spec("lww-register", 1), nemesis=["disk:lost"], interval=1.0, rate=100.0, stop_on_violation=True
@@ -82,6 +85,7 @@ def test_so_it_is_with_other_seeds(tmp_path: Path, workload: str, seed: int) -> 
     assert found.verdict == "valid", [(r.checker, r.why) for r in found.results if r.why]
 
 
+@pytest.mark.nightly
 def test_an_element_that_should_be_gone_is_told_to_somebody_who_was_not_there(tmp_path: Path) -> None:
     """The text names the element, who removed it, where it still is, and why."""
     run = msgspec.structs.replace(

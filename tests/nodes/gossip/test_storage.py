@@ -57,6 +57,7 @@ def test_a_log_holds_little_beside_what_is_of_use():
     assert [read(again, key=key) for key in range(10)] == list(range(4990, 5000))
 
 
+@pytest.mark.nightly
 def test_one_dead_member_does_not_keep_what_the_others_overwrite():
     few = Few(3)
     few.part("n2")

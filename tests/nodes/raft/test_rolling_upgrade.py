@@ -54,6 +54,7 @@ def ask(node, **body):
     raise AssertionError(f"{node.name} does not answer {body}")
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("release", [FIRST], indirect=True)
 def test_no_write_is_lost_and_snapshots_wait_for_the_last_old_member(tmp_path, release):
     names = ("n0", "n1", "n2")

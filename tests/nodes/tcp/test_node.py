@@ -207,6 +207,7 @@ def test_three_nodes_serve_many_clients_on_one_connection_and_say_how_they_are(t
         assert started["client"] == led.ports["client"]
 
 
+@pytest.mark.nightly
 def test_members_are_replaced_by_nodes_that_know_nobody(tmp_path: Path) -> None:
     """They learn from the log where the others are, and go on without those who were there before."""
     deadline, gone = time.monotonic() + PATIENCE_S, "{} was removed from the cluster"
@@ -238,6 +239,7 @@ def test_members_are_replaced_by_nodes_that_know_nobody(tmp_path: Path) -> None:
         assert set(patient(last, type="members")["members"]) == {"n3", "n4", "n5"}
 
 
+@pytest.mark.nightly
 def test_sigterm_answers_what_is_under_way_and_refuses_the_rest(tmp_path: Path) -> None:
     with cluster(tmp_path, *STEADY) as nodes:
         led = leader(nodes)

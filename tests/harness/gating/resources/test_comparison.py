@@ -65,6 +65,7 @@ def brief(monkeypatch):
     monkeypatch.setattr(long_runs, "EXTENSIONS", 4)
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("brief")
 def test_copies_of_the_state_are_found_at_their_line(compare):
     found = compare(GROWING, after_join("repr(sorted(self.set.store.copy().items()))"))["work_growth"]

@@ -125,6 +125,7 @@ def made_outside(directory: Path, volume: str, old_mode: str, **option: Any) -> 
     return TwoVersions(upgrade, {}, Private("run", {}, "pod-image", "token", Path("/nodes")))
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("volume", ["{external: true}", "{driver_opts: {o: bind, device: /absent}}"])
 def test_the_old_version_cannot_write_to_a_volume_that_becomes_real(tmp_path: Path, volume: str) -> None:
     with pytest.raises(UsageError, match=r"db.*write.*data.*isolate"):

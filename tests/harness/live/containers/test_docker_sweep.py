@@ -124,6 +124,7 @@ def left(engine: Any, pid: int) -> set[str]:
     return things(engine, pid)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(("point", "count"), POINTS)
 @pytest.mark.needs("docker")
 def test_a_killed_harness_leaves_nothing_once_swept(

@@ -188,6 +188,7 @@ def test_no_mount_outlives_a_killed_harness(folder: Path, *, server_too: bool) -
     until(lambda: not (folder.parent / "limbo").exists())
 
 
+@pytest.mark.nightly_except("None-PATH (Debian: fuse3)")
 @pytest.mark.parametrize(
     ("script", "reason"),
     [

@@ -86,6 +86,7 @@ def live_on(hosts: Hosts, main: Any, folder: Path, nodes: int = 3) -> LiveCluste
 # --- faults -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.nightly
 @pytest.mark.needs("namespaces", "sshd")
 def test_a_connection_that_is_lost_is_made_again_and_its_calls_have_no_answer(
     hosts: Hosts, tmp_path: Path
@@ -115,6 +116,7 @@ def test_a_connection_that_is_lost_is_made_again_and_its_calls_have_no_answer(
 # --- what goes wrong ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.nightly
 @pytest.mark.needs("namespaces", "sshd")
 def test_a_host_that_dies_counts_as_down_and_the_run_goes_on(
     hosts: Hosts, tmp_path: Path, capfd: pytest.CaptureFixture[str]

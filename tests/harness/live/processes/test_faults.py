@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from harness.live.cluster import LiveCluster
 from nemeses.port import LinkRule
 from tests.harness.live.clusters import ECHO, Client, live, script, until
@@ -144,6 +146,7 @@ def test_a_request_that_was_under_way_when_its_node_was_paused_has_waited(tmp_pa
     live(main, tmp_path / "run", bin=script(tmp_path, thoughtful))
 
 
+@pytest.mark.nightly
 def test_a_stopped_node_never_blocks_the_harness(tmp_path: Path) -> None:
     """It is sent more than any pipe holds. The others go on answering, and so does the node when it resumes."""
 

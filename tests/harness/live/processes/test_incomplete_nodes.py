@@ -73,6 +73,7 @@ for line in sys.stdin:
 """
 
 
+@pytest.mark.nightly
 def test_of_a_node_that_says_nothing_more_the_trace_tells_so(tmp_path: Path) -> None:
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)
@@ -142,6 +143,7 @@ def test_a_node_that_does_not_take_what_sets_it_up_is_named(
     assert re.match(told, str(caught.value))
 
 
+@pytest.mark.nightly
 def test_nodes_that_die_of_a_request_are_named_with_their_last_words(tmp_path: Path) -> None:
     node = """
     import json, sys

@@ -68,6 +68,7 @@ ENDS = [
 ]
 
 
+@pytest.mark.nightly_except("9-True")
 @pytest.mark.parametrize(("number", "foreign"), ENDS)
 def test_nothing_is_left(tmp_path: Path, number: signal.Signals, foreign: bool) -> None:
     # whoever runs the tests in the background has told its children to ignore SIGINT

@@ -35,6 +35,7 @@ def test_a_run_under_faults_is_valid_and_each_bites(tmp_path: Path) -> None:
     assert bites(outcome) == {"partition": (1, 1), "kill": (1, 1)}
 
 
+@pytest.mark.nightly
 def test_validators_sign_with_keys_of_their_own(tmp_path: Path) -> None:
     valid("tcp", tmp_path / "run", [], system="bft", nodes=4, time_limit=1, quiet=0.5, rate=20)
     assert has_secret_keys(tmp_path / "run")
@@ -86,6 +87,7 @@ class Frames:
         return {name: count - self._before[name] for name, count in self._counted().items()}
 
 
+@pytest.mark.nightly_except("loss")
 @pytest.mark.parametrize(
     ("rule", "told"),
     [

@@ -92,6 +92,7 @@ HEALS = {
 }
 
 
+@pytest.mark.nightly_except("kill:one", "pause:one")
 @pytest.mark.parametrize("nemesis", HEALS)
 def test_a_nemesis_that_forgets_to_heal(tmp_path: Path, monkeypatch: Patch, nemesis: str) -> None:
     install(monkeypatch)
