@@ -21,7 +21,7 @@ from harness.storage import run_reader
 from harness.storage.experiments import Experiments, Replay, write_experiments
 from harness.storage.store import CAMPAIGN_FILE
 from nemeses.fault import Fault, Trigger
-from tests.harness.sim.test_upgrades import pings
+from tests.harness.sim.pings import pings
 
 main = runpy.run_path(str(Path(__file__).parents[1] / ".ci" / "upgrade_failures.py"))["main"]
 

@@ -10,7 +10,7 @@ import pytest
 
 from harness.cli.init_templates import PROTOCOL
 from tests.api.projects import pytest_in
-from tests.harness.report.test_issue import write
+from tests.harness.report.exports import write
 
 GATE = """
 import pytest

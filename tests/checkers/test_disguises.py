@@ -22,7 +22,7 @@ from tests.checkers.disguises import elements, logs, micro
 from tests.checkers.histories import types
 from tests.checkers.random_histories import Draw, scramble
 from tests.checkers.traces import judge
-from tests.checkers.txn.test_against_oracle import scrambled
+from tests.checkers.txn.scrambling import scrambled
 
 pytestmark = pytest.mark.nightly
 

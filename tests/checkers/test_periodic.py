@@ -17,7 +17,7 @@ from checkers.result import Result
 from tests.checkers.histories import History as Made
 from tests.checkers.linearizability.steps import history, simulated
 from tests.checkers.random_histories import scramble
-from tests.checkers.txn.test_against_oracle import scrambled
+from tests.checkers.txn.scrambling import scrambled
 from tests.sample_size import sized
 
 

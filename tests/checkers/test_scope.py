@@ -11,7 +11,7 @@ from checkers import check, scope
 from checkers.collections.sets import SetFull
 from checkers.result import Tolerated
 from tests.checkers.histories import History
-from tests.checkers.txn.test_weak_levels import concurrent, steps
+from tests.checkers.txn.concurrent_histories import concurrent, steps
 
 Step = tuple[int, str, Any, Any]
 """process, function, argument and result; or the start of the final phase"""

@@ -6,7 +6,7 @@ import json
 from contextlib import contextmanager
 
 from harness.live.ports import free_ports
-from tests.nodes.tcp.test_node import Node
+from tests.nodes.tcp.processes import Node
 
 KEY = "secret"
 

@@ -17,7 +17,7 @@ from fleet.errors import Refused
 from fleet.identities import STRANGERS
 from fleet.invariants import inconsistency
 from fleet.requests import STATES, TYPES, NewTask
-from tests.fleet.test_board import copied
+from tests.fleet.desk import copied
 from tests.sample_size import sized
 
 NAMES = "abcd"

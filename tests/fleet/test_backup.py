@@ -21,26 +21,8 @@ from fleet.notes import SYSTEM as GOSSIP
 from fleet.system import SYSTEM as RAFT
 from nodes.kernel import OutdatedError
 from nodes.tcp.roster import Entry, Roster
+from tests.fleet.export_files import decoded
 from tests.fleet.hybrid.net import Net
-
-FILE = {
-    "format": 1,
-    "strategy": "raft",
-    "exported_at": "2025-01-01T00:00:00Z",
-    "revision": 40,
-    "tasks": [
-        {"name": "b", "what": "first", "state": "done", "result": {"ok": [1]}, "tries": 2},
-        {"name": "a", "after": ["b"], "state": "claimed", "tries": 1, "priority": 3, "timeout_ms": 500},
-        {"name": "c", "after": ["a"], "state": "waiting"},
-        {"name": "d", "state": "cancelled", "result": "no"},
-    ],
-    "notes": [{"key": "k", "value": "é\n", "revision": 7}],
-    "leases": [{"kind": "task", "name": "a", "holder": "w", "token": 39}],
-}
-
-
-def decoded(**changes):
-    return backups.decode(json.dumps(FILE | changes).encode(), "file")
 
 
 def test_all_pages_come_from_one_moment(monkeypatch):

@@ -10,7 +10,6 @@ import signal
 import subprocess
 import sys
 import time
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -20,10 +19,7 @@ from fleet.errors import Refused
 from fleet.local import Local, free_port
 from nodes.daemon import start_time
 from tests.command_line import Call, refused
-
-ROOT = Path(__file__).parents[2]
-COMMAND = [sys.executable, "-m", "harness.cli", "fleet"]
-WAIT_S = 60
+from tests.fleet.processes import COMMAND, ROOT, WAIT_S, until, worker
 
 
 @pytest.fixture
@@ -41,31 +37,6 @@ def fleet(call: Call, tmp_path: Path):
         yield ask
     finally:
         local.stop()
-
-
-@contextmanager
-def worker(*words: str):
-    """Start a worker. It is ended in the end, with its command."""
-    process = subprocess.Popen(
-        [*COMMAND, "work", *words],
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
-        stderr=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
-    )
-    try:
-        yield process
-    finally:
-        process.send_signal(signal.SIGCONT)
-        process.terminate()
-        process.communicate(timeout=WAIT_S)
-
-
-def until(condition):
-    deadline = time.monotonic() + WAIT_S
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
 
 
 def tasks(fleet):

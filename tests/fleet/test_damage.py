@@ -27,10 +27,10 @@ from nodes.files import RealFiles
 from nodes.raft.messages import Beginning, HardState
 from nodes.wal import Wal
 from tests.command_line import refused
-from tests.fleet.test_backup import decoded
-from tests.fleet.test_commands import until
-from tests.fleet.test_operations import machines
-from tests.fleet.test_validators import CONFIG, PUT, Validators
+from tests.fleet.export_files import decoded
+from tests.fleet.machines import machines
+from tests.fleet.processes import until
+from tests.fleet.validators import CONFIG, PUT, Validators
 from tests.text import mentions
 
 __all__ = ["machines"]

@@ -14,26 +14,11 @@ from fleet.cli.up import up
 from fleet.client import Refused, Unknown
 from fleet.home import data_directory
 from fleet.local import Local
-from nodes.daemon import end
 from tests.command_line import refused
-from tests.fleet.test_commands import until
+from tests.fleet.directories import at
+from tests.fleet.processes import until
 
-
-@pytest.fixture
-def at(call, tmp_path, monkeypatch):
-    """Yield a function that runs a command of the fleet in a directory. All members are stopped in the end."""
-    started = []
-
-    def run(directory, *words):
-        (tmp_path / directory).mkdir(exist_ok=True)
-        monkeypatch.chdir(tmp_path / directory)
-        called = call("fleet", *words)
-        if words[0] == "up":
-            started.extend(Local(tmp_path / directory).processes.values())
-        return called
-
-    yield run
-    end(started)
+__all__ = ["at"]  # fixtures
 
 
 @pytest.mark.nightly

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-import msgspec
 import pytest
 
 from fleet import backup as backups
@@ -16,18 +15,11 @@ from fleet.client import Fleet, Refused
 from fleet.local import Local
 from nodes.request_limits import BYTES_MAX
 from tests.command_line import refused
-from tests.fleet.test_backup import FILE, decoded
-from tests.fleet.test_board import Desk, copied
-from tests.fleet.test_validators import Validators
+from tests.fleet.desk import Desk, copied
+from tests.fleet.export_files import FILE, TASKS, UNCHECKED, decoded
+from tests.fleet.validators import Validators
 from tests.text import mentions
 
-TASKS = [
-    {"name": "api", "state": "ready"},  # the edit: it was done
-    {"name": "tests", "after": ["api"], "state": "done", "result": "passed"},
-    {"name": "release", "after": ["tests"], "state": "ready", "backoff_ms": 1000},
-    {"name": "manual", "after": ["api"], "state": "waiting"},
-]
-UNCHECKED = msgspec.convert(FILE | {"tasks": TASKS}, backups.Backup)
 KEY = {"id": "a" * 64, "name": "alice"}
 
 

@@ -21,12 +21,12 @@ from nodes.tcp.frames import FrameParser, frame
 from nodes.tcp.seal import Dialler, derive
 from nodes.tcp.tls import POLICY, REQUEST
 from tests.command_line import refused
+from tests.fleet.old_programs import CREATE, WORK, old
+from tests.fleet.processes import until
 from tests.fleet.relay import POSE, STRIP, WATCH, WRAP, Relay
 from tests.fleet.release import unpack
 from tests.fleet.running import KEY
-from tests.fleet.test_commands import until
-from tests.fleet.test_upgrade import CREATE, WORK, old
-from tests.nodes.tcp.test_node import PATIENCE_S, Node
+from tests.nodes.tcp.processes import PATIENCE_S, Node
 from tests.text import mentions
 
 NOTE = "confidential"

@@ -11,7 +11,7 @@ import pytest
 
 from fleet.client import AsyncFleet, Fleet
 from tests.fleet.running import running
-from tests.nodes.tcp.test_node import leader
+from tests.nodes.tcp.processes import leader
 
 
 @pytest.fixture

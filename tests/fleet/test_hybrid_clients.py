@@ -12,7 +12,7 @@ from fleet.client import Fleet, Refused, Unknown
 from fleet.overview import Overview, Topology
 from fleet.presence import Presence
 from tests.fleet.mock import member
-from tests.fleet.test_commands import until
+from tests.fleet.processes import until
 
 WHY = "b is cut off from the core"
 CUT_OFF = {"type": "error", "code": 11, "cut_off": True, "text": WHY}

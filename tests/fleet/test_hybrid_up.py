@@ -17,23 +17,12 @@ from fleet.client import Fleet, Refused
 from fleet.local import Local
 from fleet.ports import free_port
 from tests.command_line import refused
-from tests.fleet.test_commands import until, worker
-from tests.fleet.test_directory import at  # noqa: F401
-from tests.fleet.test_mcp import Agent
+from tests.fleet.directories import at  # noqa: F401
+from tests.fleet.hybrid_machines import HYBRID, described, join
+from tests.fleet.mcp_agent import Agent
+from tests.fleet.processes import until, worker
 
 # ruff: noqa: F811  the fixture is imported
-
-HYBRID = ("up", "--strategy", "hybrid")
-
-
-def described(directory: Path) -> dict[str, str]:
-    ((name, addresses),) = json.loads((directory / ".fleet" / "fleet.json").read_text())["members"].items()
-    return {"name": name, **addresses}
-
-
-def join(at, directory: Path, seed: Path, *more: str):
-    words = ("--join", described(seed)["client"], "--key-file", str(seed / ".fleet" / "key"))
-    return at(directory.name, *HYBRID, *words, *more)
 
 
 def topology(directory: Path):

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from fleet import keyfile
 from fleet.cli import hybrid
 from fleet.client import Fleet, Refused, Unknown
-from fleet.folder import IDENTITY_VARIABLE, Cluster, locate, read_identity
+from fleet.folder import Cluster, locate, read_identity
 from fleet.identities import may_vote
 from fleet.invariants import inconsistency
 from fleet.local import LOOPBACK, Local
@@ -27,10 +27,12 @@ from fleet.overview import Topology, fetch_topology
 from fleet.session import Session, Sessions
 from fleet.wire import Blocking
 from nodes.tcp import seal
-from tests.command_line import refused
+from tests.fleet.command_line import fleet
+from tests.fleet.desk import Desk, copied
 from tests.fleet.hybrid.net import Net
-from tests.fleet.test_board import Desk, copied
-from tests.fleet.test_planning import random_request
+from tests.fleet.random_requests import random_request
+
+__all__ = ["fleet"]  # fixtures
 
 KEYS = {name: digit * 64 for name, digit in (("operator", "0"), ("alice", "a"), ("bob", "b"), ("eve", "e"))}
 
@@ -308,29 +310,6 @@ def test_an_export_beyond_its_end_is_empty(ask):
 
 
 # --- real nodes ---------------------------------------------------------------------------------------------------
-
-
-@pytest.fixture
-def fleet(request, call, tmp_path, monkeypatch):
-    """Run a fleet with the agents alice and bob. Yields a function that calls its commands."""
-    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
-    monkeypatch.delenv(IDENTITY_VARIABLE, raising=False)
-
-    def run(*words, fails=""):
-        called = call("fleet", *words)
-        os.environ.pop(IDENTITY_VARIABLE, None)
-        assert refused(called, fails) is None if fails else called.code == 0, called
-        return called.out
-
-    try:
-        run("up", "--strategy", getattr(request, "param", "raft"))
-        run("agents", "enable")
-        for name in ("alice", "bob"):
-            run("agents", "issue", name, f"{name}.json")
-        yield run
-    finally:
-        for directory in tmp_path.glob("**/.fleet"):
-            Local(directory.parent).stop()
 
 
 def refusal(cluster, patience_s=10, **body):

@@ -25,9 +25,9 @@ from fleet.worker import Worker
 from nodes.daemon import start_time
 from tests.command_line import refused
 from tests.fleet.mock import member
+from tests.fleet.processes import ROOT, until
 from tests.fleet.running import running
-from tests.fleet.test_commands import ROOT, until
-from tests.nodes.tcp.test_node import metric
+from tests.nodes.tcp.processes import metric
 
 LOST = {"type": "error", "code": 22, "text": "b has it", "holder": "b"}
 MARKER = f"SPLITBRAIN_LEASE_{os.urandom(8).hex()}"

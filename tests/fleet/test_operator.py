@@ -15,7 +15,7 @@ from fleet.client import Fleet, Refused
 from fleet.folder import IDENTITY_VARIABLE, locate
 from fleet.keyfile import operator_path
 from fleet.local import Local
-from tests.fleet.test_identities import fleet
+from tests.fleet.command_line import fleet
 from tests.text import mentions
 
 __all__ = ["fleet"]

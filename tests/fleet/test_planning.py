@@ -10,10 +10,9 @@ import pytest
 from fleet.invariants import inconsistency
 from fleet.planning import edit
 from fleet.requests import BATCH_MAX, Edit
-from tests.fleet.test_board import Desk, copied
+from tests.fleet.desk import Desk, copied
+from tests.fleet.random_requests import random_request
 from tests.sample_size import sized
-
-NAMES = "abcdef"
 
 
 @pytest.fixture
@@ -240,43 +239,6 @@ def test_a_large_cancellation_goes_in_pages_and_frees_no_dependent(ask):
     assert ask.states()["e"] == "waiting"
     assert "left" not in ask("cancel", name="a", dependents=True, limit=2)
     assert set(ask.states().values()) == {"cancelled"}
-
-
-def random_request(draws, tokens, *, first_version=False):
-    """Return a request that changes a board of a few tasks. ``tokens``: the last one of each name."""
-    name, some = draws.choice(NAMES), draws.sample(NAMES, draws.randrange(3))
-    held, lease = {"name": name, "token": tokens.get(name, 0)}, {"lease_ms": draws.choice((20, 200))}
-    limits = {
-        field: draws.choice((0, 0, 1, 30)) for field in ("timeout_ms", "backoff_ms", "max_deaths", "priority")
-    }
-    first = [
-        {
-            "type": "put",
-            "key": name,
-            "value": draws.choice((None, 1)),
-            "if_revision": draws.choice((None, 0)),
-        },
-        {"type": "add", "name": name, "what": draws.choice(("", "x")), "after": some},
-        {"type": "claim", "holder": "w", **lease},
-        {"type": "claim", "holder": "w", "name": name, **lease},
-        {"type": "renew", **held, **lease},
-        {"type": "release", **held},
-        {"type": "done", **held, "result": 1},
-        {"type": "fail", **held, "again": draws.random() < 0.7},
-    ]
-    second = [
-        {"type": "lock", "holder": "w", "name": name, **lease},
-        {
-            "type": "create",
-            "tasks": [{"name": n, "after": draws.sample(NAMES, 1) * (n > "c"), **limits} for n in some],
-        },
-        {"type": "edit", "name": name, "after": some, **limits},
-        {"type": "edit", "name": name, "not_after": some[:1], "retry": not some},
-        {"type": "postpone", **held, "tasks": [{"name": other} for other in some]},
-        {"type": "cancel", "name": name, "dependents": not some},
-        {"type": "purge", "names": some, "limit": 2},
-    ]
-    return draws.choice(first if first_version else first * 2 + second)
 
 
 @pytest.mark.parametrize("seed", range(sized(4, 200)))

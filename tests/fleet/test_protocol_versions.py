@@ -19,10 +19,10 @@ from nodes.description import builder
 from nodes.kernel import Request, Timer
 from nodes.raft.config import RaftConfig
 from nodes.tables import Image, read
+from tests.fleet.desk import copied
+from tests.fleet.export_files import UNCHECKED
+from tests.fleet.random_requests import random_request
 from tests.fleet.release import unpack
-from tests.fleet.test_board import copied
-from tests.fleet.test_edited_exports import UNCHECKED
-from tests.fleet.test_planning import random_request
 from tests.nodes.raft.paper.members import Timed
 
 READS = ("tasks", "locks", "list")

@@ -23,7 +23,7 @@ from fleet.overview import fetch_overview
 from nodes.bft import ed25519
 from nodes.bft.messages import Statement, command_bytes, reply_bytes, signed_bytes
 from nodes.kernel import error
-from tests.fleet.test_commands import until
+from tests.fleet.processes import until
 
 CHAIN = "test"
 PRIVATE = {f"n{i}": f"{i:064x}" for i in range(1, 5)}

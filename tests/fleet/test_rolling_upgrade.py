@@ -17,10 +17,10 @@ from fleet.client import Fleet, Refused, Unknown
 from fleet.local import Local
 from fleet.overview import fetch_health
 from nodes.daemon import end
+from tests.fleet.export_files import UNCHECKED
+from tests.fleet.old_programs import CREATE, old
+from tests.fleet.processes import COMMAND, ROOT, until
 from tests.fleet.release import unpack
-from tests.fleet.test_commands import COMMAND, ROOT, until
-from tests.fleet.test_edited_exports import UNCHECKED
-from tests.fleet.test_upgrade import CREATE, old
 
 pytestmark = [pytest.mark.external, pytest.mark.needs("git"), pytest.mark.nightly]
 

@@ -8,12 +8,12 @@ import pytest
 
 from fleet.client import Fleet
 from fleet.errors import MALFORMED, Refused
+from tests.fleet.bft_machines import machines_in
+from tests.fleet.directories import at  # noqa: F401
+from tests.fleet.hybrid_machines import HYBRID, join
+from tests.fleet.processes import until
 from tests.fleet.running import running
-from tests.fleet.test_bft_up import machines_in
-from tests.fleet.test_commands import until
-from tests.fleet.test_directory import at  # noqa: F401
-from tests.fleet.test_hybrid_up import HYBRID, join
-from tests.nodes.tcp.test_node import STEADY
+from tests.nodes.tcp.processes import STEADY
 
 # ruff: noqa: F811  the fixture is imported
 

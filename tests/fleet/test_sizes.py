@@ -20,10 +20,9 @@ from fleet.session import Sessions
 from fleet.system import SYSTEM as RAFT
 from fleet.worker import Worker
 from tests.fleet.hybrid.net import Net
+from tests.fleet.processes import until
 from tests.fleet.running import running
-from tests.fleet.test_commands import until
-from tests.fleet.test_validator_limits import command, is_valid
-from tests.fleet.test_validators import AGENT, OTHER, Validators
+from tests.fleet.validators import AGENT, OTHER, Validators, command, is_valid
 
 OPERATOR, ALICE = "0" * 64, "a" * 64
 LARGE = "x" * (PAGE_BYTES // 3)

@@ -13,8 +13,8 @@ import pytest
 from fleet.client import AsyncFleet, Claim, Fleet, Refused
 from fleet.worker import Worker
 from tests.command_line import refused
+from tests.fleet.processes import until
 from tests.fleet.running import running
-from tests.fleet.test_commands import until
 
 ESCAPE = "\x1b]0;title\x07"
 

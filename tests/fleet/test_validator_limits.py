@@ -10,21 +10,22 @@ from fleet.bft.clock import Clock, is_timely, stamp
 from fleet.bft.ledger import LIFETIME_MS
 from fleet.session import NO_OP
 from nodes.bft import keys
-from nodes.bft.messages import Certificate, Command, Requests
+from nodes.bft.messages import Certificate, Requests
 from nodes.kernel import ABORT, Receive
-from tests.fleet.test_validators import AGENT, CONFIG, LOCK, OPERATOR, OTHER, PUT, START, Validators
+from tests.fleet.validators import (
+    AGENT,
+    CONFIG,
+    LOCK,
+    OPERATOR,
+    OTHER,
+    PUT,
+    START,
+    Validators,
+    command,
+    is_valid,
+)
 
 STRANGER = keys.derived_key(CONFIG.chain, "n3")
-
-
-def command(request):
-    body = dict(request.body)
-    signature = body.pop("signature")
-    return Command(request.client, request.msg_id, body, signature)
-
-
-def is_valid(chain, *batch):
-    return chain.ledger().is_valid(batch, "", chain.config.batch_max, (chain.ms, chain.ms))
 
 
 @pytest.mark.parametrize("odd", [{"wait_ms": "x"}, {"wait_ms": [1]}, {"wait_ms": 1, "name": []}])

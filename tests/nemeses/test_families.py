@@ -9,22 +9,18 @@ from checkers.faults import faults
 from checkers.history import Op
 from checkers.runs import earlier
 from checkers.runs.fault_effect import outcome
-from harness.planning.random_streams import Streams
 from nemeses import variants
 from nemeses.family import Effect, Shape, Slot
 from nemeses.fault import Fault, Trigger
 from nemeses.registry import FAMILIES, get
 from nemeses.types import disk
 from tests.nemeses.fake import FakePort, run
+from tests.nemeses.streams import stream
 from tests.text import mentions
 
 VARIANTS = {module.name for module in iter_modules(variants.__path__)}
 SHAPES = [(f.name, s) for f in FAMILIES.values() for s in f.shapes]
 IDS = [f"{name}:{shape.name}" for name, shape in SHAPES]
-
-
-def stream(seed: int = 1) -> Any:
-    return Streams(seed).stream("test")
 
 
 def fault_of(family: str, shape: Shape, seed: int = 1) -> Fault:

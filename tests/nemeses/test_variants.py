@@ -14,7 +14,7 @@ from nemeses.links import Between
 from nemeses.phrases import Phrase
 from nemeses.types import partition
 from tests.nemeses.fake import FakePort, run
-from tests.nemeses.test_families import stream
+from tests.nemeses.streams import stream
 
 
 def test_every_variant_file_is_registered() -> None:

@@ -10,7 +10,7 @@ from nodes.kernel import Now, Persist, Start, Stored, Timer
 from nodes.raft.messages import RaftRecord
 from nodes.systems import build_raft
 from nodes.wal import SECTOR, Wal
-from tests.nodes.test_wal import Memory
+from tests.nodes.memory_disk import Memory
 
 EARLIER = Path(__file__).parent / "earlier"
 DIGEST = 3893793779

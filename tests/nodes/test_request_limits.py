@@ -5,14 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nodes.request_limits import BYTES_MAX, NESTED_MAX, rejection
-
-
-def nested(levels, kind=list):
-    value = 0
-    for _ in range(levels - 1):
-        value = [value] if kind is list else {"": value}
-    return value
-
+from tests.nodes.nesting import nested
 
 ROOM = BYTES_MAX - len('["c1",{"value":""}]')
 

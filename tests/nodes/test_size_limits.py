@@ -19,11 +19,11 @@ from nodes.bft.messages import size_of as command_size
 from nodes.raft.messages import Forward
 from nodes.systems import SYSTEMS
 from nodes.tcp.frames import frame
-from tests.fleet.test_commands import until
+from tests.fleet.processes import until
 from tests.harness.live import clusters
-from tests.nodes.tcp.test_node import MSG_IDS, PATIENCE_S, STEADY, Client, Node, leader, patient
-from tests.nodes.test_maelstrom import Node as StdioNode
-from tests.nodes.test_request_limits import nested
+from tests.nodes.nesting import nested
+from tests.nodes.stdio_node import Node as StdioNode
+from tests.nodes.tcp.processes import MSG_IDS, PATIENCE_S, STEADY, Client, Node, leader, patient
 
 pytestmark = pytest.mark.nightly
 

@@ -16,6 +16,7 @@ from nodes.files import DirectoryInUseError, RealFiles
 from nodes.kernel import Record
 from nodes.wal import SECTOR, Wal, WalCorruptError
 from nodes.wal_files import frame, header, marker
+from tests.nodes.memory_disk import Memory
 
 
 class Term(Record, frozen=True):
@@ -32,45 +33,6 @@ Records = Term | Entry
 
 SYNCED: list[Record] = [Term(1, "n0"), Entry(1, b"x"), Entry(2, b"y" * 40), Term(2, None)]
 UNSYNCED: list[Record] = [Entry(3, b"z"), Entry(4, b"w" * 30)]
-
-
-class Memory:
-    """Files in a dict. What is written is there at once, and every call is recorded."""
-
-    def __init__(self, files: dict[str, bytes] | None = None) -> None:
-        self.files = dict(files or {})
-        self.calls: list[tuple[str, ...]] = []
-
-    def read(self, name: str) -> bytes:
-        return self.files[name]
-
-    def append(self, name: str, data: bytes) -> None:
-        self.calls.append(("append", name))
-        self.files[name] = self.files.get(name, b"") + data
-
-    def pwrite(self, name: str, offset: int, data: bytes) -> None:
-        self.calls.append(("pwrite", name))
-        old = self.files[name]
-        self.files[name] = old[:offset] + data + old[offset + len(data) :]
-
-    def fdatasync(self, name: str) -> None:
-        self.calls.append(("fdatasync", name))
-
-    def rename(self, old: str, new: str) -> None:
-        self.calls.append(("rename", old, new))
-        self.files[new] = self.files.pop(old)
-
-    def sync_directory(self) -> None:
-        self.calls.append(("sync_directory",))
-
-    def remove(self, name: str) -> None:
-        del self.files[name]
-
-    def list(self) -> list[str]:
-        return sorted(self.files)
-
-    def exists(self, name: str) -> bool:
-        return name in self.files
 
 
 def recover(content: bytes) -> list[Record]:

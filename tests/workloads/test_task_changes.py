@@ -11,7 +11,7 @@ from fleet.board import Board
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from tests.workloads.board import MS, refused
-from tests.workloads.test_tasks import judged
+from tests.workloads.task_runs import judged
 from workloads.task_changes import CHANGES
 
 OPTIONS = {"change_percent": 25}

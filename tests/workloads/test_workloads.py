@@ -14,6 +14,7 @@ from nodes.systems import SYSTEMS
 from nodes.topics import Topics
 from tests.workloads.board import Board
 from tests.workloads.drive import drive, invoked, values
+from tests.workloads.runs import run
 from workloads import broadcast, registry
 from workloads.generators import NOTHING
 from workloads.keys import Keys
@@ -181,15 +182,6 @@ def opened(workload: Workload) -> Memory:
         assert (node, body["type"] in workload.requests) == ("n1", True)
         memory.answer(body)
     return memory
-
-
-def run(coroutine: Any) -> Any:
-    """Run a coroutine that never waits, and return its result."""
-    try:
-        coroutine.send(None)
-    except StopIteration as e:
-        return e.value
-    raise AssertionError("it waits")
 
 
 def invoke(workload: Workload, memory: Memory, op: Op) -> Op:

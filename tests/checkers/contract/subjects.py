@@ -30,7 +30,7 @@ from tests.checkers.linearizability.oracle import Oracle
 from tests.checkers.linearizability.shapes import drawn
 from tests.checkers.linearizability.specs import SPECS
 from tests.checkers.random_histories import scramble
-from tests.checkers.txn.test_against_oracle import scrambled
+from tests.checkers.txn.scrambling import scrambled
 from tests.sample_size import sized
 
 TXN = each(row(fixed, key, opaque))

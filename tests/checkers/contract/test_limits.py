@@ -17,8 +17,8 @@ from checkers.result import PARTLY_CHECKED
 from tests.checkers.byzantine import members
 from tests.checkers.contract.subjects import pairs
 from tests.checkers.histories import History
-from tests.checkers.liveness import test_rule
-from tests.checkers.liveness.test_outages import TIMEOUT, nemesis
+from tests.checkers.liveness import service_histories
+from tests.checkers.liveness.fault_events import TIMEOUT, nemesis
 from tests.checkers.traces import trace
 
 NODES = ("n0", "n1")
@@ -190,7 +190,7 @@ def test_quorums_that_were_not_examined_are_named(monkeypatch):
 
     cut = {"fault": 0, "targets": ["n0"], "takes": ["messages"], "detail": {"groups": [["n0"], ["n1", "n2"]]}}
     faults = [nemesis(ms, "partition", phase=phase, **cut) for ms, phase in ((1000, "start"), (6000, "stop"))]
-    ops = test_rule.history(outcome, faults, ("n0", "n1", "n2"))
-    assert test_rule.run(registry.create("progress"), ops).verdict == "invalid"
+    ops = service_histories.history(outcome, faults, ("n0", "n1", "n2"))
+    assert service_histories.run(registry.create("progress"), ops).verdict == "invalid"
     monkeypatch.setattr("checkers.liveness.quorums.CANDIDATES_MAX", 0)
-    assert test_rule.run(registry.create("progress"), ops).reason == PARTLY_CHECKED
+    assert service_histories.run(registry.create("progress"), ops).reason == PARTLY_CHECKED

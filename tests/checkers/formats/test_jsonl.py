@@ -18,7 +18,7 @@ from checkers.formats._forms import eased
 from checkers.history import MalformedHistoryError, Op
 from harness.planning.random_streams import Stream, Streams
 from tests.checkers.formats.samples import Mutator
-from tests.checkers.test_columns import OPS
+from tests.checkers.op_strategies import OPS
 from tests.sample_size import sized
 
 pytestmark = pytest.mark.usefixtures("kernels")

@@ -7,46 +7,26 @@
 
 from __future__ import annotations
 
-import os
 import re
-from functools import cache
-from random import Random  # noqa: TID251 - seeded, and it decides only which histories are tried
 from typing import Any
 
 import numpy as np
 import pytest
 
-from checkers.linearizability.budget import effort
 from checkers.linearizability.checker import Linearizability
-from checkers.linearizability.engine_choice import Decided, decide
-from checkers.linearizability.engines import DECLINED, INVALID, VALID, engine_named
-from checkers.linearizability.objects import grouped
+from checkers.linearizability.engines import DECLINED, INVALID, VALID
 from checkers.models import MODELS, Model
 from checkers.record import Record
 from tests.checkers.linearizability.batches import batch
 from tests.checkers.linearizability.oracle import Oracle, Step
-from tests.checkers.linearizability.shapes import all_small, drawn
+from tests.checkers.linearizability.sampling import BATCH, SAMPLES, decided, model_of, samples
+from tests.checkers.linearizability.shapes import all_small
 from tests.checkers.linearizability.specs import SPECS
 
 pytestmark = pytest.mark.nightly
 
-SAMPLES = int(os.environ.get("ORACLE_SAMPLES", "5000"))
-"""random histories of each spec"""
-SEED = os.environ.get("ORACLE_SEED", "")
-BATCH = 1000
 FORCED_ONE_IN = 10
 """one in so many histories of four operations is also given to each engine alone"""
-
-
-def model_of(name: str) -> Model:
-    return MODELS[name.partition(",")[0]]
-
-
-def decided(model: Model, history: Any, engines: tuple[str, ...]) -> tuple[Decided, list[int]]:
-    """Return these engines' verdicts, and the numbers of the histories under each key."""
-    objects, _ = grouped(history, model)
-    found = decide(objects, model, [engine_named(name) for name in engines], effort(1 << 60))
-    return found, [objects.key(number) for number in range(objects.keys)]
 
 
 def disagreements(
@@ -81,13 +61,6 @@ def test_agrees_on_every_history_of_up_to_four_operations(name):
             model, oracle, [histories[i] for i in some], [truth[i] for i in some], (engine,)
         )
         assert not alone[:3], engine
-
-
-@cache
-def samples(name: str) -> tuple[Oracle, list[list[Step]], list[bool]]:
-    oracle = Oracle(SPECS[name])
-    pairs = list(drawn(Random(name + SEED), oracle, SAMPLES))
-    return oracle, [steps for steps, _ in pairs], [truth for _, truth in pairs]
 
 
 def test_there_are_a_hundred_thousand_samples():

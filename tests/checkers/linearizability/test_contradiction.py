@@ -17,9 +17,9 @@ from checkers.linearizability.smallest import smallest
 from checkers.models import MODELS
 from tests.checkers.linearizability.batches import batch
 from tests.checkers.linearizability.oracle import Oracle
+from tests.checkers.linearizability.sampling import model_of
 from tests.checkers.linearizability.shapes import drawn
 from tests.checkers.linearizability.specs import SPECS
-from tests.checkers.linearizability.test_against_oracle import model_of
 
 pytestmark = pytest.mark.nightly
 

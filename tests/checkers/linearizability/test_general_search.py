@@ -16,8 +16,8 @@ from checkers.linearizability.budget import Budget, effort
 from checkers.linearizability.engines import INVALID, UNKNOWN, VALID
 from checkers.linearizability.objects import grouped
 from checkers.models import CAS_REGISTER, INCONSISTENT, Model
+from tests.checkers.linearizability.busy_register import busy
 from tests.checkers.linearizability.steps import history
-from tests.checkers.linearizability.test_register_search import busy
 from tests.kernels import uncompiled
 from tests.text import mentions
 

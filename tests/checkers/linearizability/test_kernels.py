@@ -10,9 +10,9 @@ import pytest
 from checkers.linearizability.datatypes import appends, containers, counter, mutex
 from tests.checkers.linearizability.batches import batch
 from tests.checkers.linearizability.oracle import Oracle
+from tests.checkers.linearizability.sampling import BATCH, decided, model_of
 from tests.checkers.linearizability.shapes import drawn
 from tests.checkers.linearizability.specs import SPECS
-from tests.checkers.linearizability.test_against_oracle import BATCH, decided, model_of
 from tests.kernels import uncompiled
 from tests.sample_size import sized
 

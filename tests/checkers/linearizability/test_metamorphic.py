@@ -10,8 +10,8 @@ import pytest
 from checkers.linearizability.engines import INVALID, VALID
 from tests.checkers.linearizability.batches import batch
 from tests.checkers.linearizability.oracle import Step
+from tests.checkers.linearizability.sampling import decided, model_of, samples
 from tests.checkers.linearizability.specs import SPECS
-from tests.checkers.linearizability.test_against_oracle import decided, model_of, samples
 
 pytestmark = pytest.mark.nightly
 

@@ -14,9 +14,9 @@ from checkers.linearizability.checker import check
 from checkers.models import thaw
 from tests.checkers.linearizability.batches import batch
 from tests.checkers.linearizability.oracle import Oracle, Step
+from tests.checkers.linearizability.sampling import model_of
 from tests.checkers.linearizability.shapes import drawn
 from tests.checkers.linearizability.specs import SPECS
-from tests.checkers.linearizability.test_against_oracle import model_of
 from tests.sample_size import sized
 
 HISTORIES = sized(300, 1500)

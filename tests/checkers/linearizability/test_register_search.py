@@ -16,6 +16,7 @@ from checkers.linearizability.budget import UNBOUNDED, Budget, effort
 from checkers.linearizability.engines import INVALID, UNKNOWN, VALID
 from checkers.linearizability.objects import grouped
 from checkers.models import CAS_REGISTER
+from tests.checkers.linearizability.busy_register import busy
 from tests.checkers.linearizability.steps import history, intervals, sampled
 from tests.checkers.oracles import linearizable
 from tests.kernels import uncompiled
@@ -151,40 +152,6 @@ def test_agrees_with_brute_force_on_sampled_histories(seed):
     invalid = sum(status == INVALID for status, _ in found)
     crashed = sum(any(end is None for *_, end in steps) for steps in histories)
     assert min(invalid, crashed) > 0.2 * len(histories)
-
-
-def busy(random, size, processes, values, crash, lies):
-    """Return the history of a register with so many processes. Operations take effect at any time within them."""
-    steps, state, pending, begun, position, idle = [], None, [], 0, 0, processes
-    while begun < size or pending:
-        if idle and begun < size and (not pending or random.random() < 0.5):
-            f = random.choice(["read", "write", "cas"])
-            value = random.randrange(values)
-            old = random.choice([None, *range(values)])
-            pending.append([f, {"read": None, "write": value, "cas": (old, value)}[f], None, position, None])
-            position, begun, idle = position + 1, begun + 1, idle - 1
-            continue
-        at = random.randrange(len(pending))
-        step = pending[at]
-        f, invoked, _, _, done = step
-        if done is None and random.random() >= crash:
-            step[4] = True
-            if f == "read":
-                step[2] = state if random.random() >= lies else random.randrange(values)
-            elif f == "write":
-                state = invoked
-            else:
-                step[1] = (state, invoked[1])
-                state = invoked[1]
-            continue
-        del pending[at]
-        idle += 1
-        if done is None or random.random() < crash:
-            steps.append((*step[:4], None))
-        else:
-            steps.append((*step[:4], position))
-            position += 1
-    return steps
 
 
 def test_gives_the_same_uncompiled():

@@ -10,8 +10,8 @@ from checkers.liveness.excuses import Excuse
 from checkers.liveness.progress import Progress
 from harness.planning.random_streams import Streams
 from tests.checkers.histories import types
-from tests.checkers.liveness.test_outages import NODES, REJECTED, nemesis
-from tests.checkers.liveness.test_rule import check, down, history, run, unready
+from tests.checkers.liveness.fault_events import NODES, REJECTED, nemesis
+from tests.checkers.liveness.service_histories import check, down, history, run, unready
 from tests.checkers.traces import MS
 from tests.sample_size import sized
 

@@ -7,34 +7,27 @@ from typing import Any
 
 import pytest
 
-from checkers.history import NEMESIS, Op
+from checkers.history import Op
 from checkers.liveness.progress import Progress
 from checkers.liveness.quorums import allowance_s
 from checkers.liveness.service import REJECTED_FIRST
 from checkers.result import Result
 from tests.checkers.histories import types
+from tests.checkers.liveness.fault_events import (
+    NODES,
+    OPTIONS,
+    REJECTED,
+    TIMEOUT,
+    fault,
+    leads,
+    nemesis,
+    uses,
+)
 from tests.checkers.traces import MS, Event, judge
 from tests.text import mentions
 
-NODES = ("n0", "n1", "n2")
-OPTIONS = {"nodes": NODES, "may_fail": 1, "allowance_s": 1, "half_connected": True, "simulated": True}
-TIMEOUT, REJECTED = "no answer in time", [11, "not now"]
 Outcome = Callable[[str, str, int], Any]
 """(node, f, ms) -> the error of a request; None if it succeeds"""
-
-
-def nemesis(at_ms: int, f: str, **value: Any) -> Op:
-    return Op(-1, at_ms * MS, NEMESIS, "info", f, value=value)
-
-
-def fault(
-    family: str, targets: Sequence[str], start: int = 1000, stop: int = 6000, **detail: Any
-) -> list[Op]:
-    takes = ["honesty"] if family == "byzantine" else []
-    return [
-        nemesis(start, family, fault=start, phase="start", targets=list(targets), detail=detail, takes=takes),
-        nemesis(stop, family, fault=start, phase="stop", targets=list(targets)),
-    ]
 
 
 def failing(
@@ -71,14 +64,6 @@ def check(
 
 def found(*args: Any, **options: Any) -> set[str]:
     return set(types(check(*args, **options)))
-
-
-def leads(node: str) -> Event:
-    return (node, "role", {"role": "leader", "term": 1}, 100)
-
-
-def uses(voters: str, index: int, at_ms: int, nodes: str = "n0 n1 n2") -> list[Event]:
-    return [(node, "members", {"index": index, "voters": voters.split()}, at_ms) for node in nodes.split()]
 
 
 CLUSTER, NODE = {"quorum-unavailable"}, {"node-unavailable"}

@@ -12,7 +12,7 @@ from checkers.liveness.outages import OVERDUE_MIN, SHOWN_MAX
 from checkers.liveness.progress import Progress
 from checkers.record import Record
 from tests.checkers.histories import History, types
-from tests.checkers.liveness.test_availability import STEADY, run
+from tests.checkers.liveness.steady_clients import STEADY, run
 
 TWO = {"allowance_s": 2}
 

@@ -10,7 +10,7 @@ import pytest
 from checkers.replicas.catch_up import CatchUp
 from checkers.result import NOT_CHECKED
 from tests.checkers.histories import types
-from tests.checkers.replicas.test_membership import ops
+from tests.checkers.replicas.fault_ops import ops
 from tests.checkers.traces import Event, judge
 from tests.text import mentions
 

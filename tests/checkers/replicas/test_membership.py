@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from checkers.history import Op
 from checkers.replicas.membership import Membership
 from checkers.result import Result
 from tests.checkers.histories import History, excused, types
+from tests.checkers.replicas.fault_ops import ops
 from tests.checkers.traces import Event, judge
 
 STARTED: list[Event] = [(node, "started", {}, 0) for node in ("n0", "n1", "n2")]
@@ -25,19 +25,6 @@ def told(by: str, member: str, state: str, incarnation: int, at_ms: int, source:
 
 
 HERE: list[Event] = [told(node, node, "alive", 1, 1) for node in ("n0", "n1", "n2")]
-
-
-def ops(*faults: tuple[str, list[str], int, int], end: int = 60_000) -> list[Op]:
-    """Return faults (family, targets, start, stop) in order of time, and a last op."""
-    h = History()
-    marks: list[tuple[int, str, dict[str, Any]]] = []
-    for number, (family, targets, start, stop) in enumerate(faults):
-        marks.append((start, family, {"fault": number, "phase": "start", "targets": targets}))
-        marks.append((stop, family, {"fault": number, "phase": "stop", "targets": targets}))
-    for at, family, value in sorted(marks, key=lambda mark: mark[0]):
-        h.nemesis(family, value, at_ms=at)
-    h.invoke(1, "read", at_ms=end)
-    return h.ops
 
 
 def found(*events: Event, **options: Any) -> list[str]:

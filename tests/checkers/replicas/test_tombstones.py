@@ -6,7 +6,7 @@ import pytest
 
 from checkers.replicas.tombstones import Tombstones
 from tests.checkers.histories import types
-from tests.checkers.replicas.test_membership import ops
+from tests.checkers.replicas.fault_ops import ops
 from tests.checkers.traces import Event, judge
 
 NODES = ["n0", "n1"]

@@ -16,11 +16,11 @@ from checkers.txn.isolation import NO_WRITE_ORDER, guarantee_of
 from checkers.txn.list_append import ListAppend
 from checkers.txn.rw_register import RwRegister
 from tests.checkers.histories import types
+from tests.checkers.txn.list_histories import history as list_history
 from tests.checkers.txn.oracle import ordered, transactions
+from tests.checkers.txn.register_histories import history, judge
 from tests.checkers.txn.stores import snapshot_store
-from tests.checkers.txn.test_list_append import history as list_history
-from tests.checkers.txn.test_rw_register import history, judge
-from tests.checkers.txn.test_txn_uncompiled import make_plain
+from tests.checkers.txn.uncompiled import make_plain
 from tests.sample_size import sized
 from tests.text import mentions
 

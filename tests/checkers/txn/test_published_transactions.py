@@ -19,8 +19,8 @@ from checkers.txn.isolation import FORBIDDEN, ruled_out
 from checkers.txn.list_append import ListAppend
 from checkers.txn.rw_register import RwRegister
 from tests.checkers.histories import History, types
-from tests.checkers.txn import test_list_append as lists
-from tests.checkers.txn import test_rw_register as registers
+from tests.checkers.txn import list_histories as lists
+from tests.checkers.txn import register_histories as registers
 
 RU, RC, RA, RR, SI, SER, SSER, SESSION = (
     *("read-uncommitted", "read-committed", "read-atomic", "repeatable-read"),

@@ -1,51 +1,21 @@
-"""Registers: what the pairs (checkers/pairs/rw-register.yaml) do not show.
-
-Histories are written as lines: ``process op micro-ops``; ``T`` is a transaction that is invoked and ok at once, ``_``
-is nothing.
-"""
+"""Registers: what the pairs (checkers/pairs/rw-register.yaml) do not show."""
 
 from __future__ import annotations
 
-import re
 from typing import Any
 
 import pytest
 
 from checkers.history import MalformedHistoryError
 from checkers.record import Record
-from checkers.result import Result
 from checkers.txn.isolation import FORBIDDEN
 from checkers.txn.rw_register import RwRegister
 from tests.checkers.histories import History, types
 from tests.checkers.txn.oracle import serial
-from tests.checkers.txn.test_against_oracle import scrambled
+from tests.checkers.txn.register_histories import history, judge
+from tests.checkers.txn.scrambling import scrambled
 from tests.sample_size import sized
 from tests.text import mentions
-
-MICRO = re.compile(r"([rw])([a-z])(\d+|_)")
-
-
-def micro_ops(text: str) -> list[list[Any]]:
-    return [[f, key, None if v == "_" else int(v)] for f, key, v in MICRO.findall(text)]
-
-
-def history(*lines: str) -> History:
-    h = History()
-    for line in lines:
-        process, type_, text = [*line.split(" ", 2), ""][:3]
-        micro = micro_ops(text)
-        asked = [[f, k, None if f == "r" else v] for f, k, v in micro]
-        if type_ in ("T", "invoke"):
-            h.invoke(int(process), "txn", asked)
-        if type_ in ("T", "ok"):
-            h.ok(int(process), "txn", micro)
-        elif type_ in ("fail", "info"):
-            h.op(int(process), type_, "txn", asked)
-    return h
-
-
-def judge(h: History, model: str = "strict-serializable", **options: Any) -> Result:
-    return h.judge(RwRegister(), model=model, **options)
 
 
 def test_a_stale_read_is_found_by_the_order_of_writes_in_time() -> None:

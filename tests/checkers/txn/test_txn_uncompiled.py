@@ -3,43 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from importlib import import_module
 
 import pytest
 
 from checkers.record import Record
 from checkers.txn.list_append import ListAppend
 from checkers.txn.rw_register import RwRegister
-from tests.checkers.txn.test_against_oracle import scrambled
-from tests.checkers.txn.test_list_append import history
-from tests.kernels import uncompiled
-
-USERS = {
-    "checkers.txn.micro": {"kernel": "micro"},
-    "checkers.txn.lists": {"kernel": "lists"},
-    "checkers.txn.registers": {"kernel": "registers"},
-    "checkers.txn.evidence": {"kernel": "registers", "graph_kernel": "graph"},
-    "checkers.txn.graph": {"kernel": "graph"},
-    "checkers.txn.cycles": {"kernel": "cycles"},
-    "checkers.txn.list_append": {"kernel": "lists"},
-    "checkers.txn.executions": {"kernel": "execution"},
-    "checkers.txn.past": {"kernel": "visibility"},
-    "checkers.txn.visibility": {"kernel": "visibility"},
-}
+from tests.checkers.txn.list_histories import history
+from tests.checkers.txn.scrambling import scrambled
+from tests.checkers.txn.uncompiled import make_plain
 
 
 @pytest.fixture
 def plain(monkeypatch: pytest.MonkeyPatch) -> Iterator[pytest.MonkeyPatch]:
     with monkeypatch.context() as patch:
         yield patch
-
-
-def make_plain(patch: pytest.MonkeyPatch) -> None:
-    for name, kernels in USERS.items():
-        module = import_module(name)
-        patch.setattr(module, "view", memoryview)
-        for attribute, kernel in kernels.items():
-            patch.setattr(module, attribute, uncompiled(kernel))
 
 
 @pytest.mark.parametrize(("checker", "write"), [(ListAppend, "append"), (RwRegister, "w")])

@@ -13,34 +13,15 @@ from checkers.result import Result
 from checkers.txn import vanishing
 from checkers.txn.isolation import APPROXIMATED, FORBIDDEN
 from tests.checkers.random_histories import Draw
+from tests.checkers.txn.concurrent_histories import Txn, concurrent, steps
 
-Txn = list[list[Any]]
 MAV = "monotonic-atomic-view"
-
-
-def concurrent(*txns: Txn) -> list[Op]:
-    """Return a history in which all the transactions overlap and commit."""
-    asked = [[[f, key, None if f == "r" else value] for f, key, value in txn] for txn in txns]
-    rows = [*(("invoke", *row) for row in enumerate(asked)), *(("ok", *row) for row in enumerate(txns))]
-    return [Op(n, n + 1, process, kind, "txn", None, txn) for n, (kind, process, txn) in enumerate(rows)]
 
 
 def serial(*txns: Txn) -> list[Op]:
     """Return a history in which one process runs the transactions one after the other."""
     ops = [op for txn in txns for op in concurrent(txn)]
     return [Op(n, n + 1, 0, op.type, "txn", None, op.value) for n, op in enumerate(ops)]
-
-
-def steps(text: str) -> Txn:
-    """Parse ``w x 1, r y -, r z [1 2]``, where ``a`` appends and ``-`` is nil."""
-    found = []
-    for step in text.split(", "):
-        f, key, value = step.split(" ", 2)
-        read = (
-            [int(n) for n in value[1:-1].split()] if value[0] == "[" else None if value == "-" else int(value)
-        )
-        found.append(["append" if f == "a" else f, key, read])
-    return found
 
 
 def judged(model: str, *texts: str, order: Any = concurrent, **options: Any) -> Result:

@@ -14,20 +14,8 @@ from harness.campaigns.journal_entry import Figures, figures
 from harness.campaigns.markdown_summary import relocated, summary
 from harness.cli.test import progress_text
 from tests.harness.campaigns.entries import entry
+from tests.harness.campaigns.stored import CAUGHT, store
 from tests.text import mentions
-
-CAUGHT = {"expect": "invalid", "verdict": "invalid", "caught": True, "cell": 9}
-
-
-def store(directory, runs, *, has_codes=True):
-    """Write a finished campaign, and return its judgement."""
-    judgement = judge(Gate(), runs, [], 0)
-    gate = {"passed": judgement.passed, "lines": judgement.lines}
-    if has_codes:
-        gate["codes"] = judgement.codes
-    state = {"name": "c", "code": judgement.code, "gate": gate, "runs": runs, "trend": [figures(runs)]}
-    (directory / "campaign.json").write_bytes(msgspec.json.encode(state))
-    return judgement
 
 
 @pytest.mark.parametrize(

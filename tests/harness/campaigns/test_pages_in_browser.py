@@ -9,7 +9,7 @@ from harness.gating import reports
 from harness.gating.answers import Answer, Finding
 from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, Decision, Section
 from tests.harness.campaigns.entries import entry
-from tests.harness.campaigns.test_conclusion import CAUGHT, store
+from tests.harness.campaigns.stored import CAUGHT, store
 from tests.harness.report import chromium
 from tests.text import mentions
 

@@ -10,7 +10,7 @@ import pytest
 
 from checkers.formats._fields import SAMPLE_MAX
 from tests.command_line import Call
-from tests.harness.cli.test_unread_fields import (
+from tests.harness.cli.records import (
     INVALID,
     OPTIONS,
     UNKNOWN,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.checkers.byzantine.test_evidence import PROOF
+from tests.checkers.byzantine.proofs import PROOF
 from tests.command_line import Call, refused
 
 

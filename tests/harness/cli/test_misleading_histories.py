@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.command_line import Call
-from tests.harness.cli.test_unread_fields import INVALID, UNKNOWN, USAGE, VALID, lines
-from tests.harness.cli.test_unused_evidence import Step, events
+from tests.harness.cli.records import INVALID, UNKNOWN, USAGE, VALID, lines
+from tests.harness.cli.steps import Step, events
 
 
 def serial(*steps: Step) -> str:

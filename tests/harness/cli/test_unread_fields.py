@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import json
-import re
 import shlex
 from pathlib import Path
 from typing import Any
@@ -12,34 +11,22 @@ from typing import Any
 import pytest
 
 from tests.command_line import Call
-
-VALID, INVALID, UNKNOWN, USAGE = 0, 1, 2, 254
-OPTIONS = re.compile(r"(?:--option (?:'[^']*'|[^\s;]+) ?)+")
-Records = list[dict[str, Any]]
-
-
-def history(seen: int, *, tie: bool = False, **columns: list[Any]) -> Records:
-    """Return two puts and a get of ``seen``, with further ``columns``. With ``tie``, the get begins as a put ends."""
-    steps = [("put", 1, 10, 20), ("put", 2, 30, 40), ("get", seen, 40 if tie else 50, 60)]
-    return [
-        {"client": n, "op": f, "key": "k", "value": value, "start": start, "end": end}
-        | {name: cells[n] for name, cells in columns.items() if cells[n] is not None}
-        for n, (f, value, start, end) in enumerate(steps)
-    ]
+from tests.harness.cli.records import (
+    INVALID,
+    OPTIONS,
+    UNKNOWN,
+    USAGE,
+    VALID,
+    Records,
+    events,
+    history,
+    lines,
+    swap,
+)
 
 
 def renamed(records: Records, **names: str) -> Records:
     return [{names.get(name, name): item for name, item in record.items()} for record in records]
-
-
-def events(records: Records) -> Records:
-    return [
-        {"process": r["client"], "type": kind, "f": r["op"], "key": "k"}
-        | {"value": None if (kind, r["op"]) == ("invoke", "get") else r["value"]}
-        | {name: r[name] for name in list(r)[6:]}
-        for r in records
-        for kind in ("invoke", "ok")
-    ]
 
 
 def nested(records: Records, asked: dict[str, Any], got: dict[str, Any], names: Any = None) -> Records:
@@ -64,14 +51,6 @@ def texts(*steps: tuple[str, str, Any]) -> Records:
         {"client": 0, "op": f, "input": asked, "output": got, "call": 2 * n, "return": 2 * n + 1}
         for n, (f, asked, got) in enumerate(steps)
     ]
-
-
-def swap(old: int, new: int, process: int = 0) -> Records:
-    return [{"process": process, "type": kind, "f": "cas", "value": [old, new]} for kind in ("invoke", "ok")]
-
-
-def lines(records: Records) -> str:
-    return "".join(json.dumps(record) + "\n" for record in records)
 
 
 METADATA: dict[str, list[Any]] = {

@@ -17,11 +17,8 @@ from harness.checking.checker_choice import judge
 from harness.checking.request import Found, Request
 from harness.errors import UsageError
 from tests.command_line import Call
+from tests.harness.cli.steps import Records, Step, events
 from tests.sample_size import sized
-
-Step = tuple[str, Any, Any, Any]
-"""function, key, argument, result; a result in a tuple is one that the history is wrong without"""
-Records = list[dict[str, Any]]
 
 REGISTER: list[Step] = [
     ("write", "a", 1, 1),
@@ -99,21 +96,6 @@ HISTORIES: list[tuple[str | None, list[Step]]] = [
     (None, transactions("append", [1])),
     (None, transactions("w", 1)),
 ]
-
-
-def events(steps: list[Step]) -> Records:
-    found: Records = []
-    for number, (f, key, *values) in enumerate(steps):
-        for kind, value in zip(("invoke", "ok"), values, strict=True):
-            op = {
-                "index": len(found),
-                "time": 10 * len(found) + 10,
-                "process": number // 2,
-                "type": kind,
-                "f": f,
-            }
-            found.append({**op, "key": key, "value": value[0] if isinstance(value, tuple) else value})
-    return found
 
 
 def operations(steps: list[Step]) -> Records:

@@ -22,13 +22,13 @@ from harness.storage.provenance import PACKAGES
 from harness.storage.store import Store
 from splitbrain_loader.names import ROOT
 from tests.command_line import refused
-from tests.harness.gating import test_gate
-from tests.harness.gating.test_gate import CORRECT, REFACTORED, end_hunts_after, git
-from tests.harness.planning.test_checks import with_checks
+from tests.harness.gating import projects
+from tests.harness.gating.projects import CORRECT, REFACTORED, end_hunts_after, git
+from tests.harness.planning.user_files import with_checks
 from tests.text import mentions
 
 pytestmark = pytest.mark.needs("git")
-project, only_the_hunt, slowdown = test_gate.project, test_gate.only_the_hunt, test_gate.slowdown
+project, only_the_hunt, slowdown = projects.project, projects.only_the_hunt, projects.slowdown
 
 EVEN = """
 def even(cores):

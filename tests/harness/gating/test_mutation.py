@@ -25,7 +25,7 @@ from harness.planning.spec import RunSpec
 from harness.sim.probes import probing
 from harness.sim.triggers import Sightings
 from tests.command_line import refused
-from tests.harness.gating.test_gate import CORRECT, end_hunts_after, only_the_hunt, project  # noqa: F401
+from tests.harness.gating.projects import CORRECT, end_hunts_after, only_the_hunt, project  # noqa: F401
 from tests.text import mentions
 
 SOURCE = """

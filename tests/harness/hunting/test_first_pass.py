@@ -19,7 +19,7 @@ from harness.running.nemesis_driver import SERVING_NS, AwaitedWrite, NemesisDriv
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule
 from tests.harness.campaigns.fakes import install, side_by_side
-from tests.harness.hunting.test_real_clusters import BASE, FAULTS, SPACE, client, hunted  # noqa: F401
+from tests.harness.hunting.scripted_hunts import BASE, FAULTS, SPACE, client, hunted  # noqa: F401
 from tests.harness.running.test_nemesis_driver import Application
 from tests.text import mentions
 

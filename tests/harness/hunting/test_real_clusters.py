@@ -16,7 +16,7 @@ from harness.campaigns.recovery_calibration import NO_FAILOVER_S
 from harness.errors import UsageError
 from harness.hunting import first_pass, preparation, trials
 from harness.hunting.generate_long_run import drawn
-from harness.hunting.preparation import Prepared, prepare
+from harness.hunting.preparation import prepare
 from harness.hunting.space import SearchSpace, calibrated, search_space
 from harness.hunting.trials import Trials
 from harness.live.cut_off import CutOffError
@@ -24,60 +24,13 @@ from harness.live.errors import StartError
 from harness.planning.fields import TEST, resolve
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.running.resource_use import Use
 from nemeses.targets import LEADERS
 from tests.command_line import Call, refused
 from tests.harness.campaigns.fakes import install, is_alone, side_by_side
+from tests.harness.hunting.scripted_hunts import BASE, CLIENT, FAULTS, SPACE, client, hunted
 from tests.text import mentions
 
-CLIENT = """
-import sys
-from pathlib import Path
-
-port = 8080
-requests = {"read", "write", "add"}
-LISTEN = "import socket, sys, time; s = socket.create_server((sys.argv[1], 8080)); time.sleep(99)"
-
-def command(place):
-    with open("starts", "a") as starts:
-        print(place.starts, oct(place.folder.parents[2].stat().st_mode & 0o777), sep="-", file=starts)
-    return [sys.executable, "-S", "-c", LISTEN, place.address]
-
-class Client:
-    def open(self, host, port): ...
-    def close(self): ...
-    def invoke(self, op):
-        if "counter" in self.workload:
-            raise KeyError("element")
-        return [] if (self.workload, op["type"]) == ("g-set", "read") else None
-"""
-BASE = RunSpec(name="db", system="db.py", env="process", recovery_s=1.0)
-FAULTS = {
-    "partition": ["partition:halves", "partition:isolated-leader"],
-    "kill": ["kill:all", "kill:leader"],
-    "clock": ["clock:drift"],
-}
-SPACE = SearchSpace(BASE, ["lww-register", "register", "txn-list-append", "g-set"], FAULTS)
-
-
-@pytest.fixture(autouse=True)
-def client(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    del call  # it changes the directory
-    Path("db.py").write_text(CLIENT)
-    monkeypatch.setattr(trials, "TRIAL_S", 0.1)
-
-
-def hunted(
-    call: Call,
-    monkeypatch: pytest.MonkeyPatch,
-    *flags: str,
-    pending: tuple[str, ...] = (),
-    space: SearchSpace = SPACE,
-) -> tuple[int, str]:
-    prepared = Prepared(space, Trials(pending=list(pending), served=space.workloads), Use(10.0, 1.0, 1))
-    monkeypatch.setattr(preparation, "prepare", lambda *_, **__: prepared)
-    called = call("hunt", "--system", "db.py", "--seed", "1", "--no-shrink", *flags)
-    return called.code, called.out + called.err
+__all__ = ["client"]  # fixtures
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from harness.hunting.space import SearchSpace, calibrated, search_space
 from harness.planning.spec import RunSpec
 from tests.command_line import Call
 from tests.harness.campaigns.fakes import install, side_by_side
-from tests.harness.hunting.test_real_clusters import BASE, CLIENT, SPACE, hunted
+from tests.harness.hunting.scripted_hunts import BASE, CLIENT, SPACE, hunted
 from tests.text import mentions
 
 STALLED = Recovery(

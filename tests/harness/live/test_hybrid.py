@@ -14,7 +14,7 @@ import pytest
 from benchmarks import hybrid_containers
 from fleet.client import Fleet
 from harness.live.containers.image import ensure
-from tests.fleet.test_commands import until
+from tests.fleet.processes import until
 from tests.harness.live.engines import held_engine
 from tests.harness.live.ssh_hosts import Hosts
 

@@ -9,7 +9,6 @@ from importlib.metadata import EntryPoint
 import pytest
 
 from checkers import registry
-from harness.cli.init_templates import PROTOCOL
 from harness.diagnosis.severity import signs
 from harness.planning.checks import transfer
 from harness.planning.plan import make_plan
@@ -20,6 +19,7 @@ from harness.planning.version_loader import system_at
 from harness.running.run import Recording
 from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
+from tests.harness.planning.user_files import with_checks
 
 pytestmark = pytest.mark.needs("git")
 
@@ -48,10 +48,6 @@ class AtMost:
     def __call__(self, cores):
         return few(cores, self.limit)
 """
-
-
-def with_checks(definitions, field, protocol=PROTOCOL):
-    return protocol.replace("SYSTEM = System(", f"{definitions}\nSYSTEM = System(\n    {field},")
 
 
 def failures(**fields):

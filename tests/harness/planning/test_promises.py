@@ -16,7 +16,7 @@ from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from nodes.systems import RAFT, SYSTEMS
 from splitbrain import Promises
-from tests.harness.planning.test_system_under_test import client_file
+from tests.harness.planning.user_files import client_file
 
 BRIEF = {"nodes": 3, "time_limit": 0.5, "quiet": 0.3, "rate": 40}
 

@@ -11,6 +11,7 @@ from harness.planning.system_registry import under_test
 from harness.planning.system_under_test import of_adapter, of_protocol
 from harness.systems.port import Adapter, Place
 from nodes.systems import RAFT
+from tests.harness.planning.user_files import client_file
 
 HARNESS = Path(__file__).parents[3] / "harness"
 KIND = re.compile(
@@ -18,18 +19,6 @@ KIND = re.compile(
     r"|\.bin is (not )?None"
     r"|system_registry import .*\b(adapter|described|protocol)\b"
 )
-CLIENT = """
-port, command = 9000, ["true"]
-class Client:
-    def open(self, host, port): pass
-    def invoke(self, op): raise KeyError
-    def close(self): pass
-"""
-
-
-def client_file(directory, text=""):
-    (directory / "client.py").write_text(CLIENT + text)
-    return under_test(RunSpec(system=str(directory / "client.py")))
 
 
 def test_only_planning_and_the_environments_know_the_kind_of_system():

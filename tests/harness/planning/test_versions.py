@@ -18,6 +18,7 @@ from harness.planning.versions import SHARED, commit_of, git, repository_of, sou
 from harness.running.run import Recording
 from splitbrain_loader import instructions
 from splitbrain_loader.names import ROOT
+from tests.harness.planning.commits import commit
 
 pytestmark = pytest.mark.needs("git")
 
@@ -33,12 +34,6 @@ def late(n):
 
 SYSTEM = replace(RAFT, name="mine", may_fail=lambda n: words.NUMBER, may_replace=late)
 """
-
-
-def commit(repository: Path) -> str:
-    git(repository, "add", "--all")
-    git(repository, "-c", "user.name=t", "-c", "user.email=t@example.org", "commit", "-qm", "Change")
-    return commit_of(repository, "HEAD")
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
 from nodes.systems import SYSTEMS
 from tests.harness.plugins.fragile import SYSTEM
-from tests.harness.plugins.test_plugins import as_processes
+from tests.harness.plugins.installed import as_processes
 
 FILE = "tests/harness/plugins/fragile.py"
 EFFECTS = ("message", "held-message", "record", "reply", "trace", "no-effect", "no-list")

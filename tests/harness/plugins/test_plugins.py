@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import re
-import subprocess
-import sys
 from contextlib import nullcontext
 from pathlib import Path
 
-import msgspec
 import pytest
 
 from checkers.result import Result
@@ -24,21 +20,11 @@ from nemeses.schedule import Schedule
 from nodes.systems import RAFT, SYSTEMS, System, completed
 from tests.harness.live.engines import held_engine
 from tests.harness.plugins.chair import SYSTEM as CHAIR
+from tests.harness.plugins.installed import as_processes, package
 from tests.harness.plugins.variants import BY_HAND, STORMY, TWO_LEADERS
 from tests.sample_size import seeds
 
-ROOT = Path(__file__).parents[3]
 MEMORY = "memory = tests.harness.plugins.chair:Memory"
-
-
-def package(folder: Path, **places: str) -> Path:
-    """Install a package from others in a folder: ``systems="name = module:object"``, and so for each group."""
-    place = folder / "mine-1.dist-info"
-    place.mkdir(parents=True)
-    (place / "METADATA").write_text("Metadata-Version: 2.1\nName: mine\nVersion: 1\n")
-    lines = [line for group, what in places.items() for line in (f"[splitbrain.{group}]", what)]
-    (place / "entry_points.txt").write_text("\n".join([*lines, ""]))
-    return folder
 
 
 @pytest.fixture
@@ -50,23 +36,6 @@ def monitor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 def played(monkeypatch: pytest.MonkeyPatch, system: System, folder: Path, **spec: object) -> Outcome:
     monkeypatch.setitem(SYSTEMS, system.name, completed(system))
     return execute(RunSpec(system=system.name, **spec), folder, report=False)  # type: ignore[arg-type]
-
-
-def as_processes(
-    folder: Path, system: str, *flags: str, env: str = "process", **places: str
-) -> tuple[int, dict[str, Result]]:
-    """Return the command line's exit code, and the results by checker."""
-    command = [sys.executable, "-m", "harness.cli", "test", "--system", system, "--env", env, *flags]
-    done = subprocess.run(
-        [*command, "--store", str(folder / "store")],
-        env={**os.environ, "PYTHONPATH": f"{package(folder / 'package', **places)}{os.pathsep}{ROOT}"},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert "Traceback" not in done.stderr, done.stderr
-    said = msgspec.json.decode((folder / "store" / "latest" / "results.json").read_bytes())
-    return done.returncode, {r.checker: r for r in msgspec.convert(said["results"], list[Result])}
 
 
 # --- not Raft -------------------------------------------------------------------------------------------------

@@ -18,8 +18,8 @@ from harness.report import history_report, run_report
 from harness.report.assets import BYTES_MAX
 from tests.harness.diagnosis import runs
 from tests.harness.report import chromium, synthetic
-from tests.harness.report.test_history import CYCLE, STALE, made
-from tests.harness.report.test_logs import TRACEBACK, write_log
+from tests.harness.report.histories import CYCLE, STALE, made
+from tests.harness.report.node_logs import TRACEBACK, write_log
 from tests.text import mentions
 
 SECOND = 1_000_000_000

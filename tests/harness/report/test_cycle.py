@@ -8,8 +8,8 @@ from checkers import check
 from checkers.facts import facts_in
 from harness.report import history_report
 from harness.report.cycle import PARTS_MAX, cycle_of
+from tests.harness.report.histories import CYCLE, made
 from tests.harness.report.reader import payload
-from tests.harness.report.test_history import CYCLE, made
 
 PART = {"txn": "T1", "who": "process 1", "when": "1 s", "micro": "r x []", "edge": "rw"}
 

@@ -6,7 +6,6 @@ import json
 import os
 import shutil
 import subprocess
-import tarfile
 from pathlib import Path
 
 import pytest
@@ -28,24 +27,8 @@ from harness.storage.store import Store
 from harness.systems.compose.adapter import ComposeAdapter
 from harness.systems.compose.project import Project, Settings
 from tests.harness.report import synthetic
+from tests.harness.report.exports import exported, write
 from tests.text import mentions
-
-
-def write(root, files):
-    for name, text in files.items():
-        (root / name).parent.mkdir(parents=True, exist_ok=True)
-        (root / name).write_text(text)
-
-
-def exported(run, out):
-    assert export(run, output=out, issue=True) == 0
-    with tarfile.open(out / "reproduction.tar.gz") as tar:
-        assert {(one.uname, one.gname, one.uid) for one in tar} == {("", "", 0)}
-        files = {
-            one.name.partition("/")[2]: tar.extractfile(one).read().decode() for one in tar if one.isfile()
-        }
-    assert files["issue.md"] == (out / "issue.md").read_text()
-    return files
 
 
 def test_an_archive_repeats_the_failure_after_the_original_files_are_gone(tmp_path, monkeypatch):

@@ -14,7 +14,7 @@ from harness.storage.redaction import Redactor
 from harness.storage.replacer import Replacer
 from harness.storage.secret_scan import WINDOW, scan
 from tests.harness.report import synthetic
-from tests.harness.report.test_issue import exported, write
+from tests.harness.report.exports import exported, write
 
 SPELLED = {
     "getenv.py": 'a = os.getenv("QUEUE_PASSWORD", "{}")',

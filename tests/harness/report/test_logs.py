@@ -11,27 +11,8 @@ from harness.report import run_report
 from harness.storage import logs
 from harness.storage.launch import record_launch
 from tests.harness.report import synthetic
+from tests.harness.report.node_logs import SECOND, TRACEBACK, write_log
 from tests.harness.report.reader import Text, entries
-
-SECOND = 1_000_000_000
-TRACEBACK = (
-    "Traceback (most recent call last):",
-    '  File "node.py", line 14, in serve',
-    "    body[name]",
-    "KeyError: leader_hint",
-)
-
-
-def write_log(run, timed, *, has_times=True):
-    node = run / "nodes" / "n0"
-    node.mkdir(parents=True)
-    text, sizes = "", []
-    for at, line in timed:
-        text += f"{line}\n"
-        sizes.append((int(at * SECOND), len(text)))
-    (node / logs.LOG_FILE).write_text(text)
-    if has_times:
-        logs.write_times(node, sizes)
 
 
 def section(run, name):

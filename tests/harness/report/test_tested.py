@@ -8,7 +8,7 @@ from harness.report.tested import tested as describe_system
 from harness.storage import run_reader
 from harness.storage.redaction import Redactor
 from tests.harness.diagnosis.runs import Run, odd
-from tests.harness.report.test_logs import write_log
+from tests.harness.report.node_logs import write_log
 from tests.text import mentions
 
 

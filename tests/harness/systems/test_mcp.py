@@ -21,8 +21,8 @@ from harness.planning.spec import SECOND, RunSpec
 from harness.systems import mcp, mcp_host
 from harness.systems.port import RefusedError
 from tests.docs import pages
-from tests.harness.live.third_party.test_systems import result, run
-from tests.harness.systems.test_user_file import of
+from tests.harness.live.third_party.runs import result, run
+from tests.harness.systems.client_files import of
 
 SERVER = f"exec {sys.executable} {Path(__file__).with_name('mcp_server.py')}"
 NOTES = f"""

@@ -13,7 +13,7 @@ import pytest
 
 from harness.systems.nats import ADAPTER, PORT, NatsClient
 from harness.systems.port import Place, RefusedError, UnknownError
-from tests.harness.live.third_party.test_systems import bit, result, run
+from tests.harness.live.third_party.runs import bit, result, run
 
 Answers = Callable[[str, bytes], Iterable[tuple[str, bytes]]]
 """what a server says to a request: headers and payload, each a message"""

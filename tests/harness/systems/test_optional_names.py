@@ -11,7 +11,7 @@ import pytest
 from harness.systems.optional_names import settings_of
 from harness.systems.port import Place
 from splitbrain_loader import load
-from tests.harness.systems.test_user_file import WHOLE, of
+from tests.harness.systems.client_files import WHOLE, of
 from tests.text import mentions
 
 DOCUMENTED = {

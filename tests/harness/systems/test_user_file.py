@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import textwrap
 from pathlib import Path
 from typing import Any
 
@@ -15,26 +14,12 @@ from harness.errors import UsageError
 from harness.planning.plan import make_plan
 from harness.planning.promises import default_workload
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import adapter
 from harness.planning.system_under_test import of_adapter
 from harness.systems.http import code_of
 from harness.systems.nats import Nats
 from harness.systems.port import Adapter, NotReadyError, Place, RefusedError, UnknownError, blame
 from harness.systems.user_client import ThreadedClient, reply
-
-WHOLE = """
-image, port = "it", 9000
-class Client:
-    def open(self, host, port): pass
-    def invoke(self, op): return None
-    def close(self): pass
-"""
-
-
-def of(folder: Path, text: str) -> Any:
-    path = folder / "mine.py"
-    path.write_text(textwrap.dedent(text))
-    return adapter(RunSpec(env="docker", system=str(path)))
+from tests.harness.systems.client_files import WHOLE, of
 
 
 def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:

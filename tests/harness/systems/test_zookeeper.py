@@ -12,7 +12,7 @@ from harness.live.third_party import namespaces
 from harness.planning.plan import check_spec
 from harness.planning.spec import RunSpec
 from tests.harness.live.played import fault, played
-from tests.harness.live.third_party.test_systems import bit, result
+from tests.harness.live.third_party.runs import bit, result
 
 
 @pytest.mark.nightly

@@ -32,7 +32,7 @@ from nodes.bft.messages import (
 )
 from nodes.tcp.frames import FrameParser, frame
 from nodes.tcp.seal import Dialler, derive
-from tests.nodes.tcp.test_identity import validator
+from tests.nodes.tcp.validators import validator
 
 ROOT = Path(__file__).parents[3]
 PATIENCE_S = 60

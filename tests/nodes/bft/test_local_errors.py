@@ -11,7 +11,7 @@ from harness.live.ports import free_ports
 from harness.running.caller import DEFINITE
 from nodes.bft.system import sign
 from tests.nodes.bft.chain import write
-from tests.nodes.tcp.test_node import PATIENCE_S, Node
+from tests.nodes.tcp.processes import PATIENCE_S, Node
 
 
 def test_a_node_that_is_not_initialised_promises_nothing(tmp_path):

@@ -6,11 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from nodes.gossip.config import GossipConfig
 from nodes.gossip.messages import Compare, Missing
-from nodes.gossip.outbox import Outbox
-from nodes.gossip.replica import Replica
 from nodes.kernel import Send
+from tests.nodes.gossip.replicas import replica, tell
 from tests.sample_size import sized
 
 ORIGINS = ("n0", "n1", "n2")
@@ -30,15 +28,6 @@ STEPS = st.lists(
     ),
     max_size=40,
 )
-
-
-def replica(name):
-    return Replica(name, GossipConfig(), Outbox())
-
-
-def tell(teller, hearer):
-    """Send all updates that one replica has and the other lacks."""
-    hearer.learn(list(teller.log.missing(hearer.log.have)), teller.origin)
 
 
 def played(steps, crdt):

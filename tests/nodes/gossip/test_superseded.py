@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from nodes.gossip.log import joined
 from tests.nodes.gossip.one import Few, messages
-from tests.nodes.gossip.test_crdt import replica, tell
+from tests.nodes.gossip.replicas import replica, tell
 from tests.sample_size import sized
 
 ORIGINS = ("n0", "n1", "n2")

@@ -11,7 +11,7 @@ import pytest
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
-from tests.nodes.tcp.test_node import PATIENCE_S, STEADY, Node, cluster, leader, patient
+from tests.nodes.tcp.processes import PATIENCE_S, STEADY, Node, cluster, leader, patient
 from tests.text import mentions
 
 pytestmark = pytest.mark.nightly

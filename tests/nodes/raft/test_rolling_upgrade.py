@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from harness.live.ports import free_ports
-from tests.nodes.tcp.test_node import PATIENCE_S, Client, Node, leader, patient
+from tests.nodes.tcp.processes import PATIENCE_S, Client, Node, leader, patient
 
 FIRST, WITH_SNAPSHOTS = "ed555e2", "c7ec365"
 ROOT = Path(__file__).parents[3]

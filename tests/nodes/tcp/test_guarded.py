@@ -7,12 +7,10 @@ import socket
 import pytest
 
 from fleet.errors import Refused
-from fleet.folder import Cluster
-from fleet.session import Session
 from fleet.wire import Blocking
 from nodes.tcp.frames import FrameParser, frame
 from nodes.tcp.seal import Dialler, derive
-from tests.nodes.tcp.test_node import PATIENCE_S, Client, Node, metric
+from tests.nodes.tcp.processes import PATIENCE_S, Client, Node, ask, metric
 from tests.text import mentions
 
 WRITE = {"type": "write", "key": "x", "value": "v" * 3_000_000}
@@ -24,15 +22,6 @@ def node(tmp_path_factory):
     node = Node("n0", tmp_path_factory.mktemp("guarded"), "n0=127.0.0.1:0", "--guarded")
     yield node
     assert node.end() == 0
-
-
-def ask(node, body, secret=b"secret", transport=None):
-    """Make one request of a new client."""
-    cluster = Cluster(lambda: [("127.0.0.1", node.ports["client"])], secret)
-    request = Session(cluster, transport or Blocking(), 0).ask(body, 0, PATIENCE_S)
-    with pytest.raises(StopIteration) as answered:
-        request.send(None)
-    return answered.value.value
 
 
 class Tampering(Blocking):

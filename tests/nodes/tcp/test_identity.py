@@ -14,20 +14,14 @@ import pytest
 
 from harness.live.ports import free_ports
 from nodes.bft import keys
-from nodes.bft.config import BftConfig
-from nodes.bft.member import Member
 from nodes.bft.system import sign
 from nodes.tcp.frames import frame
 from nodes.tcp.identity import Exchange, UnsignedPeers
 from nodes.tcp.seal import Acceptor, Challenge, Dialler, Proof, RefusedError, derive
-from tests.nodes.tcp.test_node import PATIENCE_S, Client, Node
+from tests.nodes.tcp.processes import PATIENCE_S, Client, Node
+from tests.nodes.tcp.validators import NAMES, validator
 
-NAMES = ("n0", "n1", "n2", "n3")
 KEY, NONCE = derive(b"secret"), bytes(16)
-
-
-def validator(name):
-    return Member(name, NAMES, BftConfig())
 
 
 def dialler(holder, src="n1", dst="n0"):

@@ -10,8 +10,7 @@ from pathlib import Path
 import pytest
 
 from nodes.tcp import clients
-from tests.nodes.tcp.test_guarded import ask
-from tests.nodes.tcp.test_node import PATIENCE_S, Client, Node, patient
+from tests.nodes.tcp.processes import PATIENCE_S, Client, Node, ask, patient
 from tests.text import mentions
 
 ALONE = "n0=127.0.0.1:0"

@@ -18,8 +18,8 @@ from harness.planning.versions import git
 from harness.systems.compose import dockerfile, project
 from harness.systems.compose.old_version import Trees
 from harness.systems.compose.upgrade import Upgrade, upgrade_to
-from tests.harness.planning.test_versions import commit
-from tests.harness.report.test_issue import write
+from tests.harness.planning.commits import commit
+from tests.harness.report.exports import write
 
 pytestmark = pytest.mark.needs("compose", "git")
 

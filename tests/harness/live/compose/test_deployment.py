@@ -12,8 +12,8 @@ import yaml
 
 import splitbrain
 from harness.planning.versions import git
-from tests.harness.live.compose.test_stack import MOUNT, engine, rewrite, stack  # noqa: F401 (fixtures)
-from tests.harness.planning.test_versions import commit
+from tests.harness.live.compose.stacks import MOUNT, engine, rewrite, stack  # noqa: F401 (fixtures)
+from tests.harness.planning.commits import commit
 
 # ruff: noqa: F811 (the fixtures)
 

@@ -10,7 +10,7 @@ import pytest
 from harness.errors import UsageError
 from harness.live.compose.images import Images
 from harness.systems.compose import safety
-from tests.harness.live.compose.test_rewrite import read, rewritten, with_settings
+from tests.harness.live.compose.files import read, rewritten, with_settings
 
 pytestmark = pytest.mark.needs("compose")
 

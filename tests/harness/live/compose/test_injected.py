@@ -12,7 +12,7 @@ import pytest
 from harness.errors import UsageError
 from harness.live.compose import injected
 from harness.systems.compose import project
-from tests.harness.live.compose.test_rewrite import read
+from tests.harness.live.compose.files import read
 
 pytestmark = pytest.mark.needs("compose")
 

@@ -17,7 +17,7 @@ from checkers.faults import Fault, faults
 from checkers.history import read
 from harness.live.cluster import LiveCluster
 from nemeses.port import LinkRule
-from tests.harness.live.compose.test_stack import STACK, get, play, rewrite
+from tests.harness.live.compose.stacks import STACK, get, play, rewrite
 from tests.harness.live.engines import held_engine
 
 pytestmark = [pytest.mark.needs("compose", "apt"), pytest.mark.nightly]

@@ -18,7 +18,7 @@ from harness.live.cluster import LiveCluster
 from harness.live.compose import sharing
 from harness.live.compose.images import NAME, Images
 from harness.systems.compose import project
-from tests.harness.live.compose.test_stack import MOUNT, engine, get, play, rewrite, stack
+from tests.harness.live.compose.stacks import MOUNT, engine, get, play, rewrite, stack
 
 __all__ = ["engine", "stack"]
 pytestmark = [pytest.mark.needs("compose", "apt"), pytest.mark.nightly]

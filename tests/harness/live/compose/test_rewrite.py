@@ -6,7 +6,6 @@ import json
 import os
 import socket
 from pathlib import Path
-from textwrap import dedent
 from typing import Any
 
 import pytest
@@ -18,25 +17,9 @@ from harness.live.compose.images import Images
 from harness.live.third_party import agent
 from harness.systems.compose import advertised, project, safety
 from harness.systems.compose.adapter import ComposeAdapter
-from harness.systems.compose.project import Project
+from tests.harness.live.compose.files import read, rewritten, with_settings
 
 pytestmark = pytest.mark.needs("compose")
-
-
-def read(folder: Path, text: str, **option: Any) -> Project:
-    (folder / "compose.yaml").write_text(dedent(text).lstrip())
-    settings = project.settings_of(option)
-    return project.read(project.files_of(str(folder / "compose.yaml"), settings), settings)
-
-
-def rewritten(found: Project) -> dict[str, Any]:
-    safety.check(found)
-    run = rewrite.Private("run", {}, "pod-image", "token", Path("/nodes"), pod_platform="linux/arm64")
-    return rewrite.rewrite(found, rewrite.replicas_of(found, {}), run)
-
-
-def with_settings(found: Project, **option: Any) -> Project:
-    return Project(found.files, project.settings_of(option), found.model)
 
 
 @pytest.mark.parametrize(

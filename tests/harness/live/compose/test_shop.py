@@ -12,7 +12,7 @@ import pytest
 import splitbrain
 from harness.planning.versions import git
 from tests.api.projects import pytest_in
-from tests.harness.planning.test_versions import commit
+from tests.harness.planning.commits import commit
 
 SHOP = Path(__file__).parents[4] / "examples" / "shop"
 STACK = Path(__file__).parent / "stack"

@@ -25,7 +25,7 @@ from harness.live.containers.engine import LABEL
 from harness.live.containers.image import BASE
 from harness.planning.spec import RunSpec
 from tests.harness.live.clusters import Client, run
-from tests.harness.live.containers.test_docker_sweep import HARNESS, ROOT, TRAP, left, things
+from tests.harness.live.containers.leftovers import HARNESS, ROOT, TRAP, left, things
 from tests.harness.live.engines import held_engine
 from tests.harness.live.played import bites, fault, played, valid
 from tests.harness.live.remote_engine import Elsewhere

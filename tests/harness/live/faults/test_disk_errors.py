@@ -20,7 +20,7 @@ from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
 from nemeses.port import DiskTrouble
-from tests.harness.live.faults.test_unsynced import fresh, put
+from tests.harness.live.faults.unsynced_files import fresh, put
 
 CLIENT = """
 import os

@@ -22,7 +22,7 @@ from harness.live.faults.lazyfs import Lossy, mounts, settle, sweep
 from harness.live.leftovers import SCRATCH, sweep_files
 from harness.planning.plan import check_spec
 from harness.planning.spec import RunSpec
-from tests.harness.live.third_party.test_systems import bit, result, run
+from tests.harness.live.third_party.runs import bit, result, run
 from tests.text import mentions
 
 DEADLINE_S = 60

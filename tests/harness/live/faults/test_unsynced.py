@@ -13,6 +13,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from harness.live.faults.unsynced import BLOCK, PAGE, Disk, Lost
 from harness.planning.random_streams import Streams
+from tests.harness.live.faults.unsynced_files import fresh, put
 from tests.sample_size import sized
 
 GONE, SURVIVES = 1, 0
@@ -31,19 +32,6 @@ class Fates:
 @pytest.fixture
 def disk(tmp_path: Path) -> Disk:
     return fresh(tmp_path)
-
-
-def fresh(place: Path) -> Disk:
-    (place / "data").mkdir()
-    return Disk(str(place / "data"), place / "limbo")
-
-
-def put(disk: Disk, path: str, data: bytes, *, at: int = 0, sync: bool = False, flags: int = 0) -> None:
-    fd = disk.open(path, os.O_RDWR | os.O_CREAT | flags)
-    disk.write(fd, data, at)
-    if sync:
-        disk.sync(fd)
-    disk.close(fd)
 
 
 def contents(disk: Disk) -> dict[str, bytes]:

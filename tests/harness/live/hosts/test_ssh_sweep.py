@@ -14,7 +14,7 @@ import pytest
 
 from harness.cli import main as command_line
 from harness.live.leftovers import SCRATCH
-from tests.harness.live.containers.test_docker_sweep import ROOT, TRAP, processes
+from tests.harness.live.containers.leftovers import ROOT, TRAP, processes
 from tests.harness.live.engines import held_engine
 from tests.harness.live.sshd_containers import Boxes
 

@@ -6,13 +6,13 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
 
 from harness.live.reaper import state
 from tests.harness.live.clusters import ECHO, script
+from tests.harness.live.processes.exits import all_gone, gone
 
 ROOT = Path(__file__).parents[4]
 
@@ -39,18 +39,6 @@ child = subprocess.Popen([sys.executable, "-c", NODE + "\\nimport time\\ntime.sl
 print(child.pid, file=sys.stderr, flush=True)
 child.wait()
 """
-
-
-def gone(pid: int) -> bool:
-    return state(pid) in ("", "Z")
-
-
-def all_gone(pids: list[int]) -> bool:
-    for _ in range(1000):
-        if all(gone(pid) for pid in pids):
-            return True
-        time.sleep(0.05)
-    return False
 
 
 ENDS = [

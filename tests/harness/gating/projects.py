@@ -1,0 +1,100 @@
+"""A project in git for tests of the gate."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from harness.cli.init_templates import PROTOCOL
+from harness.gating import correctness, deployment, performance
+from harness.gating.answers import Answer, Finding, Place
+from harness.gating.mutation import selection
+from harness.hunting.scheduler import Bounds
+
+CORRECT = PROTOCOL.replace("sync=False", "sync=True")
+REFACTORED = CORRECT.replace("self.writes += 1", "self.writes = self.writes + 1")
+
+
+def git(directory, *arguments):
+    identity = ("-c", "user.name=test", "-c", "user.email=test@example.invalid", "-c", "commit.gpgsign=false")
+    command = ["git", "-C", str(directory), *identity, *arguments]
+    return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
+
+
+class Project:
+    def __init__(self, root, call):
+        self.root, self._call = root, call
+        git(root, "init", "--quiet", "--initial-branch=main")
+
+    def commit(self, source, **others):
+        self.edit(source)
+        for name, text in others.items():
+            (self.root / name).write_text(text)
+        git(self.root, "add", "--all")
+        git(self.root, "commit", "--quiet", "--allow-empty", "--message=change")
+
+    def edit(self, source):
+        (self.root / "protocol.py").write_text(source)
+
+    def gate(self, *flags, base="main"):
+        return self._call("gate", "--base", base, "--system=protocol.py", "--jobs=1", "--seed=1", *flags)
+
+    def result(self, name):
+        return (self.root / "store/gate/latest" / name).read_text()
+
+    def findings(self):
+        sections = json.loads(self.result("gate.json"))["sections"]
+        return [finding for section in sections for finding in section["answer"]["findings"]]
+
+
+@pytest.fixture
+def project(tmp_path, tmp_path_factory, call, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
+    monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "")
+    monkeypatch.setattr(sys, "dont_write_bytecode", False)
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    monkeypatch.delenv("GITHUB_ACTIONS", raising=False)
+    found = Project(tmp_path, call)
+    found.commit(CORRECT)
+    return found
+
+
+def end_hunts_after(monkeypatch, short_runs):
+    def bounds(seconds, first):
+        return Bounds(seconds, runs=0, first=first, short_runs=short_runs)
+
+    monkeypatch.setattr(correctness, "Bounds", bounds)
+
+
+@pytest.fixture
+def only_the_hunt(monkeypatch):
+    """Skip the other questions, and end the hunt after a number of runs, however long they take."""
+    for question in (deployment, performance):
+        monkeypatch.setattr(question, "answer", lambda *_, **__: Answer(summary="Skipped."))
+    monkeypatch.setattr(selection, "of_change", lambda *_, **__: [])
+    end_hunts_after(monkeypatch, 70)
+    monkeypatch.setattr(correctness, "RUNS_MIN", 10)
+    monkeypatch.setattr(correctness, "SHRINK_S", 1.0)
+    monkeypatch.setattr(correctness, "EXPLAIN_S", 300.0)
+
+
+@pytest.fixture
+def slowdown(monkeypatch):
+    """Make the gate find a slowdown of 40 %, with text that looks like markup, and nothing else."""
+    text = "<script>x</script> @someone\n::error::x"
+
+    def slower(*_, **__):
+        places = [Place(str(Path("protocol.py").resolve()), 1, 1)]
+        return Answer(
+            summary="Measured.", findings=[Finding(text=text, key="syncs", percent=40, places=places)]
+        )
+
+    monkeypatch.setattr(performance, "answer", slower)
+    monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Skipped."))
+    monkeypatch.setattr(selection, "of_change", lambda *_, **__: [])
+    monkeypatch.setattr(correctness, "hunt", lambda *_, **__: None)
+    monkeypatch.setattr(correctness, "answer", lambda *_, **__: Answer(summary="Skipped."))
