@@ -307,13 +307,14 @@ def _failures(
             sign = run.get("sign") or next(iter(_list(run.get("anomalies"))), "")
             kinds.setdefault(str(sign), []).append(run)
     found = []
-    for sign, alike in sorted(kinds.items(), key=lambda kind: is_late(kind[0])):
+    late = {sign for sign, alike in kinds.items() if alike[0].get("is_liveness") or is_late(sign)}
+    for sign, alike in sorted(kinds.items(), key=lambda kind: kind[0] in late):
         first = alike[0]
         row, smallest = _row(first, folder, caught), f"{first.get('folder')}/{SHRUNK}"
         found.append(
             {
                 "sign": sign,
-                "meaning": declared.of_signature(sign).meaning
+                "meaning": str(first.get("meaning") or declared.of_signature(sign).meaning)
                 or prose.shorten(str(first.get("why") or sign), 200),
                 "runs": prose.count(
                     sum(run.get("group") != SHORT for run in alike) + short[sign]

@@ -75,6 +75,9 @@ class Entry(msgspec.Struct, kw_only=True):
     """those ``anomalies`` that a slow machine can cause, as their checkers declared"""
     sign: str = ""
     """the worst anomaly, as ``checker:type``; failures with the same sign count as one kind"""
+    meaning: str = ""
+    is_liveness: bool = False
+    """what its checker declares about that anomaly; earlier releases recorded neither"""
     undecided: str = ""
     """the checker that made an unknown run unknown"""
     wanted: list[str] = []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from functools import cache
 
 from msgspec.structs import replace
@@ -46,10 +47,11 @@ def _completed(own: AnomalyType) -> AnomalyType:
     return replace(own, severity=severity, title=namesake.title, evidence=namesake.evidence)
 
 
-def of_signature(signature: str) -> AnomalyType:
-    """Return the declaration of the anomaly in a built-in checker's signature, ``checker:anomaly``."""
+def of_signature(signature: str, results: Iterable[Result] = ()) -> AnomalyType:
+    """Return the declaration for ``checker:anomaly``. A third-party checker's is only in the run's ``results``."""
     checker, _, name = signature.partition(":")
-    return anomaly_type(Result("invalid", checker), name)
+    result = next((r for r in results if r.checker == checker), Result("invalid", checker))
+    return anomaly_type(result, name)
 
 
 def meaning(declared: AnomalyType, anomaly: Anomaly) -> str:

@@ -28,9 +28,9 @@ def _rank(result: Result, anomaly: Anomaly) -> tuple[bool, bool, bool, bool]:
     return severity is Severity.LIVENESS, traced, severity is Severity.MINOR, severity is Severity.INTERNAL
 
 
-def is_late(sign: str) -> bool:
+def is_late(sign: str, results: Sequence[Result] = ()) -> bool:
     """Return whether a sign says only that something came late or never. Such failures are listed last."""
-    return declared.of_signature(sign).severity is Severity.LIVENESS
+    return declared.of_signature(sign, results).severity is Severity.LIVENESS
 
 
 def timing_signs(results: Sequence[Result]) -> list[str]:

@@ -76,10 +76,11 @@ def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -
     skipped = (f"skipped the workload {name}: {why}" for name, why in reached.skipped.items())
     unconfirmed = (f"unconfirmed failure: {line}" for line in reached.unconfirmed)
     unfinished = [reached.first_pass.summary] if reached.first_pass else []
-    return [*counts, *_kinds(long, short), *unconfirmed, *skipped, *unfinished]
+    late = {entry.sign for entry in entries if entry.is_liveness}
+    return [*counts, *_kinds(long, short, late), *unconfirmed, *skipped, *unfinished]
 
 
-def _kinds(long: Sequence[Entry], short: ShortRuns) -> list[str]:
+def _kinds(long: Sequence[Entry], short: ShortRuns, late: set[str]) -> list[str]:
     """Return a line, with the number of runs, for each kind of failure and each checker that could not decide."""
     failures = Counter(short.failures) + Counter(entry.sign for entry in long if entry.verdict == "invalid")
     both = ShortRuns()
@@ -92,7 +93,9 @@ def _kinds(long: Sequence[Entry], short: ShortRuns) -> list[str]:
     return [
         *(
             f"  {runs:,} invalid: {sign}"
-            for sign, runs in sorted(failures.most_common(), key=lambda kind: is_late(kind[0]))
+            for sign, runs in sorted(
+                failures.most_common(), key=lambda kind: kind[0] in late or is_late(kind[0])
+            )
         ),
         *(f"  {r.runs:,} unknown, such as {r.why}" for r in reasons),
     ]

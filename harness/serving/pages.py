@@ -143,7 +143,7 @@ def _row(root: Path, row: Row) -> dict[str, Any]:
         "tag": "expected" if is_expected_failure else row.verdict or "unknown",
         "link": _quoted(row.folder),
         "report": (root / row.folder / PAGE).is_file(),
-        "meaning": declared.of_signature(row.sign).meaning or row.sign,
+        "meaning": row.meaning or declared.of_signature(row.sign).meaning or row.sign,
         "why": row.why,
         "system": row.system,
         "workload": row.workload,

@@ -44,6 +44,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     env: str
     seed: int
     sign: str
+    meaning: str
     why: str
     text: str
 
@@ -64,6 +65,7 @@ def of_entry(entry: Entry, campaign: str, when: str) -> Row:
         env=entry.env,
         seed=entry.seed,
         signs=[entry.sign, *entry.anomalies] if entry.verdict == "invalid" else [],
+        meaning=entry.meaning,
         why=entry.brief,
     )
 
@@ -99,6 +101,7 @@ def of_folder(folder: Path, name: str, when: str) -> Row:
         env=str(spec.get("env", "")),
         seed=seed if isinstance(seed := spec.get("seed"), int) else 0,
         signs=found,
+        meaning=declared.of_signature(found[0], judged.results).meaning if judged and found else "",
         why=""
         if judged is None
         else shorten(why(judged.results, judged.verdict), BRIEF_MAX, placeholder=MORE),
@@ -108,7 +111,7 @@ def of_folder(folder: Path, name: str, when: str) -> Row:
 def _row(*, signs: list[str], **fields: Any) -> Row:
     meanings = [declared.of_signature(sign).meaning for sign in signs]
     parts = (
-        *(str(fields[name]) for name in ("folder", "verdict", "system", "workload", "env", "why")),
+        *(str(fields[name]) for name in ("folder", "verdict", "system", "workload", "env", "why", "meaning")),
         *fields["nemesis"],
         f"seed {fields['seed']}",
         day(fields["when"]),
