@@ -119,3 +119,5 @@ class Promises(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     a monitor that Splitbrain adds turns it off; those in ``monitors`` stay. A ``System`` moves the list to its
     ``unpromised``
     """
+    skip_faults: Sequence[str] = []
+    """the fault types or variants about which it promises nothing, such as ``power-loss``. Hunts leave them out"""

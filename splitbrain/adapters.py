@@ -10,6 +10,7 @@ with own_packages():
     from harness.systems.launching import together, without_root, write_config
     from harness.systems.port import Adapter, Client, Event, Place, RefusedError, UnknownError, led, role
     from harness.systems.sql.client import SqlClient
+    from harness.systems.sql.dialects import sql_dialect
 
 __all__ = [
     "Adapter",
@@ -25,6 +26,7 @@ __all__ = [
     "UnknownError",
     "led",
     "role",
+    "sql_dialect",
     "together",
     "without_root",
     "write_config",

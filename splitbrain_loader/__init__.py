@@ -41,7 +41,7 @@ SETTINGS = (
     BARE_NAMES
     | {"summary", "guarantee", "severity", "accepts", "anomalies", "requires", "detects"}
     | {"max_clusters", "unknown_errors", "groups", "needs", "promises", "may_fail", "recovery_s", "tolerates"}
-    | {"workloads", "version", "membership", "maintenance", "compose"}
+    | {"workloads", "version", "membership", "maintenance", "compose", "open_once"}
 )
 """All settings. Add new ones here."""
 

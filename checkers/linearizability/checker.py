@@ -12,6 +12,7 @@ from time import perf_counter
 from typing import Any
 
 from checkers import options as shared
+from checkers import undurable_reads
 from checkers.declarations import (
     BOOLEAN,
     TEXT,
@@ -22,6 +23,7 @@ from checkers.declarations import (
     Option,
     OptionType,
     Requires,
+    option_value,
 )
 from checkers.history import Op
 from checkers.linearizability.absent_keys import with_absent_keys
@@ -122,6 +124,7 @@ class Linearizability:
         ),
         Option("returns", RETURNS, 'what each update returns, as in `{"put": "previous"}`'),
         Option("engine", TEXT, "the checking algorithm; by default, the first that can handle the key"),
+        undurable_reads.OPTION,
         *shared.SEARCH_LIMITS,
     )
     anomalies = Anomalies(
@@ -156,7 +159,8 @@ class Linearizability:
     def check(self, record: Record) -> Result:
         """Raises MalformedHistoryError for unpaired ops, ModelError for an unknown model, engine or operation."""
         started = perf_counter()
-        result = self._check(record)
+        is_strict = option_value(self, record.options, "unacknowledged_converge")
+        result = undurable_reads.check_durable(record, self._check, is_strict=is_strict)
         result.cost = Cost(elapsed_s=round(perf_counter() - started, 6), peak_mb=peak_mb())
         return result
 

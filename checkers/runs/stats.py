@@ -26,6 +26,9 @@ NO_NODE = 1
 SILENCE = frozenset({None, 0, NO_NODE, 13})
 """error codes that do not come from the node: no answer, no node, or a failure on the way"""
 
+UNOPENED, NO_OVERLAP = "clients-did-not-open", "no-overlap"
+"""reasons that the harness adds to this checker's result: of an unknown verdict, and of a warning"""
+
 PPM = 1_000_000
 
 

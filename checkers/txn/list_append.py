@@ -20,6 +20,7 @@ from typing import Any
 import numpy as np
 
 from checkers import options as shared
+from checkers import undurable_reads
 from checkers.columns import FAIL, Int32, columnar
 from checkers.declarations import Detects, Requires, option_value
 from checkers.formatting import canonical
@@ -61,6 +62,7 @@ class ListAppend:
     initial_state = "empty"
     accepts = (
         shared.MODEL.using("the isolation level", DEFAULT),
+        undurable_reads.OPTION,
         PREFILLED.using(
             "whether lists start with unknown elements, which explanations then leave out", False
         ),
@@ -69,6 +71,10 @@ class ListAppend:
     final_violations = True
 
     def check(self, record: Record) -> Result:
+        is_strict = option_value(self, record.options, "unacknowledged_converge")
+        return undurable_reads.check_durable(record, self._check, is_strict=is_strict)
+
+    def _check(self, record: Record) -> Result:
         micro = extract(columnar(record.history), "append")
         if option_value(self, record.options, "prefilled"):
             micro = without_prefixes(micro)

@@ -19,8 +19,9 @@ from typing import Any
 import numpy as np
 
 from checkers import options as shared
+from checkers import undurable_reads
 from checkers.columns import FAIL, Int64, columnar
-from checkers.declarations import BOOLEAN, Detects, Option, Requires
+from checkers.declarations import BOOLEAN, Detects, Option, Requires, option_value
 from checkers.formatting import how_often, perhaps_initial
 from checkers.options import PREFILLED
 from checkers.record import Record
@@ -77,6 +78,7 @@ class RwRegister:
     initial_state = "nil"
     accepts = (
         shared.MODEL.using("the isolation level", DEFAULT),
+        undurable_reads.OPTION,
         shared.INITIAL.using(
             "the value of a key before its first write, or a map from keys to values; by default, null"
         ),
@@ -101,6 +103,10 @@ class RwRegister:
     final_violations = True
 
     def check(self, record: Record) -> Result:
+        is_strict = option_value(self, record.options, "unacknowledged_converge")
+        return undurable_reads.check_durable(record, self._check, is_strict=is_strict)
+
+    def _check(self, record: Record) -> Result:
         return judge(self.name, extract(columnar(record.history), "w"), record.options)
 
 

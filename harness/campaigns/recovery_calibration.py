@@ -159,7 +159,8 @@ def in_words(found: Recovery) -> list[str]:
     if found.waited_s:
         hint = "" if found.led else ", or define `leads` in the client file"
         lines.append(
-            f"no other node took over within {found.waited_s:.0f} s; if failover takes longer, set --recovery-s{hint}"
+            f"no other node took over within {found.waited_s:.0f} s; if failover takes longer, set "
+            f"--recovery-s{hint}. If the logs show that nodes were not yet voters, make `ready` wait for that"
         )
     if found.stalled_s:
         lines.append(

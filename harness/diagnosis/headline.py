@@ -16,6 +16,7 @@ from harness.diagnosis.extent import describe_anomalies
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.recorded_steps import recorded_facts
 from harness.diagnosis.story import story
+from harness.planning.promises import ASSUMPTION
 
 DETAILS_MAX = 500
 
@@ -45,6 +46,8 @@ class Headline(msgspec.Struct, kw_only=True):
     """what the recorded steps show about the listed crashes"""
     nodes: list[str]
     is_timed: bool
+    assumption: str = ""
+    """the declaration under which the worst anomaly would be none"""
 
     @property
     def title(self) -> str:
@@ -81,6 +84,7 @@ class Headline(msgspec.Struct, kw_only=True):
         rows = [
             ("Details", self.details),
             ("Cause", f"{self.byzantine} {self.cause}".strip()),
+            ("Assumption", self.assumption),
             ("Log", self.logged),
             ("Also", " ".join(self.also)),
             ("Planted bug", self.planted),
@@ -106,6 +110,7 @@ def headline(case: Case, found: Findings) -> Headline | None:
     broken = [prose.for_summary(text) for text in describe_anomalies(case, found.incidents, name)]
     told = story(case, found)
     details = prose.cut(prose.for_summary(told.details), DETAILS_MAX)
+    assumption = worst.anomaly.data.get(ASSUMPTION)
     return Headline(
         promise=declared.guarantee(worst.result, worst.type),
         name=name,
@@ -117,6 +122,7 @@ def headline(case: Case, found: Findings) -> Headline | None:
         cause=cause(case, found, told.faults),
         byzantine=byzantine(case, found.faults),
         logged=told.logged,
+        assumption=prose.sentence(str(assumption)) if assumption else "",
         planted=case.defect,
         facts=recorded_facts(case, found.blamed, worst.seen),
         nodes=case.nodes,

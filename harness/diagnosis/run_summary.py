@@ -9,6 +9,7 @@ from typing import Any
 from checkers.liveness.availability import MOSTLY_DOWN
 from checkers.result import Result, Verdict
 from checkers.runs.assertions import SLOW_RECOVERY
+from checkers.runs.stats import NO_OVERLAP
 from harness.diagnosis import declared
 from harness.diagnosis.severity import worst_first
 
@@ -34,11 +35,11 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
 
 
 def warned(results: Sequence[Result]) -> list[Result]:
-    """Return the results that warn of an untested change of leaders, of little service, or of a slow recovery."""
+    """Return the results that warn of an untested failover, little service or concurrency, or a slow recovery."""
     return [
         result
         for result in results
-        if (result.checker == "takeover" or result.reason in (MOSTLY_DOWN, SLOW_RECOVERY))
+        if (result.checker == "takeover" or result.reason in (MOSTLY_DOWN, SLOW_RECOVERY, NO_OVERLAP))
         and result.why
         and result.verdict != "invalid"
     ]

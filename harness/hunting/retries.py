@@ -34,7 +34,7 @@ class Retries:
         """the leads that no run has confirmed or cleared, each with the reason"""
 
     def add(self, leads: Iterable[Lead], folder: Path) -> list[str]:
-        """Store leads in the hunt's ``folder`` and queue them. Return a line about each."""
+        """Store leads in the hunt's ``folder`` and queue them. Describe those that old data cannot explain."""
         lines = []
         for lead in leads:
             place = f"{GROUP}/{len(self._leads) + 1:02d}-{slug(lead.spec.workload)}"
@@ -42,12 +42,7 @@ class Retries:
             self._leads[place] = lead
             self._waiting.append(place)
             self._open[place] = "the hunt ended before a run could check it; allow more --minutes"
-            if lead.had_old_data:
-                lines.append(
-                    f"the trial of {lead.spec.workload} failed on the data that earlier trials left, so it is "
-                    f"repeated on a new cluster; stored in {folder / place}"
-                )
-            else:
+            if not lead.had_old_data:
                 lines.append(f"{lead.why}; stored in {folder / place}, and tried again first")
         return lines
 

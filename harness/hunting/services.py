@@ -122,11 +122,13 @@ def aimed(space: SearchSpace, connections: Iterable[Sequence[str]]) -> SearchSpa
     turns = [
         turn for turn in dict.fromkeys([*first, *_others(topology, outage)]) if runnable(base, nemesis=[turn])
     ]
+    turns = [turn for turn in turns if is_upgrade(turn) or not space.skips(_variant(turn))]
     # A run has faults of several types, and some services get no traffic. The hunt lists the faults without effect.
     options = {**base.options, "checker": {"any_fault": True, **base.options.get("checker", {})}}
     unfit = {
         f"{family}:{'/'.join(pair)}": ORDERED for family in AT_START for pair in pairs if pair in ordered
     }
+    unfit |= {name: why for name, why in space.unfit.items() if space.skips(name)}
     space = replace(space, base=replace(base, options=options), connections=pairs, unfit=unfit)
     if space.nemesis:
         turns = _limited(space.nemesis, turns)

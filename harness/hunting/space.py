@@ -29,6 +29,7 @@ from harness.planning.maintenance import is_maintenance
 from harness.planning.plan import checked, is_valid, looked_up
 from harness.planning.promises import is_claimed
 from harness.planning.random_settings import NODES_MAX
+from harness.planning.skipped_faults import skipped_faults
 from harness.planning.spec import RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.planning.system_registry import under_test, with_groups
@@ -47,6 +48,7 @@ LIVE_NODES = 3
 DRIFT = "clock:drift"
 TAMPER = "byzantine:tamper"
 UNCLAIMED = "the system does not claim to tolerate that"
+SKIPPED = "the promise `skip_faults` leaves that out"
 OF_SEVERAL = ("minority", "majority", "rolling")
 """the fault variants that mean nothing on a single node"""
 UNFIT_MAX = 8
@@ -97,10 +99,16 @@ class SearchSpace(msgspec.Struct, frozen=True, dict=True):
         """Return whether runs may have a fault variant, such as ``kill:leader``."""
         return variant in self.faults.get(variant.partition(":")[0], ())
 
+    def skips(self, variant: str) -> bool:
+        """Return whether the promise ``skip_faults`` leaves out a fault variant, or its whole type."""
+        return SKIPPED in (self.unfit.get(variant), self.unfit.get(variant.partition(":")[0]))
+
     def allows(self, fault: Fault) -> bool:
         """Return whether ``nemesis`` includes a fault. A rollback needs an upgrade, so these are always included."""
         if is_upgrade(fault.family):
             return True
+        if not self.nemesis and self.skips(f"{fault.family}:{fault.shape}"):
+            return False
         aims = (aim(name, self.places) for name in self.nemesis)
         return not self.nemesis or any(
             one.covers(fault) and (one.shape is None or one.shape.name == fault.shape) for one in aims
@@ -126,7 +134,8 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
             raise UsageError(f"hunt: system {base.system!r} supports none of the workloads")
         served = [drivers.NAME]
     one = replace(base, workload=served[0])
-    unfit = _unfit(system)
+    skipped = [] if nemesis else sorted(skipped_faults(system.promises.skip_faults))
+    unfit = _unfit(system) | dict.fromkeys(skipped, SKIPPED)
     if base.upgrade_from is not None and not rolls_back(system):
         unfit[f"{upgrade.NAME}:{upgrade.ROLLBACK}"] = UNCLAIMED
     may_lose = None if "may_fail" in system.stated else 0
@@ -134,6 +143,12 @@ def search_space(base: RunSpec, workload: Sequence[str] = (), nemesis: Sequence[
     if _declares_no_drift(system, faults) and not system.may_lie(NODES_MAX):
         unfit[DRIFT] = "the system declares a `drift_ppm` of 0"
     space = SearchSpace(base, served, faults, may_lose, unfit=unfit)
+    if skipped and not faults:
+        raise UsageError("hunt: the promise `skip_faults` leaves no fault to inject")
+    if (
+        skipped and base.simulated
+    ):  # its recipes add faults of their own, unless the hunt names the allowed ones
+        nemesis = [variant for variants in faults.values() for variant in variants]
     return _limited(space, list(nemesis)) if nemesis else space
 
 

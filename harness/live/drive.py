@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Callable, Coroutine, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, nullcontext
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
@@ -17,6 +17,7 @@ from checkers.record import TraceEvent
 from harness.live import cut_off
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.runtime import cancel_all
+from harness.live.third_party.client_output import logging_to, record_stacks
 from harness.live.trace import Line, merged
 from harness.planning.environment import Observer
 from harness.planning.subject import Subject
@@ -83,9 +84,12 @@ def drive(
     async def noted(cluster: LiveCluster) -> None:
         clusters.append(cluster)
         await main(cluster)
+        if subject.sut.embedded_file is not None:
+            await record_stacks(cluster)
 
     try:
-        run(opened, subject, folder, noted, hear)
+        with nullcontext() if subject.adapter is None else logging_to(folder):
+            run(opened, subject, folder, noted, hear)
     finally:  # write the trace even if the run was interrupted
         events = _write(clusters, trace, observers)
     if (recorded := clusters[0].recorded) is not None:

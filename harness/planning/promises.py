@@ -14,6 +14,7 @@ from checkers.declarations import Description
 from checkers.result import Result
 from checkers.txn import isolation
 from harness.errors import UsageError, nearest
+from harness.planning.skipped_faults import skipped_faults
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
 from nodes.description import System
@@ -24,6 +25,8 @@ from workloads.port import Workload
 LINEARIZABLE, EVENTUAL = "linearizable", "eventual"
 LEVELS = {LINEARIZABLE: "strict-serializable", "sequential": "strong-session-serializable"}
 """consistency model -> the isolation level that says the same about transactions"""
+ASSUMPTION = "assumption"
+"""the entry of an anomaly's ``data`` that names the declaration under which it would be none"""
 GENERAL = frozenset({"stats", "availability", "progress"})
 """the checkers of every workload, which do not look at what requests return"""
 
@@ -42,7 +45,7 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
         fields["isolation"] = None  # a run's consistency model replaces all that the system says
     for name in fields.keys() - Promises.__struct_fields__:
         raise ValueError(f"promises: unknown promise {name!r}{nearest(name, Promises.__struct_fields__)}")
-    for name in ("skip", "unclaimed"):
+    for name in ("skip", "unclaimed", "skip_faults"):
         if isinstance(fields[name], str):
             fields[name] = fields[name].split(",")
     try:
@@ -51,6 +54,10 @@ def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnde
         raise ValueError(f"promises: {e}".replace("$.", "")) from e
     _level(promises)
     _transaction_level(promises)
+    try:
+        skipped_faults(promises.skip_faults)
+    except ValueError as e:
+        raise ValueError(f"promises: skip_faults: {e}") from e
     for problem in _problems(tuple(promises.skip), sut.monitors):
         raise ValueError(f"promises: skip: {problem}")
     sut = msgspec.structs.replace(sut, promises=promises)  # which updates ``unpromised``
@@ -248,11 +255,19 @@ def with_assumptions(
 ) -> list[Result]:
     """Add to each failure that rests on an ``assumed`` consistency model how to state another."""
     return [
-        msgspec.structs.replace(result, why=f"{result.why}; {hint}" if result.why else hint)
+        _with_hint(result, hint)
         if result.verdict == "invalid" and (hint := _hint(result, assumed, chosen))
         else result
         for result in results
     ]
+
+
+def _with_hint(failure: Result, hint: str) -> Result:
+    anomalies = [
+        msgspec.structs.replace(one, data={ASSUMPTION: hint, **one.data}) for one in failure.anomalies
+    ]
+    why = f"{failure.why}; {hint}" if failure.why else hint
+    return msgspec.structs.replace(failure, why=why, anomalies=anomalies)
 
 
 def _hint(failure: Result, assumed: Collection[str], chosen: Collection[str]) -> str:

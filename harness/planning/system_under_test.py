@@ -6,6 +6,7 @@ Only planning and the environments know which of these a run has. The rest of th
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import Any, NoReturn
 
 from msgspec.structs import asdict, replace
@@ -49,6 +50,8 @@ class SystemUnderTest(System, frozen=True, kw_only=True):
     """the only registered workloads that it supports; empty if it does not name them"""
     version: str = ""
     """the version that it declares, if any"""
+    embedded_file: Path | None = None
+    """the client file, if the system is a library that runs inside the node"""
     helpers: int = 0
     """the number of auxiliary nodes at the end of the node list, which receive no requests"""
     max_clusters: int | None = None
@@ -135,6 +138,7 @@ def of_adapter(adapter: Adapter) -> SystemUnderTest:
         has_leader=adapter.reports_leader(),
         recovery_s=None if recovery_s is None else constant(recovery_s),
         stated=frozenset(name for name, value in stated.items() if value is not None),
+        embedded_file=adapter.embedded_file if isinstance(adapter, ClientFileAdapter) else None,
         helpers=adapter.helpers,
         max_clusters=adapter.max_clusters,
         is_probed=True,

@@ -15,6 +15,7 @@ from harness.diagnosis import prose
 from harness.diagnosis.incidents import Incident, count_of_type
 from harness.report.cycle import Transaction, cycle_of, transactions
 from harness.report.evidence_rows import VALUE_CHARS, Row, event_row, fault_row, operation_row
+from harness.report.statements import involved_transactions
 
 ROWS_MAX = 60
 PRECISE_TIME = re.compile(r"\b(\d+\.\d{3})\d{3}(?= s\b)")
@@ -39,7 +40,7 @@ class Card(msgspec.Struct):
     cycle: list[Part]
     traceback: list[str]
     transactions: list[Transaction]
-    """the SQL statements of the cycle, if the history has them"""
+    """the SQL statements of the transactions involved, if the history has them"""
     source: Source | None
     checker_module: str
     """where a built-in checker is defined"""
@@ -61,7 +62,8 @@ def card(incident: Incident, history_file: Path | None = None) -> Card:
         data=_details(anomaly, exclude=shown),
         cycle=[msgspec.structs.replace(part, when=when) for part, when in zip(cycle, times, strict=False)],
         traceback=frames,
-        transactions=transactions(incident.facts.cycle, history_file),
+        transactions=transactions(incident.facts.cycle, history_file)
+        or involved_transactions(incident.operations, history_file),
         source=_source(incident),
         checker_module=BUILT_IN.get(incident.checker, "").partition(":")[0],
     )

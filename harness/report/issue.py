@@ -7,11 +7,15 @@ backslashes would not do: trackers still turn ``@name``, ``#1`` and URLs into me
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from shlex import quote
 from typing import NamedTuple
 
+from checkers import history
+from checkers.runs.stats import answers
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case, of_run
 from harness.diagnosis.findings import Findings, findings, of_smallest
@@ -19,6 +23,7 @@ from harness.diagnosis.headline import Headline, headline
 from harness.errors import UsageError
 from harness.report import anomalies
 from harness.report.evidence_rows import Row, operation_row
+from harness.report.hung_threads import hung_threads
 from harness.report.log_excerpts import excerpts, read_lines
 from harness.report.tested import tested
 from harness.storage import run_reader
@@ -26,9 +31,11 @@ from harness.storage.archive import ARCHIVE, TOP, Archive
 from harness.storage.redaction import Redactor
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER, read_shrunk
+from harness.systems.port import STATEMENT
 from splitbrain_io.printable import printable
 
 ROWS_MAX, NODES_MAX, TEXT_MAX, TIMES = 12, 7, 1200, 5
+STATEMENTS_MAX, ERRORS_MAX = 50, 4
 PLAIN = re.compile(r"""(?!.*(?:www\.|GH-\d))[("']*(?:[^\W_]|[.,'–…%=-])*[)"'.,:;]*""", re.IGNORECASE)  # noqa: RUF001
 
 
@@ -95,8 +102,7 @@ def _code(word: str) -> str:
 def markdown(failed: Failure, archive: Archive) -> str:
     run, case, found, summary = failed
     out, system = _Writer(archive.redactor), tested(run, archive.redactor)
-    name = Path(str(run.spec.get("bin") or run.spec.get("system"))).name
-    out.line("#", f"{name}: {summary.broken[0]}")
+    out.line("#", f"{system.name}: {summary.broken[0]}")
     for label, text in (
         ("Promise", summary.promise),
         ("Observed", f"{summary.title} {' '.join(summary.also)}"),
@@ -110,6 +116,8 @@ def markdown(failed: Failure, archive: Archive) -> str:
         out.line(f"**{label}:**", text)
     out.block("## What happened", summary.event_lines())
     out.block("## Evidence", _evidence(found, case.history_file))
+    out.block("## Errors that clients received", _errors(case, found.incidents[0].start))
+    out.block("## Threads that hung", hung_threads(run.folder))
     faults = [fault for fault in found.faults if fault.start is not None]
     blamed = {fault.number for fault in found.blamed}
     shown = sorted(sorted(faults, key=lambda f: f.number not in blamed)[:ROWS_MAX], key=lambda f: f.number)
@@ -133,6 +141,22 @@ def _more(count: int) -> list[str]:
     return [f"… and {count:,} more"] if count > 0 else []
 
 
+def _errors(case: Case, since: int) -> list[str]:
+    """Return the most frequent errors from the time ``since``, each with its count and its last occurrence."""
+    if case.history_file is None:
+        return []
+    counts: Counter[str] = Counter()
+    last = {}
+    with suppress(OSError, history.MalformedHistoryError):
+        for op in history.read(case.history_file):
+            match op.error:
+                case [_, str(text)] | str(text) if text and op.time >= since and not answers(op):
+                    kind = re.sub(r"\d+", "", text.partition(STATEMENT)[0])
+                    counts[kind] += 1
+                    last[kind] = f"last for {op.f} at {prose.seconds(op.time)} s: {text}"
+    return [f"{prose.count(count, 'time')}, {last[kind]}" for kind, count in counts.most_common(ERRORS_MAX)]
+
+
 def _evidence(found: Findings, history_file: Path | None) -> Iterator[str]:
     """Yield the checker's explanation of the worst anomaly, and the operations and events that it cites."""
     incident = found.incidents[0]
@@ -151,7 +175,8 @@ def _evidence(found: Findings, history_file: Path | None) -> Iterator[str]:
     for transaction in card.transactions:
         yield ""
         yield f"-- {transaction.name}"
-        yield from (f"{statement};" for statement in transaction.statements[:ROWS_MAX])
+        yield from (f"{statement};" for statement in transaction.statements[:STATEMENTS_MAX])
+        yield from _more(len(transaction.statements) - STATEMENTS_MAX)
 
 
 def _reproduction(out: _Writer, run: Run, archive: Archive) -> None:

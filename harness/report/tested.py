@@ -44,6 +44,8 @@ class Tested(msgspec.Struct):
     configuration: str
     commands: list[tuple[str, str]]
     files: list[tuple[str, str]]
+    name: str = ""
+    """what its maintainers call the system, with its version, if that is known; else the name of its file"""
 
 
 def tested(run: Run, redactor: Redactor) -> Tested:
@@ -59,6 +61,10 @@ def tested(run: Run, redactor: Redactor) -> Tested:
     stated = [f"{key} {prose.compact(value)}" for key, value in settings.items() if value]
     stated += [f"variables {', '.join(variables)} (values not stored)"] if variables else []
     commands = [(node, _command(launch)) for node, launch in launches.items()]
+    if "libraries" in run.made_by:
+        commands = [
+            (node, f"# a Python process that runs each client of {name} in a thread") for node in launches
+        ]
     files = [(f"{node}: {path}", text) for node, one in launches.items() for path, text in one.files.items()]
     return Tested(
         f"{name}, {nodes}",
@@ -66,7 +72,30 @@ def tested(run: Run, redactor: Redactor) -> Tested:
         redactor.text("; ".join(stated)),
         [(node, redactor.text(command)) for node, command in commands],
         [(label, redactor.text(text)) for label, text in files],
+        redactor.text(_name(run)),
     )
+
+
+def _libraries(run: Run) -> str:
+    recorded = run.made_by.get("libraries")
+    return ", ".join(map(str, recorded)) if isinstance(recorded, list) else ""
+
+
+def _name(run: Run) -> str:
+    """Name a client file's system by its library, its declared version or its banner, and any other by its file."""
+    file = Path(str(run.spec.get("bin") or run.spec.get("system")))
+    if (
+        file.suffix != ".py"
+        or run.spec.get("bin")
+        or run.made_by.get("roles")
+        or run.spec.get("env", "sim") == "sim"
+    ):
+        return file.name
+    if libraries := _libraries(run):
+        return libraries
+    if declared := run.made_by.get("system_version"):
+        return f"{file.stem.removesuffix('_client')} {declared}"
+    return next(_banners(log_files(run.folder).values()), file.name)
 
 
 def _command(launch: Launch) -> str:
@@ -86,6 +115,8 @@ def _versions(run: Run) -> Iterator[str]:
         yield label(str(version) if version else None) + (f", upgraded from {label(str(old))}" if old else "")
     elif isinstance(declared := run.made_by.get("system_version"), str):
         yield declared
+    elif libraries := _libraries(run):
+        yield libraries
     elif system in SYSTEMS and not run.spec.get("bin") and not system.endswith(".py"):
         yield _built_in(run)
     elif banners := list(dict.fromkeys(_banners(log_files(run.folder).values())))[:VERSIONS_MAX]:

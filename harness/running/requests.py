@@ -26,6 +26,7 @@ from harness.planning.timeouts import SET_UP_S, agree_s, agreement_waits, final_
 from harness.running.client_threads import Interpreter
 from harness.runtime import Runtime
 from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
+from workloads.crowded_keys import anticipating
 from workloads.generators import Context, Emission, Gen, map_ops, on_threads, script, stagger
 from workloads.generators.bursts import bursts
 from workloads.port import Call, CallError, CallTimeoutError, Workload
@@ -162,6 +163,7 @@ def main(subject: Subject, runtime: Runtime) -> Gen:
         return script((asked for asked in spec.operations if not asked.final), runtime.now())
     gap_ns, burst = int(SECOND / spec.rate), BURST.of(spec)
     gen = subject.workload.generator(subject.workload_options)
+    gen = gen if spec.simulated else anticipating(gen)
     return stagger(gap_ns, gen) if burst == 1 else bursts(burst, burst * gap_ns, gen)
 
 

@@ -127,11 +127,16 @@ def recorded_test(made_by: Mapping[str, Any]) -> RecordedTest | None:
     return RecordedTest(Path(file), colons + name, [str(flag) for flag in arguments[1:]])
 
 
-def system_identity(spec: RunSpec, sut: SystemUnderTest) -> dict[str, str]:
-    """Return the entry of ``made_by`` with the version that an adapter declares, or the SHA-256 of a ``bin``."""
+def system_identity(spec: RunSpec, sut: SystemUnderTest) -> dict[str, Any]:
+    """Return the entries of ``made_by`` with a declared version and embedded libraries, or a ``bin``'s SHA-256."""
     if spec.bin:
         return {"program": file_sha256(Path(shutil.which(spec.bin) or spec.bin))}
-    return {"system_version": sut.version} if sut.version else {}
+    identity: dict[str, Any] = {"system_version": sut.version} if sut.version else {}
+    if sut.embedded_file is not None:
+        from harness.systems.libraries import libraries_of  # noqa: PLC0415 (reads the packages' metadata)
+
+        identity["libraries"] = libraries_of(sut.embedded_file)
+    return identity
 
 
 def recorded_system(spec: Mapping[str, Any], made_by: Mapping[str, Any]) -> SystemUnderTest:

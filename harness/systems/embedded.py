@@ -7,12 +7,14 @@ are JSON lines.
 
 from __future__ import annotations
 
+import faulthandler
 import signal
 import socket
 import socketserver
 import sys
+import threading
 import traceback
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, ClassVar
@@ -20,7 +22,18 @@ from typing import Any, ClassVar
 import msgspec
 
 from harness.systems import maintenance
-from harness.systems.port import CRASH, FAILURES, UNSERVED, Place, RefusedError, UnknownError, blame
+from harness.systems.port import (
+    CANNOT_OPEN,
+    CRASH,
+    FAILURES,
+    UNSERVED,
+    Place,
+    RefusedError,
+    UnknownError,
+    UnusableClientError,
+    blame,
+)
+from harness.systems.sql.client import MISTAKES
 from harness.systems.user_client import reply
 from splitbrain_loader import load
 
@@ -29,13 +42,16 @@ CONNECT_S = 2.0
 BACKLOG = 128
 ROOT = Path(__file__).parents[2]
 """the directory from which the node imports Splitbrain"""
+STACKS_FILE = "stacks.txt"
+STACKS_SIGNAL = "SIGWINCH"
+"""Makes the node write its threads' stacks to ``STACKS_FILE``, beside its log. Other programs ignore this signal."""
 
 
 class Embedded:
     """The base class of a ``Client`` that runs inside the node.
 
-    Its ``open`` receives the node's data directory instead of a host and port. Several clients run at once, each in a
-    thread of its own.
+    Its ``open`` receives the node's data directory instead of a host and port, or else the result of the file's
+    ``open_once``. Several clients run at once, each in a thread of its own.
     """
 
 
@@ -72,6 +88,8 @@ class Remote:
                 raise UnknownError(text)
             case {"code": code, "text": text}:
                 raise RefusedError(code, text)
+            case {"unusable": text}:
+                raise UnusableClientError(text)
             case answer:
                 raise ClientBugError(f"in the node, {answer['bug']}")
 
@@ -96,12 +114,38 @@ def client_file(path: Path, namespace: Mapping[str, Any]) -> dict[str, Any]:
     return {**namespace, "port": PORT, "command": command, "Client": Remote}
 
 
+class Library:
+    """What a node's clients open: its directory, or the handle that they share if the file has ``open_once``."""
+
+    def __init__(self, open_once: Callable[[Path], Any] | None, directory: Path) -> None:
+        self._open_once = open_once
+        self._handle: Any = directory
+        self._lock = threading.Lock()
+
+    def handle(self) -> Any:
+        """Return the argument of a client's ``open``. If ``open_once`` fails, the next client calls it again."""
+        with self._lock:
+            if self._open_once is not None:
+                try:
+                    self._handle = self._open_once(self._handle)
+                except MISTAKES:
+                    raise
+                except Exception as e:
+                    raise RefusedError(UNSERVED, f"{CANNOT_OPEN}{type(e).__name__}: {e}") from e
+                self._open_once = None
+            return self._handle
+
+    def close(self) -> None:
+        if hasattr(self._handle, "close"):
+            self._handle.close()
+
+
 class Session:
     """One embedded ``Client`` and the outcomes of its requests."""
 
-    def __init__(self, settings: Mapping[str, Any], directory: Path) -> None:
+    def __init__(self, settings: Mapping[str, Any], library: Library) -> None:
         self._make = settings["Client"]
-        self._directory = directory
+        self._library = library
         listed = settings.get("unknown_errors", ())
         listed = listed if isinstance(listed, list | tuple) else (listed,)
         self._unknown_errors: tuple[type[Exception], ...] = (UnknownError, *FAILURES, *listed)
@@ -116,8 +160,13 @@ class Session:
             }
         except RefusedError as e:
             return {"code": e.code, "text": str(e)}
+        except UnusableClientError as e:
+            return {"unusable": str(e)}
         except self._unknown_errors as e:
-            return {"code": CRASH if is_open else UNSERVED, "text": f"{type(e).__name__}: {e}"}
+            text = f"{type(e).__name__}: {e}"
+            return (
+                {"code": CRASH, "text": text} if is_open else {"code": UNSERVED, "text": CANNOT_OPEN + text}
+            )
         except Exception as e:  # noqa: BLE001  the harness ends the run with this message
             traceback.print_exc()
             return {"bug": blame("invoke" if is_open else "open", e)}
@@ -126,7 +175,7 @@ class Session:
         client = self._make()
         client.workload = attributes["workload"]
         client.config = attributes["config"]
-        client.open(self._directory)
+        client.open(self._library.handle())
         self._client = client
         return {}
 
@@ -139,11 +188,16 @@ class Session:
 def main() -> None:
     """Run a node. The arguments are the client file, the address to listen on and the data directory.
 
-    After SIGTERM, each client finishes its request and is closed.
+    After SIGTERM, each client finishes its request and is closed, and then the library is.
     """
     file, address, directory = sys.argv[1:]
     declared = load(file).settings
     settings = {**declared, "Client": maintenance.client_of(declared)}
+    library = Library(declared.get("open_once"), Path(directory))
+    stacks = Path(directory).with_name(STACKS_FILE).open("w")
+    faulthandler.register(
+        signal.Signals[STACKS_SIGNAL], stacks
+    )  # this works even if a hung call holds the GIL
 
     connections: set[socket.socket] = set()
 
@@ -151,7 +205,7 @@ def main() -> None:
         disable_nagle_algorithm = True
 
         def handle(self) -> None:
-            session = Session(settings, Path(directory))
+            session = Session(settings, library)
             connections.add(self.connection)
             try:
                 with suppress(ConnectionError):
@@ -172,6 +226,7 @@ def main() -> None:
         for connection in list(connections):
             with suppress(OSError):
                 connection.shutdown(socket.SHUT_RD)
+    library.close()
 
 
 def _encoded(answer: Mapping[str, Any]) -> bytes:

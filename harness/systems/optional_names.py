@@ -142,6 +142,7 @@ FORMS = {
         "a list of the Client's methods or SQL statements, or a mapping of names to functions of a client",
         maintenance.is_declaration,
     ),
+    "open_once": Form(2, "a function that opens an embedded library in a directory", callable),
     "may_fail": Form(
         2,
         "a number of nodes, or a function of the cluster's size",

@@ -30,6 +30,10 @@ PRECONDITION_FAILED = 22
 TXN_CONFLICT = 30
 NOT_SUPPORTED = 10
 
+CANNOT_OPEN = "cannot open a client: "
+"""begins the error of a request that was not sent, because a client's ``open`` failed"""
+STATEMENT = "; statement: "
+"""in an error, precedes the SQL statement that failed"""
 
 ASKING: ContextVar[str] = ContextVar("asking", default="")
 """the name of the client whose request is being served"""
@@ -41,6 +45,8 @@ FAILURES = (OSError, EOFError, TimeoutError, ValueError, HTTPException, Subproce
 
 def blame(what: str, error: BaseException) -> str:
     """Describe an exception from user code, with its file and line. ``what`` names the function that raised it."""
+    if isinstance(error, UnusableClientError):
+        return str(error)
     if isinstance(error, UnknownError) and error.__cause__ is not None:
         error = error.__cause__
     ours = str(Path(__file__).parent.parent)
@@ -63,6 +69,10 @@ class RefusedError(Exception):
 
 class UnknownError(Exception):
     """A request that may have had its effect, or may have it later."""
+
+
+class UnusableClientError(Exception):
+    """The client file cannot work as it is. The message is complete, and says what to change."""
 
 
 class NotReadyError(UnknownError):

@@ -24,6 +24,7 @@ from typing import Any, TypeVar
 from harness.systems.optional_names import is_placeholder
 from harness.systems.port import (
     ASKING,
+    CANNOT_OPEN,
     FAILURES,
     NOT_SUPPORTED,
     PRECONDITION_FAILED,
@@ -255,7 +256,7 @@ class ThreadedClient:
         try:
             client.open(*self.endpoint)
         except self._open_errors as e:
-            raise RefusedError(UNSERVED, f"cannot open a client: {e}") from e
+            raise RefusedError(UNSERVED, f"{CANNOT_OPEN}{e}") from e
         return client
 
     async def close(self) -> None:

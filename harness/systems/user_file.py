@@ -30,7 +30,9 @@ from harness.systems.port import (
     Event,
     NotReadyError,
     Place,
+    RefusedError,
     UnknownError,
+    UnusableClientError,
     blame,
     group_of,
     ports_of,
@@ -44,6 +46,10 @@ from splitbrain_loader import UserFile
 
 REQUESTS = ("read", "write", "cas")
 READY_TIMEOUT_S = 1.0
+EARLY_PROBES = (
+    "it is also called before `setup` has finished and during faults, so return False, or list the error in "
+    "`unknown_errors`"
+)
 CLIENT_METHODS = ("open", "invoke", "close")
 
 
@@ -63,6 +69,8 @@ class ClientFileAdapter(Adapter):
 
     default_nodes: int | None = None
     """How many nodes a run has unless it says otherwise; None: the usual number."""
+    embedded_file: Path | None = None
+    """The client file, if its ``Client`` runs inside the node."""
 
     def __init__(self, path: Path, namespace: Mapping[str, Any]) -> None:
         self.name = path.stem
@@ -261,6 +269,11 @@ class ClientFileAdapter(Adapter):
             if is_ready:
                 raise
             raise NotReadyError(str(e)) from e
+        except RefusedError:
+            raise
+        except Exception as e:
+            hook = "leads" if events or is_ready else "ready"
+            raise UnusableClientError(f"{blame(hook, e)}; {EARLY_PROBES}") from e
         return events
 
     def formed(self, seen: Mapping[str, Mapping[str, dict[str, Any]]]) -> bool:
@@ -298,9 +311,12 @@ def _of_client(file: UserFile) -> ClientFileAdapter:
     }
     if embedded.Embedded in bases:
         namespace = embedded.client_file(file.path, namespace)
+    elif "open_once" in namespace:
+        raise ValueError("open_once: expected a class Client that inherits from Embedded")
     adapter = (SqlAdapter if SqlClient in bases else ClientFileAdapter)(file.path, namespace)
     if embedded.Embedded in bases:
         adapter.default_nodes = 1
+        adapter.embedded_file = file.path
     return adapter
 
 

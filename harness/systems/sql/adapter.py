@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from harness.systems.port import Client, Place, RefusedError, UnknownError
 from harness.systems.sql.client import CREATE_TABLES, SqlClient
-from harness.systems.sql.dialects import DIALECTS, LEVELS, level_of
+from harness.systems.sql.dialects import DIALECTS, LEVELS, Dialect, level_of
 from nodes.promises import Promises
 
-SINGLE_ROWS = ("register", "g-set")
+SINGLE_ROWS = ("register", "g-set", "store")
 TRANSACTIONS = ("txn-list-append", "txn-rw-register")
 WORKLOADS = {
     "read uncommitted": TRANSACTIONS,
@@ -28,7 +28,7 @@ def client_file(namespace: Mapping[str, Any]) -> dict[str, Any]:
     client: type[SqlClient] = namespace["Client"]
     if client.connect is SqlClient.connect:
         raise ValueError("class Client is missing connect, which must return a DB-API connection")
-    if client.dialect not in (None, *DIALECTS):
+    if not isinstance(client.dialect, Dialect) and client.dialect not in (None, *DIALECTS):
         raise ValueError(f"Client.dialect: expected one of {', '.join(DIALECTS)}, got {client.dialect!r}")
     level = level_of(client.isolation)
     promises: Promises = namespace.get("promises", Promises())

@@ -1,28 +1,34 @@
-"""``SqlClient``: serves the register, set, bank and transaction workloads with the statements of a SQL database."""
+"""``SqlClient``: serves the register, store, set, bank and transaction workloads with SQL statements."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from textwrap import shorten
 from typing import Any, TypeVar
 
 from harness.systems.port import (
+    CANNOT_OPEN,
+    KEY_DOES_NOT_EXIST,
     NOT_SUPPORTED,
     PRECONDITION_FAILED,
+    STATEMENT,
     UNAVAILABLE,
     UNSERVED,
     RefusedError,
     UnknownError,
+    UnusableClientError,
 )
-from harness.systems.sql.dialects import DIALECTS, SERIALIZABLE, Dialect, dialect_of, level_of
-from harness.systems.sql.statements import TABLES, Statements
+from harness.systems.sql.dialects import AMEND, DIALECTS, SERIALIZABLE, Dialect, dialect_of, level_of
+from harness.systems.sql.statements import Statements, is_value
 
 T = TypeVar("T")
 
 CREATE_TABLES = "create_tables"
 """the request with which the harness sets a cluster up"""
 PREVENT_LOST_UPDATES = ("repeatable read", SERIALIZABLE)
-MISTAKES = (NameError, AttributeError, TypeError, ImportError, NotImplementedError)
+STATEMENT_CHARS = 200
+MISTAKES = (NameError, AttributeError, TypeError, ImportError, NotImplementedError, UnusableClientError)
 """exceptions of ``connect`` that show a mistake in the client file, and not a database that is down"""
 
 
@@ -36,8 +42,8 @@ class SqlClient:
 
     isolation = SERIALIZABLE
     """the isolation level that sessions ask for, and that transactions are checked against"""
-    dialect: str | None = None
-    """``postgresql``, ``mysql`` or ``sqlite``; None: the one that the connection's driver speaks"""
+    dialect: str | Dialect | None = None
+    """``postgresql``, ``mysql``, ``sqlite`` or a result of ``sql_dialect``; None: the one that the driver speaks"""
 
     def connect(self, *where: Any) -> Any:
         """Return a new DB-API connection. The arguments are a host and port, or an embedded database's directory."""
@@ -79,10 +85,12 @@ class SqlClient:
                 return self._txn(steps)
             case {"type": "read", "key": int(key)}:
                 return self._alone(lambda sql: sql.read(key))
-            case {"type": "write", "key": int(key), "value": int(value)}:
+            case {"type": "write", "key": int(key), "value": value} if is_value(value):
                 return self._alone(lambda sql: sql.write(key, value))
-            case {"type": "cas", "key": int(key), "from": int(old), "to": int(new)}:
+            case {"type": "cas", "key": int(key), "from": old, "to": new} if is_value(old) and is_value(new):
                 return self._alone(lambda sql: sql.compare_and_set(key, old, new))
+            case {"type": "delete", "key": int(key)}:
+                return self._delete(key)
             case {"type": "read"} if "key" not in op:
                 return self._alone(Statements.elements)
             case {"type": "add", "element": int(element)}:
@@ -94,8 +102,22 @@ class SqlClient:
         raise RefusedError(NOT_SUPPORTED, f"the SQL client does not serve {op}; keys and values are integers")
 
     def _create_tables(self) -> None:
-        for statement in TABLES:
-            self.execute(statement)
+        def run(sql: Statements) -> None:
+            try:
+                for statement in self._dialect.tables:
+                    sql.execute(statement)
+                with suppress(Exception):  # without autocommit, the check's ROLLBACK would drop the tables
+                    sql.execute("COMMIT")
+                sql.check_driver()
+            except Exception as e:
+                _reject_bad_syntax(e, sql.sent)
+                raise
+
+        self._alone(run)
+
+    def _delete(self, key: int) -> None:
+        if not self._alone(lambda sql: sql.delete(key)):
+            raise RefusedError(KEY_DOES_NOT_EXIST, f"key {key} has no row")
 
     def _txn(self, steps: list[Any]) -> dict[str, Any]:
         def run(sql: Statements) -> dict[str, Any]:
@@ -119,27 +141,29 @@ class SqlClient:
         try:
             return run(sql)
         except Exception as e:
-            raise self._failure(e, may_have_committed=True) from e
+            raise self._failure(e, sql, may_have_committed=True) from e
 
     def _in_transaction(self, run: Callable[[Statements], T]) -> T:
         sql = self._statements()
         is_committing = False
         try:
-            sql.begin()
+            sql.begin(may_reinsert=self._dialect.reinserts and self._level != "read uncommitted")
             result = run(sql)
             is_committing = True
             sql.execute("COMMIT")
         except Exception as e:
-            failure = self._failure(e, may_have_committed=is_committing)
+            failure = self._failure(e, sql, may_have_committed=is_committing)
             self._roll_back()
             raise failure from e
         return result
 
-    def _failure(self, error: Exception, *, may_have_committed: bool) -> Exception:
+    def _failure(self, error: Exception, sql: Statements, *, may_have_committed: bool) -> Exception:
         """Return the exception that reports a driver's error. Drop the connection unless it was a rejection."""
         if isinstance(error, RefusedError):
             return RefusedError(error.code, str(error))
-        text = _describe(error)
+        if isinstance(error, UnusableClientError):
+            return UnusableClientError(str(error))
+        text = _describe(error, sql.sent)
         code = None if isinstance(error, UnknownError) else self._dialect.rejection(error)
         if code is not None:
             return RefusedError(code, text)
@@ -162,31 +186,37 @@ class SqlClient:
 
     def _connect(self) -> None:
         """Open a connection and set its session up. Raises RefusedError if the database does not let us."""
+        sent: list[str] = []
         try:
             self._connection = self.connect(*self._where)
             self._dialect = self._dialect_in_use()
-            self._start_session()
+            self._start_session(sent)
         except MISTAKES:
             self.close()
             raise
         except Exception as e:
             self.close()
-            raise RefusedError(UNSERVED, f"cannot connect: {_describe(e)}") from e
+            _reject_bad_syntax(e, sent)
+            raise RefusedError(UNSERVED, f"{CANNOT_OPEN}{_describe(e, sent)}") from e
 
     def _dialect_in_use(self) -> Dialect:
         if not hasattr(self._connection, "cursor"):
             raise TypeError(f"connect() returned {self._connection!r}; expected a DB-API connection")
+        if isinstance(self.dialect, Dialect):
+            return self.dialect
         dialect = dialect_of(self._connection) if self.dialect is None else DIALECTS.get(self.dialect)
         if dialect is None:
             driver = type(self._connection).__module__
             raise TypeError(f"set Client.dialect to one of {', '.join(DIALECTS)} for the driver {driver}")
         return dialect
 
-    def _start_session(self) -> None:
+    def _start_session(self, sent: list[str]) -> None:
+        """Set the session up, and note in ``sent`` the statement that must succeed."""
         _use_autocommit(self._connection)
         self._cursor = self._connection.cursor()
         if self._dialect.isolate is not None:
-            self._cursor.execute(self._dialect.isolate.format(level=self._level.upper()))
+            sent.append(self._dialect.isolate.format(level=self._level.upper()))
+            self._cursor.execute(sent[-1])
         for statement in self._dialect.tuning:
             with suppress(Exception):
                 self._cursor.execute(statement)
@@ -220,6 +250,16 @@ def _use_autocommit(connection: Any) -> None:
         connection.isolation_level = None
 
 
-def _describe(error: Exception) -> str:
+def _reject_bad_syntax(error: Exception, sent: list[str]) -> None:
+    """Raise UnusableClientError if the database cannot parse the last statement of the setup, as no retry helps."""
+    if sent and ("syntax" in str(error).lower() or type(error).__name__.startswith("NotImplemented")):
+        raise UnusableClientError(
+            f"{_describe(error, sent)}; if the database needs other SQL, {AMEND}"
+        ) from error
+
+
+def _describe(error: Exception, sent: list[str]) -> str:
+    """Return a driver's error in one line, with the last of the statements that were ``sent``."""
+    statement = f"{STATEMENT}{shorten(sent[-1], STATEMENT_CHARS)}" if sent else ""
     first_line = str(error).strip().partition("\n")[0]
-    return f"{type(error).__name__}: {first_line}"
+    return f"{type(error).__name__}: {first_line}{statement}"

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, get_type_hints
 
 import msgspec
 
+from harness.errors import nearest
 from harness.systems.port import TXN_CONFLICT, UNAVAILABLE
 
 SERIALIZABLE = "serializable"
@@ -19,6 +20,21 @@ LEVELS = {
 """An isolation level of SQL -> the model that transactions are checked against. PostgreSQL and InnoDB both implement
 repeatable read with snapshots, which allow write skew.
 """
+ROWS = "splitbrain_rows"
+"""One row for each key: ``id`` and ``copy`` hold the key, and ``val`` a number. ``list`` holds numbers joined by
+spaces, or the padding of a large ``val``.
+"""
+ELEMENTS = "splitbrain_elements"
+"""one row for each element of the set"""
+AMEND = "amend Client.dialect with sql_dialect()"
+
+
+def _tables(text_type: str) -> tuple[str, ...]:
+    columns = f"id BIGINT PRIMARY KEY, copy BIGINT NOT NULL, val BIGINT, list {text_type}, UNIQUE (copy, id)"
+    return (
+        f"CREATE TABLE IF NOT EXISTS {ROWS} ({columns})",
+        f"CREATE TABLE IF NOT EXISTS {ELEMENTS} (element BIGINT PRIMARY KEY)",
+    )
 
 
 class Dialect(msgspec.Struct, frozen=True, kw_only=True):
@@ -32,16 +48,22 @@ class Dialect(msgspec.Struct, frozen=True, kw_only=True):
     """statements that shorten the waits for locks. A database may reject them"""
     begins: tuple[str, ...]
     """the ways to begin a transaction"""
-    on_conflict: str
-    """the clause that makes an INSERT update an existing row; the assignments follow it"""
+    on_conflict: str | None
+    """the clause that makes an INSERT update an existing row; the assignments follow it. None if there is none"""
     concatenation: str
     """the expression that joins the texts ``{0}`` and ``{1}``"""
-    count_changes: str | None
-    """the query for the number of rows that the last statement changed; None: the cursor's ``rowcount`` has it"""
+    count_changes: str | Callable[[Any], int] | None
+    """How to count the rows that the last statement changed: by a query, or by a function of the cursor. None: the
+    cursor's ``rowcount`` has the number.
+    """
     maintenance: tuple[str, ...]
     """the statements with which operators checkpoint, compact and analyze a database"""
     rejection: Callable[[Exception], int | None]
     """returns Maelstrom's error code if the error says that the statement had no effect, and otherwise None"""
+    tables: tuple[str, ...] = _tables("TEXT")
+    """the statements that create the tables, unless they exist"""
+    reinserts: bool = True
+    """whether a transaction may delete a row and insert it again"""
 
 
 POSTGRESQL_REJECTIONS = {
@@ -136,6 +158,7 @@ DIALECTS = {
             "FLUSH LOGS",
         ),
         rejection=_mysql_rejection,
+        tables=_tables("MEDIUMTEXT"),
     ),
     "sqlite": Dialect(
         drivers=("sqlite3", "apsw", "turso"),
@@ -157,6 +180,32 @@ DIALECTS = {
         rejection=_sqlite_rejection,
     ),
 }
+
+
+def sql_dialect(name: str, **changes: Any) -> Dialect:
+    """Return the dialect ``postgresql``, ``mysql`` or ``sqlite`` with other values for some fields (docs/sql.md).
+
+    Raises ValueError for an unknown name or field, or a value of the wrong type.
+    """
+    if name not in DIALECTS:
+        raise ValueError(f"sql_dialect: expected one of {', '.join(DIALECTS)}, got {name!r}")
+    checked = {field: _checked(field, value) for field, value in changes.items()}
+    dialect = msgspec.structs.replace(DIALECTS[name], **checked)
+    if not dialect.begins:
+        raise ValueError("sql_dialect: begins: expected at least one statement")
+    return dialect
+
+
+def _checked(field: str, value: Any) -> Any:
+    types = get_type_hints(Dialect) | {"count_changes": str | None}
+    if field not in types:
+        raise ValueError(f"sql_dialect: unknown field {field!r}{nearest(field, types)}")
+    if field in ("count_changes", "rejection") and callable(value):
+        return value
+    try:
+        return msgspec.convert(value, types[field])
+    except msgspec.ValidationError as e:
+        raise ValueError(f"sql_dialect: {field}: {e}") from e
 
 
 def dialect_of(connection: Any) -> Dialect | None:

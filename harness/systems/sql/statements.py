@@ -1,4 +1,4 @@
-"""The tables of the SQL client, and the different ways in which a transaction reads and writes their rows.
+"""The different ways in which the SQL client reads, writes and deletes rows.
 
 A database takes another path through its code for each way, and bugs hide in single paths. All keys and values are
 integers, so they are written into the statements: no driver's parameter style is needed, and a report can quote them.
@@ -6,26 +6,30 @@ integers, so they are written into the statements: no driver's parameter style i
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
+from contextlib import suppress
 from hashlib import blake2b
 from typing import Any, TypeVar
 
-from harness.systems.port import UnknownError
-from harness.systems.sql.dialects import Dialect
+from harness.systems.port import UnknownError, UnusableClientError
+from harness.systems.sql.dialects import AMEND, ELEMENTS, ROWS, Dialect
 
 T = TypeVar("T")
 
-ROWS = "splitbrain_rows"
-"""one row for each key: ``id`` and ``copy`` hold the key, ``val`` a number and ``list`` numbers joined by spaces"""
-ELEMENTS = "splitbrain_elements"
-"""one row for each element of the set"""
-COLUMNS = "id BIGINT PRIMARY KEY, copy BIGINT NOT NULL, val BIGINT, list TEXT, UNIQUE (copy, id)"
-TABLES = (
-    f"CREATE TABLE IF NOT EXISTS {ROWS} ({COLUMNS})",
-    f"CREATE TABLE IF NOT EXISTS {ELEMENTS} (element BIGINT PRIMARY KEY)",
-)
 CONDITIONS = ("id = {0}", "id = {0}", "copy = {0}", "id > {0} - 1 AND id < {0} + 1")
 """The ways to find a row: by primary key (the most likely), by a secondary index, and by a range."""
+REINSERTS_ONE_IN = 4
+"""one in this many transactions deletes the rows that it writes, and inserts them again"""
+PADDED = re.compile(r"(-?[0-9]+)([ \t]+)")
+"""an integer that the run option ``value_bytes`` has made large"""
+SPARE_KEY = -(2**31) + 1
+"""a key that no workload uses"""
+
+
+def is_value(value: object) -> bool:
+    """Return whether a row can hold a register's value."""
+    return isinstance(value, int) or (isinstance(value, str) and PADDED.fullmatch(value) is not None)
 
 
 class Statements:
@@ -43,6 +47,7 @@ class Statements:
         self._request = request
         self._choices = 0
         self._may_rewrite = may_rewrite
+        self._reinserts = False
 
     def execute(self, statement: str) -> None:
         self.sent.append(statement)
@@ -52,7 +57,26 @@ class Statements:
         self.execute(statement)
         return list(self._cursor.fetchall())
 
-    def begin(self) -> None:
+    def check_driver(self) -> None:
+        """Raise UnusableClientError unless the driver counts changed rows, and is in autocommit mode."""
+        row = f"id = {SPARE_KEY}"
+        delete = f"DELETE FROM {ROWS} WHERE {row}"
+        self.execute(delete)  # an earlier attempt may have left it
+        insert = _insert(SPARE_KEY, {"val": "0"})
+        on_conflict = self._dialect.on_conflict
+        self.execute(insert if on_conflict is None else f"{insert} {on_conflict} val = 0")
+        if not self._changes(f"UPDATE {ROWS} SET val = 1 WHERE {row}"):
+            raise _uncounted(0)
+        with suppress(Exception):  # there should be no transaction
+            self.execute("ROLLBACK")
+        if not self._changes(delete):
+            raise UnusableClientError(
+                "a ROLLBACK undid a statement outside a transaction; expected connect() to return a connection "
+                "in autocommit mode"
+            )
+
+    def begin(self, *, may_reinsert: bool) -> None:
+        self._reinserts = may_reinsert and self._hashed("reinsert") % REINSERTS_ONE_IN == 0
         self.execute(self._choose(self._dialect.begins))
 
     def read(self, key: int) -> Any:
@@ -61,22 +85,36 @@ class Statements:
         Several rows for one key, or a damaged list, become a value that was never written, which checkers reject.
         """
         rows = self.query(f"SELECT val, list FROM {ROWS} WHERE {self._condition(key)}")
-        values = [number if text is None else _list_of(text) for number, text in rows]
+        values = [_value_of(number, text) for number, text in rows]
         if len(values) > 1:
             return [f"{len(values)} rows: {values}"]
         return values[0] if values else None
 
-    def write(self, key: int, value: int) -> None:
-        self._upsert(key, "val", inserted=str(value), updated=str(value))
+    def write(self, key: int, value: int | str) -> None:
+        columns = _columns(value)
+        if self._reinserts:
+            self._reinsert(key, columns)
+        else:
+            self._upsert(key, inserted=columns, updated=columns)
+
+    def delete(self, key: int) -> bool:
+        """Delete a key's row, and return whether there was one."""
+        return self._changes(f"DELETE FROM {ROWS} WHERE {self._condition(key)}")
 
     def append(self, key: int, value: int) -> None:
         joined = self._dialect.concatenation.format(f"{ROWS}.list", f"' {value}'")
-        self._upsert(key, "list", inserted=f"'{value}'", updated=joined)
+        self._upsert(key, inserted={"list": f"'{value}'"}, updated={"list": joined})
+        if not self._reinserts:
+            return
+        # The transaction has just written the row, so no isolation level lets this copy lose another's append.
+        elements = self.read(key)
+        if isinstance(elements, list) and all(isinstance(element, int) for element in elements):
+            self._reinsert(key, {"list": f"'{' '.join(map(str, elements))}'"})
 
-    def compare_and_set(self, key: int, old: int, new: int) -> bool:
+    def compare_and_set(self, key: int, old: int | str, new: int | str) -> bool:
         if old == new:  # MySQL counts only the rows whose value has changed
             return bool(self.read(key) == old)
-        return self._update(key, f"val = {new}", f" AND val = {old}")
+        return self._update(key, _assignments(_columns(new)), f" AND val = {int(old)}")
 
     def withdraw(self, account: int, amount: int) -> bool:
         """Take ``amount`` from an account, unless it has less."""
@@ -105,8 +143,11 @@ class Statements:
 
     def _choose(self, ways: Sequence[T]) -> T:
         self._choices += 1
-        [byte] = blake2b(f"{self._choices} {self._request}".encode(), digest_size=1).digest()
-        return ways[byte % len(ways)]
+        return ways[self._hashed(self._choices) % len(ways)]
+
+    def _hashed(self, choice: int | str) -> int:
+        [byte] = blake2b(f"{choice} {self._request}".encode(), digest_size=1).digest()
+        return byte
 
     def _toss(self) -> bool:
         return self._choose((True, False))
@@ -114,26 +155,68 @@ class Statements:
     def _condition(self, key: int) -> str:
         return self._choose(CONDITIONS).format(key)
 
-    def _upsert(self, key: int, column: str, *, inserted: str, updated: str) -> None:
-        """Set a column with one statement, or else with an UPDATE and, if that finds no row, an INSERT."""
-        insert = f"INSERT INTO {ROWS} (id, copy, {column}) VALUES ({key}, {key}, {inserted})"
-        if self._toss():
-            self.execute(f"{insert} {self._dialect.on_conflict} {column} = {updated}")
-        elif not self._update(key, f"{column} = {updated}"):
+    def _upsert(self, key: int, *, inserted: dict[str, str], updated: dict[str, str]) -> None:
+        """Set columns with one statement, or else with an UPDATE and, if that finds no row, an INSERT."""
+        insert = _insert(key, inserted)
+        if self._toss() and self._dialect.on_conflict is not None:
+            self.execute(f"{insert} {self._dialect.on_conflict} {_assignments(updated)}")
+        elif not self._update(key, _assignments(updated)):
             self.execute(insert)
+
+    def _reinsert(self, key: int, columns: dict[str, str]) -> None:
+        self.delete(key)
+        self.execute(_insert(key, columns))
 
     def _update(self, key: int, assignment: str, condition: str = "") -> bool:
         """Update a key's row, and return whether that changed it."""
-        self.execute(f"UPDATE {ROWS} SET {assignment} WHERE {self._condition(key)}{condition}")
-        if self._dialect.count_changes is None:
-            return bool(self._cursor.rowcount > 0)
+        return self._changes(f"UPDATE {ROWS} SET {assignment} WHERE {self._condition(key)}{condition}")
+
+    def _changes(self, statement: str) -> bool:
+        """Execute a statement, and return whether it changed a row."""
+        self.execute(statement)
         try:
-            self._cursor.execute(self._dialect.count_changes)
-            [(count,)] = self._cursor.fetchall()
-        except Exception as e:  # even a rejection of this query does not undo the update
-            raise UnknownError(f"cannot count the updated rows: {e}") from e
-        return bool(count)
+            count = self._count_changes()
+        except Exception as e:  # even a rejection of this query does not undo the statement
+            raise UnknownError(f"cannot count the changed rows: {e}") from e
+        if not isinstance(count, int) or count < 0:
+            raise _uncounted(count)
+        return count > 0
+
+    def _count_changes(self) -> object:
+        how = self._dialect.count_changes
+        if how is None:
+            return getattr(self._cursor, "rowcount", None)
+        if callable(how):
+            return how(self._cursor)
+        self._cursor.execute(how)
+        [(count,)] = self._cursor.fetchall()
+        return int(count)
 
 
-def _list_of(text: str) -> list[int | str]:
+def _uncounted(count: object) -> UnusableClientError:
+    return UnusableClientError(
+        f"the driver's rowcount is {count!r}; expected the number of changed rows. To set `count_changes`, {AMEND}"
+    )
+
+
+def _columns(value: int | str) -> dict[str, str]:
+    """Return the columns that hold a register's value, each with its SQL literal."""
+    if isinstance(value, str) and (padded := PADDED.fullmatch(value)):
+        return {"val": padded[1], "list": f"'{padded[2]}'"}
+    return {"val": str(int(value))}
+
+
+def _insert(key: int, columns: dict[str, str]) -> str:
+    return f"INSERT INTO {ROWS} (id, copy, {', '.join(columns)}) VALUES ({key}, {key}, {', '.join(columns.values())})"
+
+
+def _assignments(columns: dict[str, str]) -> str:
+    return ", ".join(f"{column} = {value}" for column, value in columns.items())
+
+
+def _value_of(number: int | None, text: str | None) -> Any:
+    if text is None:
+        return number
+    if number is not None and text.isspace():
+        return f"{number}{text}"
     return [int(word) if word.removeprefix("-").isdecimal() else word for word in text.split()]

@@ -1,9 +1,15 @@
 """A client that runs inside the node: outcomes cross the connection, and faults hit the library."""
 
+import logging
+import warnings
 from pathlib import Path
 
 import pytest
 
+from harness.live.third_party.client_output import LOG_FILE, logging_to
+from harness.systems.embedded import Library
+from harness.systems.libraries import libraries_of
+from harness.systems.port import RefusedError
 from tests.command_line import refused
 
 SKEWED = '''
@@ -72,3 +78,60 @@ def test_a_bug_in_the_client_is_named_with_its_line(call):
 
 def test_a_command_is_rejected(call):
     refused(run(call, IN_MEMORY + "command = ['true']"), "command", "Embedded")
+
+
+def test_a_library_is_opened_once_after_any_failures_and_then_closed(tmp_path):
+    library = Library(lambda directory: (directory / "data").open(), tmp_path)
+    with pytest.raises(RefusedError, match="FileNotFoundError"):
+        library.handle()
+    (tmp_path / "data").touch()
+    handle = library.handle()
+    assert library.handle() is handle
+    library.close()
+    assert handle.closed
+
+
+def test_the_imported_distributions_are_named_with_their_versions(tmp_path):
+    (tmp_path / "db.py").write_text("import os, pytest\nfrom splitbrain.adapters import Embedded")
+    assert libraries_of(tmp_path / "db.py") == [f"pytest {pytest.__version__}"]
+
+
+@pytest.mark.filterwarnings("always")
+def test_a_drivers_log_and_warnings_stay_with_the_run(tmp_path, capsys, monkeypatch):
+    logger = logging.getLogger("driver")
+    monkeypatch.setattr(logger, "propagate", False)  # to pytest's handlers
+    with logging_to(tmp_path):
+        logger.warning("rollback failed")
+        warnings.warn("100% unsafe fork", stacklevel=1)
+    logged = (tmp_path / LOG_FILE).read_text()
+    assert "rollback failed" in logged
+    assert "100% unsafe fork" in logged
+    assert not capsys.readouterr().err
+
+
+HANGING = """
+import ctypes, sqlite3
+from splitbrain.adapters import Embedded
+__splitbrain__ = {"workloads": ["g-set"], "open_once": lambda directory: set()}
+def deadlock():
+    while True:
+        ctypes.PyDLL(None).sleep(100)  # holds the GIL
+class Client(Embedded):
+    def open(self, elements): self.elements = elements
+    def close(self): pass
+    def invoke(self, op):
+        if len(self.elements) > 5:
+            deadlock()
+        return set(self.elements) if op["type"] == "read" else self.elements.add(op["element"])
+"""
+
+
+@pytest.mark.nightly
+def test_the_issue_of_a_hang_has_the_library_the_error_and_the_stacks(call):
+    assert run(call, HANGING, "--time-limit", "2").code == 1
+    assert call("export", "latest", "--issue", "-o", "issue").code == 0
+    issue = Path("issue/issue.md").read_text()
+    assert issue.startswith("# SQLite 3.")
+    assert "in deadlock" in issue
+    assert "## Errors that" in issue
+    assert "sys.path" not in issue

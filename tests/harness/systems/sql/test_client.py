@@ -10,10 +10,17 @@ from harness.planning.plan import make_plan
 from harness.planning.promises import fitting_workloads
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
-from harness.systems.port import PRECONDITION_FAILED, TXN_CONFLICT, UNAVAILABLE, UNSERVED
+from harness.systems.port import (
+    KEY_DOES_NOT_EXIST,
+    PRECONDITION_FAILED,
+    TXN_CONFLICT,
+    UNAVAILABLE,
+    UNSERVED,
+    UnusableClientError,
+)
 from harness.systems.sql.client import CREATE_TABLES
 from harness.systems.sql.dialects import DIALECTS
-from splitbrain.adapters import RefusedError, SqlClient, UnknownError
+from splitbrain.adapters import RefusedError, SqlClient, UnknownError, sql_dialect
 
 
 class Breaking:
@@ -72,7 +79,15 @@ def test_every_way_to_append_and_read_gives_the_same_lists(client):
         done = txn(client, ("append", key, value), ("r", key, None))
         assert done["txn"][1] == ["r", key, list(range(3 * key, value + 1))]
         sent += done["statements"]
-    for way in ("ON CONFLICT", "UPDATE splitbrain", "WHERE id =", "WHERE copy =", "WHERE id >", "IMMEDIATE"):
+    for way in (
+        "ON CONFLICT",
+        "UPDATE splitbrain",
+        "WHERE id =",
+        "WHERE copy =",
+        "WHERE id >",
+        "IMMEDIATE",
+        "DELETE",
+    ):
         assert any(way in statement for statement in sent), way
 
 
@@ -230,3 +245,89 @@ def test_a_committed_update_is_unknown_if_its_rows_cannot_be_counted(client):
     with pytest.raises(RefusedError):
         client.invoke({"type": "transfer", "from": 1, "to": 2, "amount": 1})
     assert read(client, 1) == 2
+
+
+def test_a_deleted_key_is_absent_until_it_is_written_again(client):
+    for value in range(8):
+        client.invoke({"type": "write", "key": 1, "value": value})
+        assert read(client, 1) == value
+        client.invoke({"type": "delete", "key": 1})
+        assert read(client, 1) is None
+    with pytest.raises(RefusedError) as rejection:
+        client.invoke({"type": "delete", "key": 1})
+    assert rejection.value.code == KEY_DOES_NOT_EXIST
+
+
+def amended(directory, **changes):
+    opened = Client()
+    opened.dialect = sql_dialect("sqlite", **changes)
+    opened.open(directory)
+    opened.invoke({"type": CREATE_TABLES})
+    return opened
+
+
+@pytest.mark.parametrize(
+    ("changes", "word"), [({"reinserts": False}, "DELETE"), ({"on_conflict": None}, "CONFLICT")]
+)
+def test_a_dialect_can_do_without_a_way_to_write(client, tmp_path, changes, word):
+    for writer, is_used in ((client, True), (amended(tmp_path, **changes), False)):
+        done = [txn(writer, ("w", 1, value), ("r", 1, None)) for value in range(20)]
+        assert [one["txn"][1][2] for one in done] == list(range(20))
+        assert (word in str(done)) == is_used
+
+
+@pytest.mark.parametrize(
+    ("changes", "word"),
+    [
+        ({"count_changes": lambda _: -1}, "rowcount is -1"),
+        ({"count_changes": lambda _: 0}, "rowcount is 0"),
+        ({"count_changes": None}, "rowcount is None"),
+        ({"isolate": "SET LEVEL {level}"}, "SET LEVEL SERIALIZABLE"),
+        ({"tables": ["MAKE TABLE t"]}, "MAKE TABLE t"),
+        ({"on_conflict": "OR ELSE"}, "OR ELSE"),
+    ],
+)
+def test_a_dialect_that_does_not_fit_is_rejected_during_setup(tmp_path, changes, word):
+    with pytest.raises(UnusableClientError, match=word):
+        amended(tmp_path, **changes)
+
+
+def test_a_driver_without_autocommit_is_rejected(tmp_path):
+    class Implicit(Client):
+        def connect(self, directory):
+            connection = super().connect(directory)
+            connection.db.isolation_level = "DEFERRED"
+            return connection
+
+    opened = Implicit()
+    opened.open(tmp_path)
+    with pytest.raises(UnusableClientError, match="autocommit"):
+        opened.invoke({"type": CREATE_TABLES})
+
+
+def test_the_setup_leaves_no_row(client):
+    assert client.execute("SELECT * FROM splitbrain_rows") == []
+
+
+@pytest.mark.parametrize(
+    "changes", [{"begin": ["BEGIN"]}, {"begins": "BEGIN"}, {"begins": []}, {"rejection": 1}]
+)
+def test_a_wrong_amendment_is_rejected(changes):
+    with pytest.raises(ValueError, match=next(iter(changes))):
+        sql_dialect("mysql", **changes)
+
+
+def test_an_error_names_its_statement(client):
+    client.breaks = "INSERT", OSError("gone")
+    with pytest.raises(UnknownError, match="INSERT INTO splitbrain_elements"):
+        client.invoke({"type": "add", "element": 1})
+
+
+def test_a_large_value_comes_back_whole(client):
+    first, second = "1" + " \t" * 5000, "2" + "\t " * 5000
+    client.invoke({"type": "write", "key": 1, "value": first})
+    assert read(client, 1) == first
+    assert client.invoke({"type": "cas", "key": 1, "from": first, "to": second})
+    assert read(client, 1) == second
+    with pytest.raises(RefusedError):
+        client.invoke({"type": "write", "key": 1, "value": "1 ' --"})
