@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 import math
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from statistics import NormalDist, median
 from typing import ClassVar, Literal, NamedTuple
@@ -18,12 +18,14 @@ import numpy as np
 from harness.comparing.metrics import METRICS, OF_CAMPAIGNS, Metric
 from harness.comparing.metrics import TOLERANCE as TOLERANCE  # noqa: PLC0414  a released name
 from harness.comparing.sides import DELIVERED, Measured, Side, kinds
-from harness.comparing.significance import Sample, adjusted
+from harness.comparing.significance import Sample, adjusted, fisher
 from harness.errors import INVALID, OK, UNKNOWN, UsageError
 from splitbrain_loader.renamed import RenamedKeywords
 
 SURE = 0.01
 """The significance level: the probability of a false alarm on any metric when two builds are equal."""
+SUSPICIOUS = 0.05
+"""a failure that is more frequent at this level does not pass while it is undecided"""
 END = 1.96
 """a 95 % interval reaches this many standard deviations to either side of the estimate"""
 POWER = 0.84
@@ -137,6 +139,7 @@ def compare(first: Side, second: Side, tolerance: float | Mapping[str, float] | 
         _judge(answer, sample, least)
         answer.suspicious = _is_suspicious(answer, sample)
     too_few = all(sample.min_p_value() > least for (_, sample), least in zip(found, sure, strict=True))
+    results[1:1] = _by_anomaly(matched)
     worse = any(answer.outcome == "worse" for answer in results)
     is_open = too_few or any(answer.suspicious for answer in results)
     others = [side for block in matched if not block.is_pair for _, side in block.members]
@@ -176,6 +179,44 @@ def _match(first: Side, second: Side) -> list[_Block]:
                 _Block(kind, [*((run, 0) for run in left), *((run, 1) for run in alone)], is_pair=False)
             )
     return matched
+
+
+def _by_anomaly(matched: Sequence[_Block]) -> list[Answer]:
+    """Count the failed runs for each anomaly that the second side has more often, so that no other one hides it.
+
+    One that the first side never has does not pass, however rare it is, unless a slow machine can cause it.
+    """
+    sides = [[run.entry for block in matched for run, side in block.members if side == n] for n in (0, 1)]
+    failed = ([entry for entry in entries if entry.verdict == "invalid"] for entries in sides)
+    before, after = (Counter(sign for entry in entries for sign in entry.anomalies) for entries in failed)
+    timing = {sign for entry in sides[1] for sign in entry.timing}
+    runs = len(sides[0]), len(sides[1])
+    answers = []
+    for sign in sorted(sign for sign in after if after[sign] / runs[1] > before[sign] / runs[0]):
+        answer = Answer(
+            name=f"invalid:{sign}",
+            words=f"runs with {sign}",
+            unit="runs",
+            first=before[sign],
+            second=after[sign],
+            runs=runs,
+        )
+        answer.chance = min(1.0, 2 * len(after) * fisher(before[sign], after[sign], runs))
+        if answer.chance <= SURE:
+            answer.outcome = "worse"
+        else:
+            answer.suspicious = answer.chance < SUSPICIOUS or not (before[sign] or sign in timing)
+            answer.more = _more_runs(before[sign], after[sign], runs, SURE / 2 / len(after))
+        answers.append(answer)
+    return answers
+
+
+def _more_runs(before: int, after: int, runs: tuple[int, int], sure: float) -> int | None:
+    """Estimate how many more runs would tell two rates of failure apart; None if very many."""
+    for times in (2, 3, 5, 10):
+        if fisher(times * before, times * after, (times * runs[0], times * runs[1])) <= sure:
+            return (times - 1) * max(runs)
+    return None
 
 
 def _source(metric: Metric, matched: Sequence[_Block]) -> str:

@@ -13,6 +13,7 @@ TOLERANCE, WIDE_TOLERANCE = 0.1, 0.25
 """Values that differ by less than this share count as equal. The wide one is for tail latency and recovery times."""
 WIDEST_TOLERANCE = 0.5
 """for amounts that a new helper function, index or field raises noticeably"""
+CPU_TOLERANCE = 0.15
 PERCENT_MAX = 1000
 RESOURCES = ("work", "work_growth", "memory", "memory_growth", "snapshot_bytes", "disk_bytes")
 """the metrics of the gate's long runs"""
@@ -62,6 +63,8 @@ METRICS = {
         Metric("messages", "messages per operation", "number", 0.01),
         Metric("bytes", "bytes per operation", "number", 1),
         Metric("syncs", "syncs per operation", "number", 0.01),
+        Metric("packets", "packets per operation", "number", 0.01),
+        Metric("cpu", "CPU time per operation", "s", 1e-5, CPU_TOLERANCE),
         Metric("idle_messages", "messages per idle second", "number", 1),
         Metric("idle_bytes", "bytes per idle second", "number", 100),
         Metric("idle_syncs", "syncs per idle second", "number", 1),
@@ -82,6 +85,7 @@ OF_CAMPAIGNS = tuple(
     name for name in METRICS if name not in ("stalls", "detection", "repair_bytes", *RESOURCES)
 )
 OF_THE_GATE = tuple(name for name in METRICS if name not in ("invalid", "unknown", "recovery", "gap"))
+OF_SIMULATIONS = tuple(name for name in OF_THE_GATE if name not in ("packets", "cpu"))
 
 
 def parse_tolerances(texts: Iterable[str], names: Collection[str] = OF_THE_GATE) -> dict[str, float]:

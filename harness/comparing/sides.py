@@ -63,6 +63,8 @@ class _Checked(msgspec.Struct):
 
 class _World(msgspec.Struct):
     delivered: int | None = None
+    direct: bool = False
+    """whether the nodes connect to each other, so that ``delivered`` has only the packets that a fault diverted"""
     costs: dict[str, int] = {}
     idle: dict[str, int] = {}
 
@@ -104,7 +106,7 @@ def side(store: Store, text: str) -> Side:
         entries = _chosen(folder, entries, choice["field"], choice["value"], text)
     if not entries:
         raise UsageError(f"{text}: the campaign has no finished runs")
-    runs = [Measured(entry, _figures(folder, entry)) for entry in sorted(entries, key=lambda e: e.number)]
+    runs = [Measured(entry, figures_of(folder, entry)) for entry in sorted(entries, key=lambda e: e.number)]
     return Side(text, folder, runs, (choice["field"], choice["value"]) if choice else ("", ""), hunt)
 
 
@@ -153,7 +155,7 @@ def _text(value: Any) -> str:
     return value if isinstance(value, str) else msgspec.json.encode(value).decode()
 
 
-def _figures(folder: Path, entry: Entry) -> dict[str, float]:
+def figures_of(folder: Path, entry: Entry) -> dict[str, float]:
     """Load the metrics of one run. Times are in seconds."""
     found: dict[str, float | None] = {
         "invalid": entry.verdict == "invalid",
@@ -180,8 +182,12 @@ def _figures(folder: Path, entry: Entry) -> dict[str, float]:
 
 
 def _costs(world: _World, ok: int) -> dict[str, float]:
-    """Return a run's traffic and syncs, per successful operation and per second of its quiet period."""
-    totals = {DELIVERED: world.delivered, **{name: world.costs.get(name) for name in COSTS}}
+    """Return a run's costs, per successful operation and per second of its quiet period."""
+    totals: dict[str, float | None] = {name: world.costs.get(name) for name in (*COSTS, "packets")}
+    if "cpu_ns" in world.costs:
+        totals["cpu"] = world.costs["cpu_ns"] / SECOND
+    if not world.direct:
+        totals[DELIVERED] = world.delivered or None
     found = {name: total / ok for name, total in totals.items() if total is not None and ok}
     if idle_s := world.idle.get("ns", 0) / SECOND:
         found |= {f"idle_{name}": world.idle[name] / idle_s for name in COSTS if name in world.idle}

@@ -146,3 +146,15 @@ def adjusted(chances: list[float]) -> list[float]:
         most = max(most, min(1.0, chances[at] * (len(chances) - rank)))
         raised[at] = most
     return raised
+
+
+def fisher(first: int, second: int, runs: tuple[int, int]) -> float:
+    """Return the p-value of Fisher's exact test that the second of two sets of ``runs`` fails more often."""
+
+    def log_choices(n: int, k: int) -> float:
+        return math.lgamma(n + 1) - math.lgamma(k + 1) - math.lgamma(n - k + 1)
+
+    total = first + second
+    whole = log_choices(sum(runs), total)
+    extreme = range(second, min(total, runs[1]) + 1)
+    return sum(math.exp(log_choices(runs[1], k) + log_choices(runs[0], total - k) - whole) for k in extreme)

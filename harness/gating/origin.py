@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections import Counter
 from contextlib import suppress
-from math import comb
 
 import msgspec
 from msgspec.structs import replace
 
 from harness.campaigns.limits import SpentError, within
+from harness.comparing.significance import fisher
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
 from harness.hunting.execute_short_runs import LIMITS
@@ -93,9 +93,7 @@ def in_version(spec: RunSpec, version: str) -> RunSpec:
 
 def is_more_frequent(after: int, before: int, runs: int) -> bool:
     """Return whether ``after`` failures are significantly more than ``before``, in ``runs`` each (Fisher's test)."""
-    total = after + before
-    extreme = sum(comb(runs, k) * comb(runs, total - k) for k in range(after, total + 1))
-    return extreme / comb(2 * runs, total) < SIGNIFICANCE
+    return fisher(before, after, (runs, runs)) < SIGNIFICANCE
 
 
 def signs_of(spec: RunSpec) -> list[str]:
