@@ -13,6 +13,7 @@ import msgspec
 
 from harness.errors import UsageError
 from harness.live import settings
+from harness.live.costs import CostMeter
 from harness.live.errors import OutOfReachError, StartError
 from harness.live.faults.cables import Cables
 from harness.live.faults.firewall import Firewall
@@ -36,6 +37,7 @@ from harness.live.operators import Operator
 from harness.live.runtime import LiveRuntime, cancel_all, line
 from harness.live.third_party.maintenance import Maintenance
 from harness.live.third_party.points import Points
+from harness.live.third_party.versioned_program import unused_sources
 from harness.live.trace import Event, Follower, Line
 from harness.planning.random_streams import Streams
 from harness.planning.run_options import REPLY_PATTERN
@@ -152,6 +154,8 @@ class LiveCluster(LiveRuntime):
             proxies.latency = latency
             proxies.arrived = self._router.arrived
         self.counts_all_messages = bool(spec.bin) and self.network is self._carrier
+        is_carried = isinstance(proxies, LinkProxies) or (spec.env == "process" and subject.adapter is None)
+        self._cost_meter = CostMeter(members, self.network if is_carried else None)
         self._message_replies = MessageReplies(REPLY_PATTERN.of(spec))
         self._replies = replies or self._message_replies
         self._maintenance = maintenance
@@ -204,6 +208,7 @@ class LiveCluster(LiveRuntime):
             self.spawn(self._follow())
         for operator in self._operators:
             await operator.set_up()
+        await self._cost_meter.begin()
         self.begin()
 
     async def _start_first(self, member: Member) -> None:
@@ -226,6 +231,7 @@ class LiveCluster(LiveRuntime):
 
     async def tend(self) -> None:
         """Wait until the system has recovered from the last fault, and have the operators repair it."""
+        await self._cost_meter.end()
         await asyncio.gather(
             until_serving(self._members.values(), self.startup.rules.timeout_s),
             *(operator.await_recovery() for operator in self._operators),
@@ -258,9 +264,13 @@ class LiveCluster(LiveRuntime):
     def figures(self) -> dict[str, Any]:
         """Return run statistics: message counts, starts per node, and the fault-injection mechanisms used."""
         counts = self.links()
+        unused = unused_sources(member.runner.program for member in self._members.values())
         return {
+            **({"unused_versions": unused} if unused else {}),
+            **({"costs": self._cost_meter.costs} if self._cost_meter.costs else {}),
             **{name: value for operator in self._operators for name, value in operator.figures().items()},
             "delivered": sum(c.delivered for c in counts.values()),
+            **({"direct": True} if self.traced and not self.own else {}),
             "refused": sum(c.refused for c in counts.values()),
             "garbage": {name: member.garbage for name, member in self._members.items() if member.garbage},
             **({"means": self.means} if self.means else {}),

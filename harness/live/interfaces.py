@@ -5,6 +5,7 @@ from __future__ import annotations
 from harness.live.faults import faketime, lazyfs
 from harness.live.links import packets
 from harness.live.third_party import namespaces, points
+from harness.live.third_party.versions import Version
 from harness.planning.subject import Subject
 from harness.planning.support import ALWAYS, IF_DECLARED, IF_UPGRADED, Condition, Support
 from nemeses.crash_points import LockPointPort, PointPort
@@ -43,10 +44,11 @@ def _no_fake_clock(subject: Subject) -> str:
     """Return why libfaketime cannot set the clocks of the run's programs, or "" if it can."""
     if faketime.library() is None:
         return faketime.MISSING
-    if subject.adapter is None:
-        return faketime.refusal(subject.spec.bin or "")
-    refusals = map(faketime.refusal, subject.adapter.clocks(subject.config))
-    return next(filter(None, refusals), "")
+    spec = subject.spec
+    programs = [spec.bin or ""] if subject.adapter is None else list(subject.adapter.clocks(subject.config))
+    if spec.version is not None:
+        programs = [name and Version(spec.version).program(name) for name in programs]
+    return next(filter(None, map(faketime.refusal, programs)), "")
 
 
 def _no_clock_in_container(subject: Subject) -> str:
@@ -121,6 +123,7 @@ MAELSTROM_PROCESSES = Support(
         PointPort: SECCOMP,
         LockPointPort: ALWAYS,
         ByzantinePort: ALWAYS,
+        UpgradePort: IF_UPGRADED,
     },
     _REASONS,
 )

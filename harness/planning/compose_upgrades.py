@@ -38,14 +38,20 @@ def upgrade_of(spec: RunSpec) -> Upgrade:
     return known
 
 
-def compared(project: Project, version: str) -> Upgrade:
-    """Compare a project with a ref or a directory. Raises UsageError, also if no service differs."""
+def differences(project: Project, version: str) -> Upgrade:
+    """Compare a project with a ref or a directory. Raises UsageError."""
     file = Path(os.path.normpath(project.files[0]))
     name = versions.label(version)
     with as_usage_error(UsageError, f"upgrade_from: {name}: "):
         main = _old_file(file, version)
         trees = Trees.around(main.parent, file.parent)
-        found = upgrade_to(project, main, trees, partial(_source_files, trees))
+        return upgrade_to(project, main, trees, partial(_source_files, trees))
+
+
+def compared(project: Project, version: str) -> Upgrade:
+    """Return the ``differences``. Raises UsageError, also if no service differs."""
+    found = differences(project, version)
+    file, name = project.files[0], versions.label(version)
     if not found.changes:
         raise UsageError(
             f"upgrade_from: no service of {file.name} differs between {name} and the working tree, so an upgrade "
@@ -68,14 +74,14 @@ def _old_file(file: Path, version: str) -> Path:
 
 def _source_files(trees: Trees, path: Path) -> Iterator[Path]:
     """Yield the files at or below a path, without those that tests generate or the working tree's git ignores."""
-    is_generated = cache(lambda directory: directory == trees.old or _is_generated(directory))
+    is_generated = cache(lambda directory: directory == trees.old or is_generated_directory(directory))
     for file in _walk(path) if path.is_relative_to(trees.old) else _not_ignored(path):
         inner = file.parents[: max(0, len(file.parts) - len(path.parts) - 1)]
         if not any(map(is_generated, inner)):
             yield file
 
 
-def _is_generated(directory: Path) -> bool:
+def is_generated_directory(directory: Path) -> bool:
     """Return whether a directory is a cache, a virtual environment or a store of runs."""
     marks = ("pyvenv.cfg", "*/????????T??????Z-*")
     return bool(GENERATED.fullmatch(directory.name)) or any(any(directory.glob(mark)) for mark in marks)

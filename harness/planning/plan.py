@@ -32,7 +32,7 @@ from harness.planning.subject import MEMBERSHIP, Subject
 from harness.planning.system_registry import under_test, upgraded_from, with_groups
 from harness.planning.system_under_test import SystemUnderTest
 from harness.planning.upgrades import is_upgrade, old_settings, rolls_back, upgrade_faults
-from harness.planning.versions import pinned
+from harness.planning.versions import is_stack, pinned
 from nemeses import crash_points
 from nemeses import registry as nemeses
 from nemeses.aiming import Aim, aim, needs_leader, with_nodes
@@ -255,7 +255,7 @@ def _check_versions(planned: Plan) -> None:
     for field in VERSION_FIELDS:
         if getattr(spec, field) is None:
             continue
-        if field == "upgrade_from" and planned.adapter is not None:
+        if planned.system is None and (field == "upgrade_from" or not is_stack(spec)):
             continue  # the environment looks for the version
         if planned.system is None:
             raise UsageError(f"{field}: {spec.bin or spec.system} is not a protocol written in Python")

@@ -64,7 +64,7 @@ def upgrade_faults(
 
 def version_names(spec: RunSpec) -> dict[str, str]:
     """Return the names of the old and the new version, for reports."""
-    new = "the version under test" if is_third_party(spec) else label(spec.version)
+    new = "the version under test" if spec.bin or is_third_party(spec) else label(spec.version)
     return {upgrade.OLD: label(spec.upgrade_from), upgrade.NEW: new}
 
 

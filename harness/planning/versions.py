@@ -118,13 +118,17 @@ def resolved(repository: Path, version: str) -> str:
     return str(Path(version).resolve())
 
 
+def cache_directory() -> Path:
+    """Return the directory that keeps exported commits and builds."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path("~/.cache").expanduser()).resolve() / "splitbrain"
+
+
 def tree_of(repository: Path, version: str) -> Path:
     """Return a directory with the files of a version. A commit is exported on first use. Raises UsageError."""
     version = resolved(repository, version)
     if not _COMMIT.fullmatch(version):
         return Path(version)
-    home = Path(os.environ.get("XDG_CACHE_HOME") or Path("~/.cache").expanduser())
-    tree = home.resolve() / "splitbrain" / "versions" / version
+    tree = cache_directory() / "versions" / version
     try:
         if not tree.is_dir():
             _export(repository, commit_of(repository, version), tree)
@@ -293,9 +297,10 @@ def is_third_party(spec: RunSpec) -> bool:
 
 def pinned(spec: RunSpec) -> RunSpec:
     """Return ``spec`` with commits and absolute paths for versions, so that it keeps its meaning when a ref moves."""
-    if spec.upgrade_from is not None and is_third_party(spec):
-        is_directory = spec.env != "docker" and os.path.isdir(spec.upgrade_from)  # noqa: PTH112 (never raises)
-        return replace(spec, upgrade_from=str(Path(spec.upgrade_from).resolve())) if is_directory else spec
+    named = {field: version for field in VERSION_FIELDS if (version := getattr(spec, field)) is not None}
+    if named and (spec.bin is not None or is_third_party(spec)):
+        paths = {field: str(Path(one).resolve()) for field, one in named.items() if os.path.isdir(one)}  # noqa: PTH112
+        return spec if spec.env == "docker" else replace(spec, **paths)
     for field in (*VERSION_FIELDS, "checks_from"):
         if (version := getattr(spec, field)) is not None and not _COMMIT.fullmatch(version):
             with as_usage_error(UsageError, f"{field}: "):

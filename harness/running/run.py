@@ -49,6 +49,7 @@ from harness.running.resource_use import Meter, mark_of
 from harness.running.self_checks.audit import Tally, raise_on, uncovered, unseen
 from harness.running.self_checks.ledger import Ledger
 from harness.running.storm_results import storm_results
+from harness.running.unused_versions import unused_versions
 from harness.storage.history_cache import write_cache
 from harness.storage.provenance import made_by, named_files, options_entry, system_identity
 from harness.storage.store import NEEDS_FILE, RESULTS_FILE, RUN_FILE, write_atomic
@@ -232,6 +233,7 @@ class Recording:
         if self._folder is not None:
             results = [with_rejected_cas(result, input_of(result.checker)) for result in results]
             results += own_histories(planned.spec, self._folder) + antithesis.check_run(self._folder)
+            results += unused_versions(self._world.get("unused_versions", ()))
             results += dropped_output(self._world.get("garbage", {}), self._folder)
         results = with_assumptions(results, self._options.get("assumed", ()), names)
         if self._cut_short:

@@ -22,7 +22,7 @@ from harness.live.faults.faketime import FakeClock
 from harness.live.faults.resources import limit_own_memory
 from harness.live.members.data_damage import LocalRunner
 from harness.live.members.program import Program
-from harness.live.remote.container import is_here
+from harness.live.remote.container import is_here, is_local
 from harness.live.remote.port import Remote, RemoteError
 from harness.storage.launch import record_launch
 
@@ -151,6 +151,13 @@ class ContainerRunner(LocalRunner):
                 self.up = False
                 raise StartError(f"node {self.name}: {one_line(e)}") from e
             await self._ended.wait()  # the error only means that the container has already exited
+
+    def local_pid(self) -> int | None:
+        with suppress(*TROUBLE):
+            self.container.reload()
+            if is_local(self.container):
+                return int(self.container.attrs["State"]["Pid"])
+        return None
 
     def _attend(self) -> None:
         """Mark the node as up and subscribe to its container's exit. Must be called before the container starts."""

@@ -24,6 +24,8 @@ class DiskCounts(msgspec.Struct):
     syncs: int = 0
     sync_ns: int = 0
     has_stale_cache: bool = False
+    all_syncs: int = 0
+    """unlike ``syncs``, this includes those of directories and those without a fault"""
 
 
 class FaultyDisk:
@@ -48,7 +50,9 @@ class FaultyDisk:
         self.trouble = trouble
 
     def counts(self) -> DiskCounts:
-        return msgspec.structs.replace(self._counts, has_stale_cache=self._disk.has_stale_cache)
+        return msgspec.structs.replace(
+            self._counts, has_stale_cache=self._disk.has_stale_cache, all_syncs=self._disk.syncs
+        )
 
     def reset_syncs(self) -> None:
         self._counts.syncs = 0

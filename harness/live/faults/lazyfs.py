@@ -154,6 +154,10 @@ class Lossy:
         observed.syncs = counts.syncs
         observed.sync_ns = counts.sync_ns
 
+    async def syncs(self) -> int:
+        """Return the number of syncs since the last power loss."""
+        return (await self._counts("count")).all_syncs
+
     async def _counts(self, command: str) -> DiskCounts:
         return msgspec.json.decode(await self._ask(command, "counts"), type=DiskCounts)
 

@@ -138,7 +138,7 @@ class Disk:
         """inodes whose names have changed since the journal was last written"""
         self._names_since = 0.0
         """when the first name changed since the journal was last written"""
-        self._syncs = 0
+        self.syncs = 0
         self.has_stale_cache = False
         """whether a sync has failed since the cache was last dropped"""
 
@@ -222,7 +222,7 @@ class Disk:
     def sync(self, fd: int, *, data_only: bool = False) -> None:
         """Sync a file. Then raise OSError if another descriptor's sync has failed since this one's last."""
         inode = self._open[fd][0]
-        self._syncs += 1
+        self.syncs += 1
         file = self._files.pop(inode, None)
         grown = file is not None and (file.fresh or file.size != os.fstat(fd).st_size)
         if grown or (not data_only and (file is not None or inode in self._renamed)):
@@ -234,7 +234,7 @@ class Disk:
             raise OSError(errno.EIO, os.strerror(errno.EIO))
 
     def sync_all(self) -> None:
-        self._syncs += 1
+        self.syncs += 1
         self._files.clear()
         self._commit()
 
@@ -324,7 +324,7 @@ class Disk:
         os.rename(self.at(old), self.at(new))
 
     def sync_folder(self, path: str) -> None:
-        self._syncs += 1
+        self.syncs += 1
         inode = os.lstat(self.at(path)).st_ino
         if inode in self._names or inode in self._renamed:
             self._commit()
@@ -379,8 +379,8 @@ class Disk:
     def lose(self, draws: Draws) -> Lost:
         """Simulate a power loss by discarding or tearing unsynced changes. No file may be open."""
         lost = self.drop_cache()
-        lost.syncs = self._syncs
-        self._syncs = 0
+        lost.syncs = self.syncs
+        self.syncs = 0
         self._files = {i: file for i, file in self._files.items() if not self._written_back(file.since)}
         if self._names and not self._written_back(self._names_since) and draws.between(0, 2):
             self._restore_names(lost)

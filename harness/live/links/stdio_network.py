@@ -79,4 +79,5 @@ class Network(Wires):
             wire.count.refused += 1
         else:
             wire.count.delivered += 1
+            self.delivered_bytes += len(line)
             self._deliver(wire.dst, line)

@@ -224,6 +224,7 @@ class NearEnd(asyncio.Protocol):
             self._early.append(data)
         else:
             wire.count.delivered += frames
+            self._proxies.delivered_bytes += len(data)
             self._far.write(data)
             for _ in range(frames):
                 self._proxies.arrived(wire.dst)

@@ -73,6 +73,7 @@ class Wires:
     def __init__(self, streams: Streams) -> None:
         self.in_flight = 0
         """frames that are delayed and have not arrived yet"""
+        self.delivered_bytes = 0
         self._streams = streams
         self._wires: dict[Link, Wire] = {}
         self._handles: dict[int, tuple[list[Wire], LinkRule | None]] = {}

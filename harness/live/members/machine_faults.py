@@ -121,6 +121,12 @@ class Machine:
         except (CallTimeoutError, msgspec.ValidationError):
             return  # the node is dead, paused or too busy
 
+    async def syncs(self) -> int | None:
+        """Ask the node how often it has synced its log; None if it does not respond."""
+        before = self._reading
+        await self.read()
+        return None if self._reading is before else self._reading.syncs
+
     async def damage(self, damage: Damage) -> int:
         member = self._member
         async with member.changing:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
+from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
@@ -20,7 +21,8 @@ class Program(ABC):
     """whether it is Splitbrain's host for protocols, which starts no other processes"""
     version = ""
     """``old`` or ``new``: the version of the latest start, in a run with upgrades"""
-
+    directory: Path | None = None
+    """the working directory for the latest command, if it is not that of the harness"""
     members: tuple[str, ...] = ()
     """the members that a node without data joins, if they are no longer the run's first ones"""
 

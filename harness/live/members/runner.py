@@ -94,6 +94,14 @@ class Runner(ABC):
         """Run a program beside the node, and return its output. Raises CalledProcessError or ConnectionError."""
         raise ConnectionError(f"{self.name}: cannot run {argv[0]} beside this node")
 
+    def local_pid(self) -> int | None:
+        """Return the id of the node's first process, if that runs on this machine. This call blocks."""
+        return None
+
+    async def syncs(self) -> int | None:
+        """Return how often the program has synced its data, if its file system counts that."""
+        return None
+
     async def stalled_traffic(self, *, is_paused: bool) -> int:
         """Count the traffic from peers that a pause has held up, if it does not pass through the harness."""
         del is_paused

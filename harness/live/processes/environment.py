@@ -11,6 +11,7 @@ from pathlib import Path
 from harness.errors import UsageError
 from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
+from harness.live.costs import counts_syncs
 from harness.live.drive import drive
 from harness.live.faults.faketime import FakeClock
 from harness.live.faults.lazyfs import Lossy, sweep
@@ -25,6 +26,7 @@ from harness.live.processes.versions import builds_of, check_versions
 from harness.live.reaper import Reaper
 from harness.live.settings import latency
 from harness.live.third_party.points import Points
+from harness.live.third_party.versions import check_directories
 from harness.planning.environment import Environment
 from harness.planning.run_options import WRITE_BACK_S
 from harness.planning.subject import Subject
@@ -43,9 +45,11 @@ def check(subject: Subject) -> None:
     """Raise UsageError if the binary cannot be run, or the requested faults or transport are unsupported."""
     spec = subject.spec
     latency(spec)
-    check_versions(spec)
-    if spec.bin is not None:
-        find_binary(spec.bin)
+    if spec.bin is None:
+        check_versions(spec)
+    else:
+        check_directories(spec)
+        find_binary(spec.bin, spec.version)
     if spec.transport != "tcp":
         return
     if spec.bin is not None:
@@ -64,13 +68,15 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
     """Yield a cluster of local processes and kill them on exit. Raises StartError if the binary cannot be run."""
     spec, streams = subject.spec, subject.streams
     if spec.bin is not None:
-        find_binary(spec.bin)
+        find_binary(spec.bin, spec.version)
     fake_clock = spec.bin is not None and MAELSTROM_PROCESSES.provides(subject, ClockPort)
-    loses_power = spec.bin is not None and MAELSTROM_PROCESSES.provides(subject, PowerPort)
-    if loses_power:
+    is_mounted = spec.bin is not None and (
+        counts_syncs(spec) or MAELSTROM_PROCESSES.provides(subject, PowerPort)
+    )
+    if is_mounted:
         sweep()
     points = Points() if support(subject).provides(subject, PointPort) else None
-    builds = builds_of(spec, folder)
+    builds = builds_of(spec, folder) if spec.bin is None else {}
     reaper = Reaper()
     proxies = LinkProxies(spec.node_names(), streams) if spec.transport == "tcp" else None
     secret = secret_of(streams)
@@ -80,8 +86,9 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
         process = partial(ProcessRunner, name, home, reaper=reaper, points=points)
         if spec.bin is not None:
             clock = FakeClock(home) if fake_clock else None
-            disk = Lossy(name, home / "data", WRITE_BACK_S.of(spec)) if loses_power else None
-            runner = process(Binary(spec.bin, spec.args), piped=True, fake_clock=clock, disk=disk)
+            disk = Lossy(name, home / "data", WRITE_BACK_S.of(spec)) if is_mounted else None
+            binary = Binary(spec.bin, spec.args, spec.upgrade_from, spec.version)
+            runner = process(binary, piped=True, fake_clock=clock, disk=disk)
             return Member(runner, StdioChannel(runner.pipes))
         protocol = partial(ProtocolProgram, name, builds, streams, str(home), python=sys.executable)
         if proxies is None:

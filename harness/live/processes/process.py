@@ -26,6 +26,8 @@ from harness.live.members.program import Program
 from harness.live.processes.orphans import Orphans, adopting
 from harness.live.reaper import Reaper, end_strays, state
 from harness.live.third_party.sockets import unread_connections
+from harness.live.third_party.versioned_program import VersionedProgram
+from harness.live.third_party.versions import Version
 from harness.planning.random_streams import Stream
 from harness.storage.launch import record_launch
 from nemeses.port import DiskTrouble, NodeState
@@ -68,8 +70,9 @@ def exit_descriptor(pid: int) -> int:
     return readable
 
 
-def find_binary(name: str) -> str:
-    """Return the path of a node's binary. Raises StartError if it cannot be run."""
+def find_binary(name: str, version: str | None = None) -> str:
+    """Return the path of a node's binary, in the directory ``version`` if it has one. Raises StartError."""
+    name = Version(version).program(name) if version else name
     path = Path(name)
     if os.sep not in name:
         found = shutil.which(name)
@@ -98,16 +101,20 @@ def check_interpreter(program: str, whose: str) -> None:
         raise StartError(f"{whose}: {program}: its #! line names {interpreter!r}, which does not exist{hint}")
 
 
-class Binary(Program):
+class Binary(VersionedProgram):
     """A user's program that speaks Maelstrom's protocol."""
 
-    def __init__(self, path: str, arguments: Sequence[str]) -> None:
+    def __init__(
+        self, path: str, arguments: Sequence[str], upgrade_from: str | None = None, at: str | None = None
+    ) -> None:
+        super().__init__(upgrade_from, at)
         self._path = path
         self._arguments = arguments
 
     def command(self, incarnation: int) -> list[str]:
         del incarnation
-        return [find_binary(self._path), *self._arguments]
+        self.version = self._installed
+        return self._in_version([find_binary(self._path, self.source), *self._arguments])
 
 
 class ProcessRunner(LocalRunner):
@@ -153,6 +160,12 @@ class ProcessRunner(LocalRunner):
     def pid(self) -> int:
         assert self._process is not None
         return self._process.pid
+
+    def local_pid(self) -> int | None:
+        return None if self._process is None else self._process.pid
+
+    async def syncs(self) -> int | None:
+        return None if self._disk is None else await self._disk.syncs()
 
     def pipes(self) -> tuple[int, int]:
         """Return the descriptors of the process's standard output and standard input."""
@@ -214,6 +227,7 @@ class ProcessRunner(LocalRunner):
                 stdout=subprocess.PIPE if self._piped else log,
                 stderr=log,
                 env=self._environment(),
+                cwd=self.program.directory,
                 pass_fds=inherited,
                 bufsize=0,
                 start_new_session=True,

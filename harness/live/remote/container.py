@@ -168,9 +168,12 @@ def namespaces(name: str, container: Any) -> LocalRemote | None:
 
 def is_here(container: Any) -> bool:
     """Return whether the container's process runs on this machine, and this process is root."""
+    return is_local(container) and not os.geteuid()
+
+
+def is_local(container: Any) -> bool:
+    """Return whether the container's process runs on this machine."""
     process = Path(f"/proc/{container.attrs['State']['Pid']}")
     with suppress(OSError):
-        return not os.geteuid() and any(
-            container.id in (process / name).read_text() for name in ("cgroup", "mountinfo")
-        )
+        return any(container.id in (process / name).read_text() for name in ("cgroup", "mountinfo"))
     return False
