@@ -141,7 +141,19 @@ def _lanes(planned: Iterable[Planned]) -> list[_Lane]:
         new = _Lane(live=not run.spec.simulated, exclusive=run.expect == "invalid")
         lane = lanes.setdefault((new.live, run.cell if new.exclusive else 0), new)
         lane.waiting.append(run)
+    if (real := lanes.get((True, 0))) is not None:
+        real.waiting = deque(_interleaved(real.waiting))
     return list(lanes.values())
+
+
+def _interleaved(runs: Iterable[Planned]) -> list[Planned]:
+    """Let the cells take turns, so that a change in the machine's load affects them alike. Baselines stay first."""
+    seen: Counter[int] = Counter()
+    turns = []
+    for run in runs:
+        seen[run.cell] += run.number >= 0
+        turns.append((seen[run.cell] if run.number >= 0 else 0, run))
+    return [run for _, run in sorted(turns, key=lambda turn: turn[0])]
 
 
 class CampaignRunner:
