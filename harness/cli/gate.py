@@ -24,35 +24,62 @@ from harness.cli.common import (
     SummaryOption,
     open_store,
     say,
+    say_if_uncompiled,
 )
+from harness.cli.run_flags import stated_fields, with_flags
 from harness.errors import VERDICT_CODES, UsageError, one_line
+from harness.planning.flags import Argument, arguments, command_line, parse_pairs
 from harness.storage.gate_origin import GATES, record_change
-from harness.storage.store import Store, write_atomic
+from harness.storage.store import Store, slug, write_atomic
 from splitbrain_loader.names import ROOT
 
 if TYPE_CHECKING:
+    from harness.gating.decision import Decision
     from harness.planning.spec import RunSpec
 
 
+PROTOCOL_MINUTES = 3.0
+REAL_FIELDS = (
+    *("bin", "args", "checks", "checkers", "promises", "env", "nodes"),
+    *("recovery_s", "time_limit", "rate", "concurrency", "op_timeout"),
+)
+"""the fields that can be stated for the runs of a real system"""
+HELP = {
+    "env": "Where a client file's nodes run: `process` (default) or `docker`.",
+    "nodes": "Number of nodes (default: chosen for each run).",
+    "time_limit": "Duration of each run's workload in seconds (default: chosen for each run).",
+    "rate": "Operations per second (default: chosen for each run).",
+}
+
+
 def register(app: typer.Typer) -> None:
-    app.command("gate")(gate)
+    app.command("gate")(with_flags(gate, REAL_FIELDS, **HELP))
 
 
 def gate(
     base: Annotated[
         str,
-        typer.Option(help="The branch, tag or commit to merge into, such as `origin/main`.", metavar="REF"),
+        typer.Option(
+            help="The branch, tag or commit to merge into, such as `origin/main`; or a directory or image.",
+            metavar="REF",
+        ),
     ],
     system: Annotated[
         list[str] | None,
         typer.Option(
-            help="A protocol's file or name; repeatable (default: the built-in ones that the change can affect).",
+            help="A client file, adapter, Compose file or protocol; repeatable (default: the built-in protocols).",
             metavar="NAME",
         ),
     ] = None,
     minutes: Annotated[
-        float, typer.Option(min=0.01, max=10_000, help="Time in minutes for each protocol.", metavar="N")
-    ] = 3.0,
+        float | None,
+        typer.Option(
+            min=0.01,
+            max=10_000,
+            help="Time in minutes for each system (default: 10; a Compose file: 30; a protocol: 3).",
+            metavar="N",
+        ),
+    ] = None,
     seed: Annotated[
         int | None,
         typer.Option(min=0, max=1 << 62, help="Seed of the first run (default: random).", metavar="N"),
@@ -69,57 +96,105 @@ def gate(
     store: StoreOption = Path(DEFAULT_STORE),
     junit: JunitOption = None,
     summary: SummaryOption = None,
+    build: Annotated[
+        str | None,
+        typer.Option(
+            help="A shell command that builds a version, in a copy of its files.", metavar="COMMAND"
+        ),
+    ] = None,
+    workload: Annotated[
+        list[str] | None, typer.Option(help="Run only these workloads; repeatable.", metavar="NAMES")
+    ] = None,
+    nemesis: Annotated[
+        list[str] | None, typer.Option(help="Hunt only with these faults; repeatable.", metavar="NAMES")
+    ] = None,
+    clusters: Annotated[
+        int | None,
+        typer.Option(
+            min=1, max=64, help="Number of real clusters at once (default: as many as fit).", metavar="N"
+        ),
+    ] = None,
+    **flags: Any,
 ) -> int:
     """Compare the working tree with its base, write the reports, and return the exit code."""
     _import_protocols()
     from harness.comparing.metrics import parse_tolerances  # noqa: PLC0415
-    from harness.gating import reports  # noqa: PLC0415
-    from harness.gating.change import Change, common_commit  # noqa: PLC0415
     from harness.gating.decision import Decision  # noqa: PLC0415
-    from harness.gating.gate import Gate, affected  # noqa: PLC0415
+    from harness.gating.gate import Gate  # noqa: PLC0415
+    from harness.gating.real.subject import Choices  # noqa: PLC0415
+    from harness.gating.scope import scope_of  # noqa: PLC0415
+    from harness.hunting.orchestration import listed_names  # noqa: PLC0415
     from harness.planning import versions  # noqa: PLC0415
-    from harness.planning.flags import Argument, arguments, command_line, parse_pairs  # noqa: PLC0415
     from splitbrain_io.errors import check_output  # noqa: PLC0415 (after the arguments)
 
     tolerances = parse_tolerances(tolerance or [])
     copies = [(path, flag) for path, flag in ((junit, "--junit"), (summary, "--summary")) if path is not None]
     for path, flag in copies:
         check_output(path, flag)
-    options = parse_pairs(option or [], "gate: --option")
-    root, specs = _protocols(system or [], options)
-    commit = common_commit(root, base)
-    tree = versions.tree_of(root, commit)
-    change = Change(
-        root, tree, {file: versions.former_file(root, tree, file) for file in map(versions.source_of, specs)}
+    fields = {
+        name: value for name, value in stated_fields("gate", flags).items() if value != {} and name != "seed"
+    }
+    of_real = arguments(fields) + _arguments(
+        build=build, workload=workload, nemesis=nemesis, clusters=clusters
     )
-    protocols = list(affected(change, specs))
+    fields["options"] = parse_pairs(option or [], "gate: --option")
+    specs = _systems(system or [], fields)
+    if of_real and any(spec.simulated for spec in specs):
+        raise UsageError(
+            f"gate: {of_real[0][0]} applies only to a client file, an adapter, --bin or a Compose file"
+        )
+    limits = listed_names("--workload", workload), listed_names("--nemesis", nemesis)
+    outputs = [path.resolve() for path in (store, junit, summary) if path]
+    scope = scope_of(base, specs, build, Choices(frozenset(fields), *limits, clusters, minutes), outputs, say)
     seed = secrets.randbelow(1 << 32) if seed is None else seed
     given = [
-        Argument("--base", commit[:10]),
-        *(Argument("--system", name) for name in system or ()),
-        *(Argument("--tolerance", text) for text in tolerance or ()),
-        *arguments({"options": options}),
-        Argument("--minutes", f"{minutes:g}"),
-        Argument("--seed", str(seed)),
+        *_arguments(base=scope.commit[:10] or base, system=system, tolerance=tolerance),
+        *of_real,
+        *arguments({"options": fields["options"]}),
+        *_arguments(minutes=minutes and f"{minutes:g}", seed=seed),
     ]
     if require_tested:
         given.append(Argument("--require-tested"))
+    root, commit = scope.change.root, scope.commit
     decision = Decision(
         ref=base,
         base=commit,
-        head=versions.commit_of(root, "HEAD"),
-        is_dirty=bool(versions.git(root, "--no-optional-locks", "status", "--porcelain")),
+        head=commit and versions.commit_of(root, "HEAD"),
+        is_dirty=bool(commit and versions.git(root, "--no-optional-locks", "status", "--porcelain")),
         command=command_line(["gate"], given, joined=True),
     )
     where = open_store(store)
-    directory = _new_directory(where, commit, seed)
+    directory = _new_directory(where, commit or slug(Path(base).name), seed)
     record_change(directory, decision.versions)
     say(decision.versions)
-    if protocols:
-        say(f"affected: {', '.join(one.name for one in protocols)}; again: {decision.command}")
+    if scope.names:
+        say(f"affected: {', '.join(scope.names)}; again: {decision.command}")
+    if scope.protocols:
+        say_if_uncompiled()
     jobs = jobs or os.cpu_count() or 1
-    asking = Gate(change, commit, minutes * 60, seed, jobs, tolerances, require_tested, where, directory, say)
-    decision.sections = asking.run(protocols)
+    seconds = 60 * (minutes or PROTOCOL_MINUTES)
+    asking = Gate(
+        scope.change, commit, seconds, seed, jobs, tolerances, require_tested, where, directory, say
+    )
+    for name, files in scope.edited_tests.items():
+        asking.list_edited_tests(name, files)
+    decision.sections = asking.run(scope.protocols, scope.subjects)
+    _report(decision, directory, copies)
+    return VERDICT_CODES[decision.verdict]
+
+
+def _arguments(**values: object) -> list[Argument]:
+    """Return the arguments for those flags that have a value, or a list of values."""
+    lists = {name: value if isinstance(value, list) else [value] for name, value in values.items()}
+    return [
+        Argument(f"--{name}", str(one)) for name, each in lists.items() for one in each if one is not None
+    ]
+
+
+def _report(decision: Decision, directory: Path, copies: Sequence[tuple[Path, str]]) -> None:
+    """Write and print the decision. ``copies`` are further files, each with the flag that named it."""
+    from harness.gating import reports  # noqa: PLC0415
+
     page = reports.write(decision, directory)
     for path, flag in copies:
         write_atomic(path, reports.junit(decision) if flag == "--junit" else reports.markdown(decision))
@@ -132,7 +207,6 @@ def gate(
     if os.environ.get("GITHUB_ACTIONS") == "true":
         sys.stdout.writelines(f"{line}\n" for line in reports.github_annotations(decision))
     say(f"{decision.headline}; report: {page}", STYLES[decision.verdict])
-    return VERDICT_CODES[decision.verdict]
 
 
 def _import_protocols() -> None:
@@ -145,43 +219,59 @@ def _import_protocols() -> None:
         raise UsageError(one_line(f"gate: a protocol does not load: {type(e).__name__}: {e}{where}")) from e
 
 
-def _protocols(names: Sequence[str], options: dict[str, Any]) -> tuple[Path, list[RunSpec]]:
-    """Return the repository, and the protocols that are named or else built in. Raises UsageError."""
-    from harness.planning import versions  # noqa: PLC0415
-    from harness.planning.fields import PYTHON, resolve_with_system  # noqa: PLC0415
+def _systems(names: Sequence[str], fields: dict[str, Any]) -> list[RunSpec]:
+    """Return the systems that are named, or else the built-in protocols. Raises UsageError."""
+    from harness.planning.fields import HUNT, PYTHON, resolve, resolve_with_system  # noqa: PLC0415
     from harness.planning.options import warn_of_unused  # noqa: PLC0415
     from nodes.systems import SYSTEMS  # noqa: PLC0415
 
+    if "bin" in fields and names:
+        raise UsageError("gate: --bin and --system are mutually exclusive")
+    if "args" in fields and "bin" not in fields:
+        raise UsageError("gate: --arg requires --bin PATH")
+    if fields.get("env") in ("sim", "ssh"):
+        raise UsageError(f"gate: --env: expected `process` or `docker`, got {fields['env']!r}")
+    if not Path.cwd().is_relative_to(
+        ROOT
+    ):  # files are imported from the working tree, which must stay as it is
+        sys.dont_write_bytecode = True
+        os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
+    if "bin" in fields:
+        return [resolve({**fields, "name": slug(Path(fields["bin"]).stem)}, HUNT, "gate")]
+    specs = []
+    for name in dict.fromkeys(names or SYSTEMS):
+        stated = {**fields, "system": name, "name": slug(Path(name).stem)}
+        spec, sut = resolve_with_system(stated, PYTHON, "gate")
+        if not sut.can_simulate:
+            specs.append(resolve(stated, HUNT, "gate"))
+        elif _is_in_repository(spec, is_named=bool(names)):
+            specs.append(replace(spec, env="sim"))
+    real = [spec.name for spec in specs if not spec.simulated]
+    if len(set(real)) < len(real):
+        raise UsageError("gate: --system: two files have the same name; run a gate for each")
+    # The gate also starts a protocol's real processes, which use options that the simulator does not.
+    warn_of_unused([*specs, *(replace(spec, env="process") for spec in specs if spec.simulated)])
+    return specs
+
+
+def _is_in_repository(protocol: RunSpec, *, is_named: bool) -> bool:
+    """Return whether a protocol's source is in this repository. Raises UsageError if it has to be."""
+    from harness.planning import versions  # noqa: PLC0415
+
     root = versions.repository_of(Path.cwd())
-    if root != ROOT:
-        if not names and (root / "harness" / "gating").is_dir():
+    if root != ROOT and not is_named:
+        if (root / "harness" / "gating").is_dir():
             raise UsageError(
                 f"gate: this command is installed from {ROOT}; to test this clone, run `make gate`"
             )
-        if not names:
-            raise UsageError("gate: --system: expected the protocol to test, as in --system protocol.py")
-        # The protocol is imported from the working tree, which must stay as it is.
-        sys.dont_write_bytecode = True
-        os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
-    specs = []
-    for name in dict.fromkeys(names or SYSTEMS):
-        spec, sut = resolve_with_system(
-            {"system": name, "options": options, "name": Path(name).stem}, PYTHON, "gate"
+        raise UsageError("gate: expected the system to test, as in --system client.py or --bin PATH")
+    source = versions.source_of(protocol)
+    is_inside = source.is_relative_to(root) and not versions.is_installed(source)
+    if is_named and not is_inside:
+        raise UsageError(
+            f"gate: --system: {protocol.system} is loaded from {source}, which is no source file of {root}"
         )
-        if not sut.can_simulate:
-            raise UsageError(
-                f"gate: --system: {name} is no protocol that can be simulated (docs/your-protocol.md)"
-            )
-        source = versions.source_of(spec)
-        if source.is_relative_to(root) and not versions.is_installed(source):
-            specs.append(spec)
-        elif names:
-            raise UsageError(
-                f"gate: --system: {name} is loaded from {source}, which is no source file of {root}"
-            )
-    # The gate also starts real processes, which use options that the simulator does not.
-    warn_of_unused(replace(spec, env=env) for spec in specs for env in ("sim", "process"))
-    return root, specs
+    return is_inside
 
 
 def _new_directory(store: Store, commit: str, seed: int) -> Path:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import chdir
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from harness.cli import init_gate
 from harness.cli.common import say
 from harness.cli.init_templates import FILES, INSTALLED, OWN_PROTOCOL, OWN_WORKLOAD
 from harness.cli.init_workflows import with_workflows_at_root
@@ -32,41 +34,72 @@ def init(
     example: Annotated[
         bool, typer.Option("--example", help="Create the example service even beside a Compose file.")
     ] = False,
+    system: Annotated[
+        str | None, typer.Option(help="Create only the workflow that gates this system.", metavar="NAME")
+    ] = None,
+    program: Annotated[
+        str | None,
+        typer.Option("--bin", help="Create only the workflow that gates this program.", metavar="PATH"),
+    ] = None,
+    checks: Annotated[
+        str | None, typer.Option(help="The drivers and checks for that gate.", metavar="FILE")
+    ] = None,
+    build: Annotated[
+        str | None, typer.Option(help="The build command for that gate.", metavar="COMMAND")
+    ] = None,
 ) -> int:
-    """Write the files of an example project into ``folder``. Write nothing if any of them already exists."""
-    from harness.cli import init_compose  # noqa: PLC0415 (slow to import)
-
+    """Write an example project, or a gate's workflow, into ``folder``. Write nothing if a file already exists."""
     if workload and protocol:
         raise UsageError("init: --workload and --protocol are mutually exclusive")
-    files = OWN_WORKLOAD if workload else OWN_PROTOCOL if protocol else FILES
-    compose = None if workload or protocol or example else init_compose.compose_file(folder)
-    remarks: list[str] = []
-    if compose is not None:
-        files, remarks = init_compose.starter(compose)
-    files = with_workflows_at_root(files, folder)
-    there = [path for path in files if (folder / path).exists()]
-    if there:
-        raise UsageError(f"init: {folder / there[0]} already exists; nothing was written")
-    found = origin()
-    for path, content in files.items():
-        try:
-            (folder / path).parent.mkdir(parents=True, exist_ok=True)
-            (folder / path).write_text(content.replace(INSTALLED, found.requirement), "utf-8")
-        except OSError as e:
-            raise refused_file(folder / path, e, "a writable location") from e
-        say(f"wrote {folder / path}")
     inside = "" if folder == Path() else f"cd {folder}; "
-    if compose is not None:
-        for remark in remarks:
-            say(remark)
-        say(f"next: {inside}pytest {init_compose.FILE}")
-        say(f"then: splitbrain hunt --system {compose.name} --checks {init_compose.FILE}")
-        return 0
-    once = "test --system splitbrain/client.py --env process --nodes 2 --workload splitbrain/workload.py"
-    if protocol:
-        say(f"next: {inside}pytest splitbrain/test_protocol.py")
+    lines: list[str] = []
+    if not any((system, program, checks, build)):
+        files, lines = _starter(folder, inside, workload=workload, protocol=protocol, example=example)
+    elif workload or protocol or example or not folder.is_dir():
+        raise UsageError("init: --system and --bin need an existing project, and create no example")
     else:
-        say(f"next: {inside}splitbrain {once if workload else 'run splitbrain/campaign.yaml'}")
+        with chdir(folder):
+            files = init_gate.of_existing(system, program, checks, build)
+    found = origin()
+    _write(with_workflows_at_root(files, folder), folder, found.requirement)
+    for line in lines:
+        say(line)
     if found.path is not None and not workload:
         say(f"before using the GitHub workflow, run: {inside}{wheel_command(found.path)}")
     return 0
+
+
+def _starter(
+    folder: Path, inside: str, *, workload: bool, protocol: bool, example: bool
+) -> tuple[dict[str, str], list[str]]:
+    """Return the files of a new project, and what to do next. ``inside`` changes to its directory."""
+    from harness.cli import init_compose  # noqa: PLC0415 (slow to import)
+
+    if workload:
+        once = "test --system splitbrain/client.py --env process --nodes 2 --workload splitbrain/workload.py"
+        return OWN_WORKLOAD, [f"next: {inside}splitbrain {once}"]
+    if protocol:
+        gate = init_gate.workflow(init_gate.PROTOCOL, system="splitbrain/protocol.py")
+        return OWN_PROTOCOL | gate, [f"next: {inside}pytest splitbrain/test_protocol.py"]
+    if example or (compose := init_compose.compose_file(folder)) is None:
+        return FILES, [f"next: {inside}splitbrain run splitbrain/campaign.yaml"]
+    files, remarks = init_compose.starter(compose)
+    gate = init_gate.workflow(init_gate.STACK, system=compose.name, checks=init_compose.FILE)
+    return files | gate, [
+        *remarks,
+        f"next: {inside}pytest {init_compose.FILE}",
+        f"then: splitbrain hunt --system {compose.name} --checks {init_compose.FILE}",
+    ]
+
+
+def _write(files: dict[str, str], folder: Path, requirement: str) -> None:
+    there = [path for path in files if (folder / path).exists()]
+    if there:
+        raise UsageError(f"init: {folder / there[0]} already exists; nothing was written")
+    for path, content in files.items():
+        try:
+            (folder / path).parent.mkdir(parents=True, exist_ok=True)
+            (folder / path).write_text(content.replace(INSTALLED, requirement), "utf-8")
+        except OSError as e:
+            raise refused_file(folder / path, e, "a writable location") from e
+        say(f"wrote {folder / path}")

@@ -293,46 +293,7 @@ def test_hunt():
     splitbrain.hunt(SYSTEM, runs=500, invariants=[only_the_primary_writes]).assert_valid()
 '''
 
-GATE_WORKFLOW = f"""\
-# Decides whether a change to the protocol can be merged.
-# SPLITBRAIN is a pip requirement: git+https://..., or a local wheel.
-name: splitbrain gate
-on: pull_request
-permissions:
-  contents: read
-env:
-  SPLITBRAIN: {INSTALLED}
-jobs:
-  gate:
-    runs-on: ubuntu-latest
-    timeout-minutes: 15
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0  # the gate needs the base commit
-      - uses: actions/setup-python@v6
-        with:
-          python-version: "3.13"
-      - run: pip install "$SPLITBRAIN"
-      # If the protocol imports your project, install it with -e, so that the base can load its own code:
-      # - run: pip install -e .
-      - run: >-
-          splitbrain gate --base "origin/$GITHUB_BASE_REF" --system splitbrain/protocol.py
-          --junit junit.xml --summary summary.md
-      - run: cat summary.md >> "$GITHUB_STEP_SUMMARY"
-        if: always() && hashFiles('summary.md') != ''
-      - uses: actions/upload-artifact@v6
-        if: always()
-        with:
-          name: splitbrain-gate
-          path: |
-            junit.xml
-            store/
-            !store/**/latest
-"""
-
 OWN_PROTOCOL = {
     "splitbrain/protocol.py": PROTOCOL,
     "splitbrain/test_protocol.py": GATE,
-    ".github/workflows/splitbrain-gate.yaml": GATE_WORKFLOW,
 }

@@ -29,7 +29,8 @@ def with_flags(command: Callable[..., int], fields: Iterable[str], **own_help: s
         return command(**values)
 
     parameters = [_parameter(field, texts[field]) for field in fields]
-    extended.__signature__ = Signature([*parameters, *own])  # type: ignore[attr-defined]
+    required_first = sorted([*parameters, *own], key=lambda one: one.default is not Parameter.empty)
+    extended.__signature__ = Signature(required_first)  # type: ignore[attr-defined]
     return extended
 
 

@@ -1,6 +1,7 @@
 """Reads the checked-in lines that accept an intended slowdown, format break or relaxed check.
 
-A line counts only for the change that adds it. Once it is in the base, it excuses nothing.
+A line counts only for the change that adds it. Once it is in the base, it excuses nothing. The exception is a line
+that names a failure of the base, which lasts as long as that failure.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ FILE = "splitbrain-accepted.txt"
 LINE = re.compile(
     r"(?P<protocol>\S+)\s+(?P<key>\S+)(\s+up to (?P<percent>\d+(\.\d+)?) ?%)?\s+because\s+(?P<reason>\S.*)"
 )
+OF_THE_BASE = "old:"
+"""begins the key of a failure that the base has, but too rarely for the gate to show that"""
 PLACEHOLDER = "REASON"
 HEADROOM = 1.25
 """a suggested line allows this much more than was measured, because another seed measures a little differently"""
@@ -37,7 +40,7 @@ class Acceptance(NamedTuple):
 
 
 def added(change: Change) -> list[Acceptance]:
-    """Return the lines that the change adds. Raises UsageError for a malformed one."""
+    """Return the lines that the change adds, and those about the base's failures. Raises UsageError."""
     file = change.root / FILE
     if not file.is_file():
         return []
@@ -45,15 +48,22 @@ def added(change: Change) -> list[Acceptance]:
     found = []
     for number, line in enumerate(_lines(file.read_bytes()), 1):
         old[line] -= 1
-        if old[line] >= 0 or not line or line.startswith("#"):
-            continue
         parts = LINE.fullmatch(line)
+        has_expired = old[line] >= 0 and not (parts and parts["key"].startswith(OF_THE_BASE))
+        if has_expired or not line or line.startswith("#"):
+            continue
         if parts is None or parts["reason"] == PLACEHOLDER:
-            expected = "`PROTOCOL FINDING [up to N%] because ...` with a reason of your own"
+            expected = "`SYSTEM FINDING [up to N%] because ...` with a reason of your own"
             raise UsageError(f"gate: {FILE}:{number}: expected {expected}, got {line!r}")
         percent = float(parts["percent"]) if parts["percent"] else None
         found.append(Acceptance(parts["protocol"], parts["key"], percent, parts["reason"]))
     return found
+
+
+def old_failures(lines: Iterable[Acceptance], protocol: str) -> set[str]:
+    """Return the anomalies that the lines accept as failures of the base."""
+    keys = (line.key for line in lines if line.protocol == protocol)
+    return {key.removeprefix(OF_THE_BASE) for key in keys if key.startswith(OF_THE_BASE)}
 
 
 def _lines(content: bytes) -> list[str]:

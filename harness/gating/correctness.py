@@ -83,7 +83,7 @@ class ChangeHunter:
         self.old: dict[str, Entry] = {}
         """a run for each kind of failure that the base has too"""
         bounds = Bounds(inquiry.left_s(), first=True)
-        progress = _Progress(prepared.space, console(), bounds.seconds)
+        progress = QuietProgress(prepared.space, console(), bounds.seconds)
         goal = Goal(None if is_new else inquiry.base, self.origins.is_new, self._stops)
         self.scheduler = SimulatedScheduler(prepared, inquiry.seed, bounds, progress, goal)
         self.short = self.scheduler.short
@@ -102,7 +102,7 @@ class ChangeHunter:
         return bool(self.aborted or self.new)
 
 
-class _Progress(HuntProgress):
+class QuietProgress(HuntProgress):
     """Does not announce failures, because it is not yet known whether they are new."""
 
     def finished(self, entry: Entry, remaining: int) -> None:

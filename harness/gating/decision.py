@@ -15,7 +15,7 @@ DEPLOYABLE = "Can it be deployed?"
 SLOWER = "Did it get slower?"
 NOTICED = "Could the gate have noticed a mistake here?"
 TESTED = "Was the change tested?"
-"""stored gates of release 0.6.0 have this question in place of ``NOTICED``"""
+"""real systems and stored gates of release 0.6.0 have this question in place of ``NOTICED``"""
 ANNOTATIONS_MAX = 5
 """how many lines the warnings of ``NOTICED`` mark in a pull request"""
 _WORDS = {
@@ -54,7 +54,7 @@ class Section(msgspec.Struct):
             return fails if self.answer.verdict == "invalid" else "inconclusive"
         if self.answer.skipped:
             return "not checked"
-        if any(finding.accepted for finding in self.answer.findings):
+        if any(finding.accepted and finding.level == "failure" for finding in self.answer.findings):
             return f"{fails}, but accepted"
         if self.question == NOTICED and (self.answer.findings or self.answer.is_partial):
             return "not every one"
@@ -70,7 +70,7 @@ class Decision(msgspec.Struct, kw_only=True):
     ref: str
     """the base as the user named it"""
     base: str
-    """the commit at which the working tree's history left that of ``ref``"""
+    """the commit at which the working tree's history left that of ``ref``; empty for a directory or an image"""
     head: str
     is_dirty: bool
     """whether the working tree differs from ``head``"""
@@ -106,13 +106,15 @@ class Decision(msgspec.Struct, kw_only=True):
     @property
     def headline(self) -> str:
         if not self.sections:
-            return "The change affects no protocol, so nothing was run"
+            return "The change affects no system under test, so nothing was run"
         if self.weaknesses:
             return f"{HEADLINES['valid']}, but the pass is weak: {'; '.join(self.weaknesses)}"
         return HEADLINES[self.verdict]
 
     @property
     def versions(self) -> str:
+        if not self.base:
+            return f"The working tree, compared with {self.ref}."
         dirty = " with uncommitted changes" if self.is_dirty else ""
         named = "" if self.base.startswith(self.ref) else f" ({self.ref})"
         return f"Commit {self.head[:10]}{dirty}, compared with {self.base[:10]}{named}."

@@ -32,6 +32,9 @@ from harness.gating.decision import CHECKED, CORRECT, DEPLOYABLE, NOTICED, SLOWE
 from harness.gating.edits import Edit
 from harness.gating.mutation import selection
 from harness.gating.mutation.question import Mutations, wanted_s
+from harness.gating.real import tested
+from harness.gating.real.questions import RealQuestions
+from harness.gating.real.subject import Subject
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -121,8 +124,8 @@ class Gate:
         self._executed: set[Statement] = set()
         self._mutations = Mutations()
 
-    def run(self, protocols: Sequence[Affected]) -> list[Section]:
-        """Return the answers. Raises UsageError before anything runs if the base does not load."""
+    def run(self, protocols: Sequence[Affected], subjects: Sequence[Subject] = ()) -> list[Section]:
+        """Return the answers about protocols and real systems. Raises UsageError if the base does not load."""
         for protocol in protocols:
             if not protocol.is_new:
                 base = under_test(msgspec.structs.replace(protocol.spec, version=self._base_of(protocol)))
@@ -134,21 +137,38 @@ class Gate:
                 self._sections[first:], key=lambda one: (one.question != CORRECT, one.question != CHECKED)
             )
         if protocols:
-            self._ask_whether_noticed(protocols)
-        elif answer := base_checks.without_protocols(self.change):
+            self._ask_whether_noticed(protocols, has_real_nodes=any(one.is_runtime for one in subjects))
+        elif self.base and (answer := base_checks.without_protocols(self.change)):
             self._add(Section("", CHECKED, answer))
+        for subject in subjects:
+            self._ask_on_real_clusters(subject)
         return self._sections
+
+    def list_edited_tests(self, name: str, files: Sequence[Path]) -> None:
+        """Add the changed files of a real system's client and checks to the answers."""
+        if files:
+            self._add(Section(name, CHECKED, tested.of_edited_tests(files)))
+
+    def _ask_on_real_clusters(self, subject: Subject) -> None:
+        name = subject.spec.name
+        accepted = acceptance.old_failures(self._accepting, name)
+        questions = RealQuestions(subject, self.seed, self.directory / name, accepted, self.note)
+        for section in questions.ask(self.tolerances, require_tested=self.require_tested):
+            self._add(section)
 
     def _base_of(self, protocol: Affected) -> str:
         return versions.commit_for(versions.source_of(protocol.spec), self.change.root, self.base)
 
-    def _ask_whether_noticed(self, protocols: Sequence[Affected]) -> None:
+    def _ask_whether_noticed(self, protocols: Sequence[Affected], *, has_real_nodes: bool) -> None:
         if changed := list(dict.fromkeys(edit for protocol in protocols for edit in protocol.edits)):
             answer = untested.answer(changed, self._executed, required=self.require_tested)
             self._mutations.add_to(answer, may_pass=self._may_pass())
         else:
             answer = skipped.not_simulated()
-        skipped.add_host_edits(answer, [e for one in protocols for e in one.host_edits if e not in changed])
+        if not has_real_nodes:
+            skipped.add_host_edits(
+                answer, [e for one in protocols for e in one.host_edits if e not in changed]
+            )
         self._add(Section("", NOTICED, answer))
 
     def _ask_about(self, protocol: Affected) -> None:

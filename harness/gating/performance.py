@@ -18,7 +18,7 @@ from harness.campaigns.limits import Limits, SpentError, within
 from harness.campaigns.worker_pool import LocalPool
 from harness.comparing import sentences, sequential
 from harness.comparing.comparison import Answer as Result
-from harness.comparing.metrics import METRICS, OF_THE_GATE
+from harness.comparing.metrics import METRICS, OF_SIMULATIONS
 from harness.comparing.metrics import parse_tolerances as parse_tolerances  # noqa: PLC0414  for the command
 from harness.comparing.sequential import LOOKS
 from harness.errors import UsageError, one_line
@@ -243,7 +243,7 @@ class _Row:
 
 def _by_metric(trials: list[_Trial]) -> dict[str, list[_Row]]:
     """Return the results of each metric that was measured, the worst first."""
-    found: dict[str, list[_Row]] = {name: [] for name in OF_THE_GATE}
+    found: dict[str, list[_Row]] = {name: [] for name in OF_SIMULATIONS}
     for trial in trials:
         for (name, when), result in trial.results.items():
             found[name].append(_Row(trial, when, result))
@@ -307,21 +307,19 @@ def _undecided(trials: list[_Trial]) -> str:
 
 def _rows(trials: list[_Trial]) -> Iterator[list[str]]:
     """Yield the worst result of each metric."""
-    for name, (row, *_) in _by_metric(trials).items():
-        result = row.result
-        if result.unit != "runs" or result.second:
-            values = (sentences.figure(result, side) for side in (0, 1))
-            tolerance = f"{100 * result.tolerance:.4g} %"
-            outcome = {"same": "not worse", "unsure": "undecided"}.get(result.outcome, result.outcome)
-            yield [
-                name,
-                row.where,
-                *values,
-                sentences.change(result),
-                tolerance,
-                str(result.runs[0]),
-                outcome,
-            ]
+    for row, *_ in _by_metric(trials).values():
+        if row.result.unit != "runs" or row.result.second:
+            yield table_row(row.result, row.where)
+
+
+def table_row(result: Result, where: str, *, decides: bool = True) -> list[str]:
+    """Return the cells under ``HEADINGS``. A metric that never ``decides`` has no tolerance and no outcome."""
+    values = (sentences.figure(result, side) for side in (0, 1))
+    tolerance = f"{100 * result.tolerance:.4g} %"
+    outcome = {"same": "not worse", "unsure": "undecided"}.get(result.outcome, result.outcome)
+    if not decides:
+        tolerance, outcome = "none", "only shown"
+    return [result.name, where, *values, sentences.change(result), tolerance, str(result.runs[0]), outcome]
 
 
 def _summary(trials: list[_Trial], long: list[LongTrial]) -> str:
@@ -329,7 +327,7 @@ def _summary(trials: list[_Trial], long: list[LongTrial]) -> str:
     measured = [*_by_metric(trials), *resources.worst(long)]
     total = len(pairs) + sum(len(trial.pairs) for trial in long)
     sizes = listing([str(size) for size in sorted({trial.setup.spec.nodes for trial in trials})])
-    absent = [name for name in OF_THE_GATE if name not in measured]
+    absent = [name for name in OF_SIMULATIONS if name not in measured]
     return (
         f"Compared {count(len(measured), 'metric')} in {count(total, 'pair')} of simulated runs, "
         f"spread over {count(len(trials) + len(long), 'setup')} on {sizes} nodes"

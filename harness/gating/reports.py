@@ -43,12 +43,19 @@ def _actions(section: Section, finding: Finding) -> Iterator[tuple[str, str]]:
     """Yield what the author can do about a finding, each with the command or the line to copy."""
     if finding.run:
         yield "Replay it", shlex.join(["splitbrain", "replay", finding.run])
-    if finding.stops and (line := acceptance.suggestion(section.protocol, finding)):
+    line = acceptance.suggestion(section.protocol, finding)
+    if finding.stops and line:
         yield f"If it is intended, add this line to {acceptance.FILE}", line
+    elif _awaits_acceptance(finding):
+        yield f"If the base has it too, add this line to {acceptance.FILE}", line
+
+
+def _awaits_acceptance(finding: Finding) -> bool:
+    return finding.key.startswith(acceptance.OF_THE_BASE) and not finding.accepted
 
 
 def _worst_first(section: Section) -> list[Finding]:
-    return sorted(section.answer.findings, key=lambda finding: not finding.stops)
+    return sorted(section.answer.findings, key=lambda one: (not one.stops, not _awaits_acceptance(one)))
 
 
 def _shown(section: Section) -> list[Finding]:
@@ -113,7 +120,7 @@ def markdown(decision: Decision) -> str:
     if not decision.sections:
         return "\n".join(lines)
     rows = [(one.protocol or "all", one.question, _marked(one), _outcome(one)) for one in decision.sections]
-    lines += markdown_table(("Protocol", "Question", "Answer", "Checked"), rows)
+    lines += markdown_table(("System", "Question", "Answer", "Checked"), rows)
     for section in sorted(decision.sections, key=lambda one: one.answer.verdict != "invalid"):
         if not section.answer.findings:
             continue

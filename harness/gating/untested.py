@@ -17,7 +17,9 @@ def statements(changed: Sequence[Edit]) -> list[Statement]:
     return [(edit.file, first) for edit in inside for first, _ in edit.statements]
 
 
-def answer(changed: Sequence[Edit], executed: Collection[Statement], *, required: bool) -> Answer:
+def answer(
+    changed: Sequence[Edit], executed: Collection[Statement], *, required: bool, run: str = "simulated run"
+) -> Answer:
     """List the changed statements that are not among ``executed``. If they are ``required``, that is a failure."""
     findings = []
     for edit in changed:
@@ -27,7 +29,7 @@ def answer(changed: Sequence[Edit], executed: Collection[Statement], *, required
             which = f"{'line' if len(lines) == 1 else 'lines'} {ranges(lines)}"
             findings.append(
                 Finding(
-                    text=f"No simulated run executed the changed {which} in {edit.function}.",
+                    text=f"No {run} executed the changed {which} in {edit.function}.",
                     level="failure" if required else "warning",
                     places=[Place(edit.file, first, last) for first, last in _joined(missed)],
                 )

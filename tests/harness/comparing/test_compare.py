@@ -65,6 +65,24 @@ def test_a_build_that_loses_data_is_worse(call) -> None:
 
 
 @pytest.mark.nightly
+@pytest.mark.parametrize(("losing", "code"), [(0, 0), (3, 2), (14, 1)])
+def test_an_old_failure_hides_no_new_one(call, losing, code) -> None:
+    for name, lost in (("main", 0), ("branch", losing)):
+        signs = (["set-full:unexpected", *["set-full:lost"] * (n < lost)] for n in range(14))
+        campaign(STORE, name, [run(n, verdict="invalid", anomalies=one) for n, one in enumerate(signs)])
+    told = call("compare", "main", "branch")
+    assert (told.code, "set-full:lost" in told.out) == (code, bool(losing))
+
+
+def test_only_measured_costs_are_compared(call) -> None:
+    for name, cpu_ns in (("main", 10**9), ("branch", 2 * 10**9)):
+        world = {"delivered": 7, "direct": True, "costs": {"cpu_ns": cpu_ns, "packets": 500}}
+        campaign(STORE, name, [run(n, summary={"world": world}) for n in range(14)])
+    _, by_name = answers(call("compare", "main", "branch", "--json"))
+    assert (by_name["cpu"]["outcome"], by_name["packets"]["outcome"]) == ("worse", "same")
+    assert by_name.keys().isdisjoint(("messages", "syncs"))
+
+
 def test_equal_builds_are_not_worse_in_twenty_repetitions(call) -> None:
     random = np.random.default_rng(9)
     for n in range(20):

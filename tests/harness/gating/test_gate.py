@@ -186,7 +186,7 @@ def test_a_change_that_touches_no_protocol_runs_nothing(project):
 def test_what_keeps_the_gate_from_starting_gets_one_line(project, call, tmp_path_factory, monkeypatch):
     refused(project.gate(base="nowhere"), "nowhere")
     refused(call("gate", "--base=main"), "--system")
-    refused(call("gate", "--base=main", "--system=etcd"), "etcd")
+    refused(call("gate", "--base=main", "--system=etcdd"), "etcdd")
     refused(call("gate", "--base=main", "--system=raft"), "raft")
     refused(project.gate("--tolerance=speed=1"), "speed")
     project.commit(f"{CORRECT}\nraise RuntimeError('broken')\n")

@@ -1,0 +1,107 @@
+"""Writes the GitHub workflow that runs the gate, for each kind of system."""
+
+from __future__ import annotations
+
+import shlex
+from typing import NamedTuple
+
+from harness.cli.init_templates import INSTALLED
+from harness.errors import UsageError
+
+FILE = ".github/workflows/splitbrain-gate.yaml"
+WORKFLOW = """\
+# Decides whether a pull request can be merged.
+# SPLITBRAIN is a pip requirement: git+https://..., or a local wheel.
+name: splitbrain gate
+on: pull_request
+permissions:
+  contents: read
+env:
+  SPLITBRAIN: {installed}
+jobs:
+  gate:
+    runs-on: ubuntu-latest
+    timeout-minutes: {minutes}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0  # the gate needs the base commit
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+{steps}\
+      - run: >-
+          {prefix}splitbrain gate --base "origin/$GITHUB_BASE_REF" {flags}
+          --junit junit.xml --summary summary.md
+      - run: cat summary.md >> "$GITHUB_STEP_SUMMARY"
+        if: always() && hashFiles('summary.md') != ''
+      - uses: actions/upload-artifact@v6
+        if: always()
+        with:
+          name: splitbrain-gate
+          path: |
+            junit.xml
+            store/
+            !store/**/latest
+"""
+
+
+class Kind(NamedTuple):
+    """What a kind of system needs: the job's time limit, its steps to install, and a prefix for its command."""
+
+    minutes: int
+    steps: str
+    prefix: str = ""
+
+
+PROTOCOL = Kind(
+    15,
+    """\
+      - run: pip install "$SPLITBRAIN"
+      # If the protocol imports your project, install it with -e, so that the base can load its own code:
+      # - run: pip install -e .
+""",
+)
+STACK = Kind(
+    75,
+    """\
+      - run: pip install "$SPLITBRAIN"
+      # Also install what your drivers and checks import.
+""",
+)
+PROCESSES = Kind(
+    30,
+    """\
+      - run: sudo apt-get update && sudo apt-get install -y fuse3 libfaketime  # for disk and clock faults
+      - run: pip install "$SPLITBRAIN" mfusepy
+      # Also install your compiler, and what the client file imports. Network faults need root.
+""",
+    'sudo -E env "PATH=$PATH" ',
+)
+
+
+def workflow(kind: Kind, **flags: str | None) -> dict[str, str]:
+    """Return the workflow by its path. The gate gets those ``flags`` that have a value. Raises UsageError."""
+    words = [word for name, value in flags.items() if value for word in (f"--{name}", value)]
+    for word in words:
+        if not word.isprintable() or "${{" in word:
+            raise UsageError(f"init: {word!r}: expected one line without a GitHub expression")
+    return {FILE: WORKFLOW.format(installed=INSTALLED, flags=shlex.join(words), **kind._asdict())}
+
+
+def of_existing(
+    system: str | None, program: str | None, checks: str | None, build: str | None
+) -> dict[str, str]:
+    """Return the workflow for a system or a ``--bin`` program that the user has. Raises UsageError."""
+    from harness.planning.spec import RunSpec  # noqa: PLC0415 (slow to import)
+    from harness.planning.system_registry import under_test  # noqa: PLC0415
+    from harness.systems.compose.project import is_compose  # noqa: PLC0415
+
+    if bool(system) == bool(program):
+        raise UsageError("init: expected either --system or --bin")
+    kind = PROCESSES
+    if system and is_compose(system):
+        kind = STACK
+    elif system and under_test(RunSpec(system=system)).can_simulate:
+        kind = PROTOCOL
+    return workflow(kind, system=system, bin=program, checks=checks, build=build)

@@ -1,0 +1,1 @@
+"""Answers the gate's questions with runs on real clusters (README.md)."""

@@ -1,0 +1,153 @@
+"""Decides whether a failure on a real cluster is new, by repeating its schedule on both versions.
+
+The run that found the failure is not counted, because it was chosen for failing. Every failed run is repeated, even
+if the base is known to have its anomaly: a new defect often shows as the same anomaly as an old one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass
+from typing import Literal
+
+from harness.comparing.significance import fisher
+from harness.gating.acceptance import OF_THE_BASE
+from harness.gating.answers import Answer, Finding, headline
+from harness.gating.origin import is_more_frequent
+from harness.gating.real.runs import Run, Runs
+from harness.gating.real.subject import Subject
+from nemeses.phrases import count, listing
+
+PAIRS_MAX = 20
+PAIRS_IF_UNKNOWN, PAIRS_IF_KNOWN = 8, 3
+"""after how many pairs a failure that does not look more frequent is left alone"""
+LEANING = 0.11
+"""At this level a failure looks more frequent, as do 3 runs against none. It is then neither old nor acceptable."""
+
+Origin = Literal["new", "old", "starved", "not attributed"]
+
+
+@dataclass
+class Case:
+    """One anomaly of a failed ``run``, and how often each version had it in the repetitions."""
+
+    sign: str
+    run: Run
+    """the latest run of the change that had it"""
+    is_side_effect: bool = False
+    """whether it only says that something was late, beside a worse anomaly"""
+    pairs: int = 0
+    before: int = 0
+    after: int = 0
+
+    def add(self, base: Run, change: Run) -> None:
+        """Count a pair, unless one of its runs has no verdict."""
+        if base.unknown or change.unknown:
+            return
+        self.pairs += 1
+        self.before += self.sign in base.anomalies
+        if self.sign in change.anomalies:
+            self.after += 1
+            self.run = change
+
+    @property
+    def is_new(self) -> bool:
+        return is_more_frequent(self.after, self.before, self.pairs)
+
+    @property
+    def looks_new(self) -> bool:
+        if 2 * (self.after - self.before) > self.pairs:
+            return True
+        return fisher(self.before, self.after, (self.pairs, self.pairs)) <= LEANING
+
+    @property
+    def evidence(self) -> str:
+        if not self.pairs:
+            return "Its schedule could not be repeated in time."
+        pairs = count(self.pairs, "repetition")
+        return f"In {pairs} of its schedule, the change had it in {self.after} and the base in {self.before}."
+
+
+class Attribution:
+    """The origins of a gate's failures. Checked-in lines say that the base has the anomalies in ``accepted``."""
+
+    def __init__(
+        self, subject: Subject, runs: Runs, accepted: Collection[str], note: Callable[[str], None]
+    ) -> None:
+        self._subject = subject
+        self._runs = runs
+        self._accepted = accepted
+        self._note = note
+        self._of_base: set[str] = set()
+
+    def saw_on_base(self, run: Run) -> None:
+        self._of_base.update(run.anomalies)
+
+    def examine(self, run: Run) -> list[Case]:
+        """Repeat a run until each of its anomalies is decided, one is new, or the time is up."""
+        cases = [Case(sign, run, sign in run.timing and sign != run.anomalies[0]) for sign in run.anomalies]
+        pair = {"base": self._subject.on_base(run.spec), "change": self._subject.unmarked(run.spec)}
+        for _ in range(PAIRS_MAX):
+            still_open = list(filter(self._is_open, cases))
+            if not still_open or any(case.is_new for case in cases) or not self._runs.has_time():
+                break
+            self._note(f"repeating {still_open[0].sign} on both versions (pair {cases[0].pairs + 1})")
+            base, change = self._runs.execute(pair)
+            self.saw_on_base(base)
+            for case in cases:
+                case.add(base, change)
+        if new := [case for case in cases if case.is_new]:
+            return new[:1]
+        return [case for case in cases if case.looks_new or not case.is_side_effect]
+
+    def _is_open(self, case: Case) -> bool:
+        if case.looks_new or case.is_side_effect:
+            return case.looks_new
+        is_explained = case.sign in self._of_base or case.sign in self._accepted or case.run.is_doubtful
+        return case.pairs < (
+            PAIRS_IF_KNOWN if is_explained and case.after <= case.before else PAIRS_IF_UNKNOWN
+        )
+
+    def origin(self, case: Case) -> Origin:
+        """Return a case's origin by all runs so far. The base may have shown its anomaly under another schedule."""
+        if case.is_new:
+            return "new"
+        if case.looks_new or not case.pairs:
+            return "not attributed"
+        if case.sign in self._of_base:
+            return "old"
+        return "starved" if case.run.is_doubtful and not case.after else "not attributed"
+
+    def report(self, cases: Iterable[Case], answer: Answer) -> None:
+        """Add a finding for each anomaly and origin. A failure that is not attributed leaves the answer open."""
+        findings: dict[str, Finding] = {}
+        still_open: dict[str, None] = {}
+        for case in cases:
+            finding = self._finding(case)
+            findings.setdefault(finding.text, finding)
+            if self.origin(case) == "not attributed" and not (finding.key and case.sign in self._accepted):
+                still_open[case.sign] = None
+        answer.findings += findings.values()
+        if still_open:
+            answer.undecided = f"{listing(list(still_open))} could not be attributed to either version"
+
+    def _finding(self, case: Case) -> Finding:
+        origin = self.origin(case)
+        if origin == "new":
+            return finding_of(case, f"New failure: {case.sign}.")
+        texts = {
+            "old": f"The base has this failure too, so it does not stop the change: {case.sign}.",
+            "starved": f"A run that lacked CPU time failed, but none of its repetitions did: {case.sign}.",
+            "not attributed": f"This failure may be new, and needs more --minutes: {case.sign}.",
+        }
+        finding = finding_of(case, texts[origin])
+        finding.level = "warning"
+        if origin == "not attributed" and case.pairs and not case.looks_new:
+            finding.text = f"This failure is too rare to tell whether it is new: {case.sign}."
+            finding.key = OF_THE_BASE + case.sign
+        return finding
+
+
+def finding_of(case: Case, text: str, key: str = "") -> Finding:
+    diagnosis = headline(case.run.directory) if case.run.entry else [case.run.why]
+    return Finding(text=text, key=key, details=[*diagnosis, case.evidence], run=str(case.run.directory))

@@ -1,0 +1,43 @@
+"""What the questions about one real system share."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from harness.gating.real.attribution import Attribution, Case
+from harness.gating.real.runs import Run, Runs
+from harness.gating.real.subject import Subject
+from harness.hunting.preparation import Prepared
+from harness.planning.spec import RunSpec
+
+
+@dataclass
+class Bench:
+    """The two versions, the means to run them, and the failures of the new version so far."""
+
+    subject: Subject
+    prepared: Prepared
+    runs: Runs
+    attribution: Attribution
+    counts_syncs: bool = False
+    cases: list[Case] = field(default_factory=list)
+    """the failures that need no node of the base"""
+    under_kills: list[tuple[Run, Run]] = field(default_factory=list)
+    """pairs of runs in which nodes were killed, which show the time to fail over"""
+
+    @property
+    def has_new_failure(self) -> bool:
+        return any(case.is_new for case in self.cases)
+
+    def pair(self, spec: RunSpec) -> tuple[Run, Run]:
+        """Execute a run on each version alone, at the same time. Examine a failure that only the change has."""
+        specs = {"base": self.subject.on_base(spec), "change": self.subject.on_change(spec)}
+        base, change = self.runs.execute(specs)
+        self.attribution.saw_on_base(base)
+        if not set(change.anomalies).issubset(base.anomalies):
+            self.examine(change)
+        return base, change
+
+    def examine(self, run: Run) -> None:
+        if not self.has_new_failure:
+            self.cases += self.attribution.examine(run)

@@ -1,0 +1,123 @@
+"""Answers "Is it still correct?" with a hunt on real clusters, which goes on past the failures of the base."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from harness.campaigns.html_report import campaign_report
+from harness.campaigns.jobs import Batch, Job
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.limits import Limits
+from harness.gating.answers import Answer, Inquiry
+from harness.gating.correctness import QuietProgress
+from harness.gating.real.bench import Bench
+from harness.gating.real.runs import Run, plain_run
+from harness.hunting.application_scheduler import ApplicationScheduler
+from harness.hunting.orchestration import open_runner
+from harness.hunting.real_scheduler import RealScheduler
+from harness.hunting.scheduler import Bounds, Goal
+from harness.hunting.space import SearchSpace
+from harness.planning.run_options import VALUE_BYTES, VALUE_BYTES_MAX
+from harness.planning.spec import RunSpec
+from harness.storage.store import Store
+from nemeses.phrases import count
+from splitbrain_io.console import console
+
+RUNS_MIN = 2
+"""how many runs with effective faults need a verdict"""
+RUNTIME_FAULTS = {
+    "power-losses": ["power-loss:all", "power-loss:leader"],
+    "broken-connections": ["link:corruption", "kill:one"],
+    "half-open-connections": ["partition", "pause:leader"],
+}
+"""A partition of our own nodes drops frames and keeps the connections open, and a corrupted frame breaks one."""
+RUNTIME_RUN_S = 10.0
+
+
+class RealHunt:
+    """A hunt that ends at the first new failure. The time that attribution takes is added to it."""
+
+    def __init__(self, inquiry: Inquiry, bench: Bench) -> None:
+        self._inquiry = inquiry
+        self._bench = bench
+        self.runs: list[Run] = []
+        space = bench.prepared.space
+        space = replace(space, base=bench.subject.marked(space.base))
+        bounds = Bounds(inquiry.left_s(), clusters=bench.subject.choices.clusters)
+        progress = QuietProgress(space, console(), bounds.seconds)
+        goal = Goal(is_wanted=lambda _spec, _sign: False, stops=self._stops)
+        kind = ApplicationScheduler if space.turns else RealScheduler
+        self.scheduler = kind(replace(bench.prepared, space=space), inquiry.seed, bounds, progress, goal)
+        self._runner = open_runner(self.scheduler, Store(inquiry.directory), [], Limits())
+
+    def run(self) -> None:
+        if self._bench.subject.is_runtime:
+            for run in self._bench.runs.execute(dict(runtime_runs(self.scheduler.space, self._inquiry.seed))):
+                self._add(run)
+        if self._bench.has_new_failure or not self._bench.runs.has_time():
+            self._runner.finish()
+            return
+        try:
+            self._runner.run(1)
+        except KeyboardInterrupt:
+            self._runner.finish()
+            raise
+
+    def _stops(self, _job: Job | Batch, result: object) -> bool:
+        if isinstance(result, Entry):
+            self._add(Run.of(result, self._runner.folder))
+        return self._bench.has_new_failure or not self._bench.runs.has_time()
+
+    def _add(self, run: Run) -> None:
+        self.runs.append(run)
+        self._bench.examine(run)
+
+    def answer(self) -> Answer:
+        state = self._runner.state
+        verdicts = Counter(
+            "unknown" if r.unknown else "invalid" if r.anomalies else "valid" for r in self.runs
+        )
+        counts = ", ".join(f"{number} {verdict}" for verdict, number in verdicts.most_common())
+        summary = f"The hunt made {count(len(self.runs), 'run')}: {counts}." if counts else "No hunt was run."
+        answer = Answer(
+            summary=summary, report=str(campaign_report(self._runner.folder)) if state.runs else ""
+        )
+        if not self._bench.has_new_failure:
+            answer.undecided = next(self._doubts(), "")
+        if state.tried and state.tried.first_pass:
+            answer.weak.append("the hunt had no time for its first pass over the faults")
+        if not verdicts["valid"]:
+            answer.weak.append("no run of the hunt was valid")
+        self._bench.attribution.report(self._bench.cases, answer)
+        return answer
+
+    def _doubts(self) -> Iterator[str]:
+        state = self._runner.state
+        yield from (entry.why for entry in state.runs if entry.failed or entry.refused)
+        yield from state.tried.unconfirmed if state.tried else ()
+        unknown = [run.unknown for run in self.runs if run.unknown]
+        if 2 * len(unknown) > len(self.runs):
+            yield f"most runs had no verdict, such as: {unknown[0]}"
+        entries = [run.entry for run in self.runs if run.entry and not run.unknown]
+        checked = sum(any(one.effective for one in entry.bite.values()) for entry in entries)
+        if checked < RUNS_MIN:
+            yield f"allow more --minutes: {count(checked, 'run')} tested faults, and a pass needs {RUNS_MIN}"
+
+
+def runtime_runs(space: SearchSpace, seed: int) -> Iterator[tuple[str, RunSpec]]:
+    """Yield the runs that a change to our log or transport always gets, by name."""
+    plain = plain_run(space, seed, RUNTIME_RUN_S)
+    for name, nemesis in RUNTIME_FAULTS.items():
+        yield name, replace(plain, nemesis=nemesis)
+    if space.system.large_values and "register" in space.workloads:
+        options = {
+            **plain.options,
+            VALUE_BYTES.name: VALUE_BYTES_MAX,
+        }  # a `cas` has two, which fill a request
+        slow = replace(
+            plain, workload="register", rate=2.0, concurrency="1n", op_timeout=10.0, recovery_s=5.0
+        )
+        yield "largest-messages", replace(slow, options=options, nemesis=["kill:one"])

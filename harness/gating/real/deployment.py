@@ -1,0 +1,112 @@
+"""Answers "Can it be deployed?" with a canary under kills, a rolling upgrade and a rollback."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from harness.errors import one_line
+from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.deployment import MIXED
+from harness.gating.real.attribution import Case, finding_of
+from harness.gating.real.bench import Bench
+from harness.gating.real.runs import Run, plain_run
+from harness.hunting.space import runnable
+from harness.planning.spec import RunSpec
+from harness.storage import logs
+from nemeses.phrases import count, listing
+from nemeses.types.upgrade import CANARY, NAME, ROLLBACK, ROLLING
+
+WORDS = {CANARY: "a canary", ROLLING: "a rolling upgrade", ROLLBACK: "a rollback"}
+RECOVERIES, RUN_S = 12, (10.0, 60.0)
+"""the length of a run in recovery times, and its bounds"""
+CONTROLS = 2
+"""how often the new version alone must pass a schedule before the mixture of versions is blamed"""
+
+
+class Deployments:
+    """The runs in which both versions are in one cluster."""
+
+    def __init__(self, bench: Bench) -> None:
+        self._bench = bench
+        self._runs: dict[str, Run] = {}
+        self._cases: list[Case] = []
+        self._breaks: dict[str, Finding] = {}
+
+    def run(self, inquiry: Inquiry) -> None:
+        bench = self._bench
+        specs = dict(self._specs(inquiry.seed))
+        self._runs = dict(zip(specs, bench.runs.execute(specs), strict=True))
+        again = {name: spec for name, spec in self._specs(inquiry.seed + 1) if self._runs[name].unknown}
+        self._runs |= zip(again, bench.runs.execute(again), strict=True)
+        if first := next((run for run in self._runs.values() if run.entry), None):
+            bench.under_kills.append(bench.pair(first.spec))
+        for name, run in self._runs.items():
+            if not (MIXED in self._breaks or bench.has_new_failure):
+                self._examine(name, run)
+
+    def _specs(self, seed: int) -> Iterator[tuple[str, RunSpec]]:
+        space, subject = self._bench.prepared.space, self._bench.subject
+        time_limit = min(max(RECOVERIES * (space.base.recovery_s or 0), RUN_S[0]), RUN_S[1])
+        plain = subject.marked(replace(plain_run(space, seed, time_limit), upgrade_from=subject.base))
+        if plain.nodes > 1:
+            kills = (kill for kill in ("kill:leader", "kill:one") if runnable(plain, nemesis=[kill]))
+            allowed = list(kills)[:1] if "kill" in space.faults else []
+            yield CANARY, replace(plain, nemesis=[f"{NAME}:{CANARY}", *allowed])
+        for name in (ROLLING, ROLLBACK):
+            yield name, replace(plain, nemesis=[f"{NAME}:{name}"])
+
+    def _examine(self, name: str, run: Run) -> None:
+        bench = self._bench
+        for case in bench.attribution.examine(run):
+            if not case.is_new:
+                self._cases.append(case)
+                continue
+            alone = bench.subject.on_change(run.spec)
+            controls = bench.runs.execute({f"change-{number}": alone for number in range(CONTROLS)})
+            if failed := next((one for one in controls if case.sign in one.anomalies), None):
+                bench.examine(failed)
+            if any(one.unknown for one in controls) or bench.has_new_failure:
+                self._cases.append(case)  # it may be no incompatibility, so no line accepts it
+                continue
+            key = ROLLBACK if name == ROLLBACK else MIXED
+            text = f"{WORDS[name].capitalize()} fails where each version alone passes: {case.sign}."
+            self._breaks[key] = finding_of(case, text, key)
+
+    def answer(self, unmixed: Iterable[Run]) -> Answer:
+        """``unmixed`` are all runs of a single version, whose logs show which exceptions are usual."""
+        checked = [_described(name, run) for name, run in self._runs.items() if not run.unknown]
+        answer = Answer(
+            summary=f"Ran {listing(checked) or 'no upgrade'}.", findings=list(self._breaks.values())
+        )
+        for name, run in self._runs.items():
+            if run.unknown:
+                answer.undecided = f"{WORDS[name]} could not be checked: {run.unknown}"
+            elif run.anomalies and self._bench.has_new_failure and not self._cases:
+                answer.undecided = f"{WORDS[name]} failed, but so does the new version alone"
+        self._bench.attribution.report(self._cases, answer)
+        answer.findings += mixed_exceptions(list(self._runs.values()), unmixed)
+        return answer
+
+
+def _described(name: str, run: Run) -> str:
+    kills = sum(fault.family == "kill" for fault in run.spec.faults)
+    return f"{WORDS[name]} with {count(kills, 'kill')}" if kills else WORDS[name]
+
+
+def mixed_exceptions(mixed: Sequence[Run], unmixed: Iterable[Run]) -> Iterator[Finding]:
+    """Warn of each kind of exception that the nodes logged only while the cluster had both versions."""
+    logged = [(run, line) for run in mixed for line in logs.lines(run.directory) if line.frames]
+    usual = {line.template for run in unmixed for line in logs.lines(run.directory)} if logged else set()
+    counts = Counter(line.template for _, line in logged if line.template not in usual)
+    for template, times in counts.most_common():
+        run, line = next(one for one in logged if one[1].template == template)
+        exception = one_line(line.text.decode(errors="replace"))
+        yield Finding(
+            text=f"Only clusters with both versions logged this exception, {count(times, 'time')}: {exception}",
+            level="warning",
+            details=[f"The first is in line {line.number} of {logs.log_files(run.directory)[line.node]}."],
+            run=str(run.directory),
+        )

@@ -1,0 +1,150 @@
+"""Asks the gate's questions about one system on real clusters, within its budget."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.campaigns.side_by_side import most_clusters
+from harness.campaigns.worker_pool import LocalPool
+from harness.errors import UsageError, as_usage_error, one_line
+from harness.gating.answers import Answer, Inquiry
+from harness.gating.decision import CORRECT, DEPLOYABLE, SLOWER, TESTED, Section
+from harness.gating.real import costs, tested
+from harness.gating.real.attribution import Attribution
+from harness.gating.real.bench import Bench
+from harness.gating.real.correctness import RealHunt
+from harness.gating.real.deployment import Deployments
+from harness.gating.real.runs import Run, Runs
+from harness.gating.real.subject import Subject
+from harness.hunting.preparation import Prepared, prepare
+from harness.planning.run_options import COUNT_SYNCS
+from harness.planning.upgrades import is_upgrade
+from harness.planning.versions import is_stack
+from harness.running.unused_versions import unused_versions
+from harness.storage.store import RESULTS_FILE
+
+COSTS_SHARE, HUNT_SHARE = 0.2, 0.5
+"""of the budget: the most for costs that do not look worse, and the least for the hunt"""
+OVERRUN_SHARE, OVERRUN_MIN_S = 0.5, 300.0
+"""by how much the gate may exceed its budget in order to decide"""
+FIRST_RUN_S = 3600.0
+"""the limit on the base's first run, in which Compose builds its images"""
+
+
+@dataclass
+class RealQuestions:
+    """``directory`` receives the runs. Checked-in lines say that the base has the anomalies in ``accepted``."""
+
+    subject: Subject
+    seed: int
+    directory: Path
+    accepted: Collection[str]
+    note: Callable[[str], None]
+
+    def __post_init__(self) -> None:
+        self._until = time.monotonic() + self.subject.seconds
+        self._seconds: dict[str, float] = {}
+
+    def ask(self, tolerances: Mapping[str, float], *, require_tested: bool) -> list[Section]:
+        """Return the answers. Raises UsageError if the base cannot be run."""
+        subject = self.subject
+        with LocalPool(min(2, subject.choices.clusters or 2, most_clusters(subject.spec))) as pool:
+            bench = self._bench(pool)
+            deployments = Deployments(bench)
+            if not subject.is_runtime:  # each built-in protocol has its own answer
+                with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
+                    deployments.run(inquiry)
+            with self._asking(SLOWER, COSTS_SHARE * subject.seconds) as inquiry:
+                slower = self._costs(inquiry, bench, tolerances)
+            hunt_s = max(self._until - time.monotonic(), HUNT_SHARE * subject.seconds)
+            with self._asking(CORRECT, min(hunt_s, bench.runs.until - time.monotonic())) as inquiry:
+                hunt = RealHunt(inquiry, bench)
+                hunt.run()
+        answers = {CORRECT: hunt.answer()}
+        if not subject.is_runtime:
+            unmixed = [run for run in bench.runs.ended if not any(map(is_upgrade, run.spec.disturbances()))]
+            answers[DEPLOYABLE] = deployments.answer([*unmixed, *hunt.runs])
+        answers[SLOWER] = slower
+        of_change = [run for run in (*hunt.runs, *bench.runs.ended) if run.spec.upgrade_from is None]
+        tried = hunt.scheduler.coverage([run.entry for run in of_change if run.entry], is_final=True)
+        answers[TESTED] = tested.answer(subject, tried, self.directory, required=require_tested)
+        name = subject.spec.name
+        return [Section(name, asked, one, self._seconds.get(asked, 0.0)) for asked, one in answers.items()]
+
+    def _costs(self, inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float]) -> Answer:
+        space = bench.prepared.space
+        if space.system.is_application and not space.base.drivers:
+            summary = "Without drivers there are no operations to measure; add some with --checks."
+            return Answer(summary=summary, skipped=True, weak=["no requests were sent"])
+        return costs.answer(inquiry, bench, tolerances)
+
+    def _bench(self, pool: LocalPool) -> Bench:
+        subject = self.subject
+        self.note(f"{subject.spec.name}: finding its workloads and faults")
+        runs = Runs(pool, self.directory / "runs", time.monotonic() + FIRST_RUN_S)
+        bench = Bench(
+            subject, self._prepared(), runs, Attribution(subject, runs, self.accepted, self._indented)
+        )
+        self._try_base(bench)
+        if is_stack(subject.spec):  # its images have been built by now
+            self._until = time.monotonic() + subject.seconds
+        runs.until = self._until + max(OVERRUN_SHARE * subject.seconds, OVERRUN_MIN_S)
+        return bench
+
+    def _prepared(self) -> Prepared:
+        """Prepare on the base, so that a workload which the change breaks is not left out as unsupported.
+
+        A stack is prepared as it is now, because the faults are aimed at its services and connections.
+        """
+        subject, choices = self.subject, self.subject.choices
+        spec, until, whose = replace(subject.spec, version=subject.base), self._until, "gate: the base: "
+        if is_stack(subject.spec):
+            spec, until, whose = subject.spec, self._until + FIRST_RUN_S, "gate: "
+        with as_usage_error(UsageError, whose):
+            prepared = prepare(
+                spec, until, self._indented, workload=choices.workloads, nemesis=choices.nemesis
+            )
+        space = prepared.space
+        stated = choices.stated | ({"nodes"} & space.system.run_defaults.keys())
+        leads = space.leads if is_stack(spec) else []
+        return replace(
+            prepared, space=replace(space, base=subject.unmarked(space.base), stated=stated, leads=leads)
+        )
+
+    def _try_base(self, bench: Bench) -> None:
+        """Find out whether the base starts with its syncs counted. Raises UsageError if it does not run at all."""
+        space = bench.prepared.space
+        for counts_syncs in dict.fromkeys((COUNT_SYNCS.scope.includes(space.base, space.system), False)):
+            spec = replace(costs.cost_run(space, self.seed, counts_syncs=counts_syncs), time_limit=1.0)
+            [run] = bench.runs.execute({"base": self.subject.on_base(spec)})
+            if run.entry is not None:
+                bench.counts_syncs = counts_syncs
+                bench.attribution.saw_on_base(run)
+                _check_version(run)
+                return
+        raise UsageError(one_line(f"gate: the base does not run: {run.why}"))
+
+    @contextmanager
+    def _asking(self, question: str, seconds: float) -> Iterator[Inquiry]:
+        subject, began = self.subject, time.monotonic()
+        self.note(f"{subject.spec.name}: {question} ({max(0, self._until - began):.0f} s of the budget left)")
+        until = began + max(1.0, seconds)
+        yield Inquiry(subject.spec, subject.base, self.seed, 1, self.directory, until, self._indented)
+        self._seconds[question] = time.monotonic() - began
+
+    def _indented(self, text: str) -> None:
+        self.note(f"  {text}")
+
+
+def _check_version(run: Run) -> None:
+    """Raise UsageError if the base's nodes ran the same as the change's would."""
+    world = msgspec.json.decode((run.directory / RESULTS_FILE).read_bytes())["summary"]["world"]
+    for result in unused_versions(world.get("unused_versions", ())):
+        raise UsageError(f"gate: {result.why}; a program that git ignores needs --build")

@@ -1,0 +1,66 @@
+"""A system that the gate runs on real clusters, in the versions before and after a change."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from harness.gating.real.marks import Marks
+from harness.planning.spec import RunSpec
+from harness.planning.upgrades import is_upgrade
+from harness.planning.versions import is_stack
+from nemeses.fault import Fault
+
+MINUTES, STACK_MINUTES = 10.0, 30.0
+
+
+@dataclass(frozen=True)
+class Choices:
+    """What the user has fixed for the runs on real clusters."""
+
+    stated: frozenset[str] = frozenset()
+    """fields of ``RunSpec``"""
+    workloads: Sequence[str] = ()
+    nemesis: Sequence[str] = ()
+    clusters: int | None = None
+    minutes: float | None = None
+
+
+@dataclass(frozen=True)
+class Subject:
+    """``spec`` runs the new version, and ``base`` is the old one as a value for ``upgrade_from``."""
+
+    spec: RunSpec
+    base: str
+    choices: Choices = field(default_factory=Choices)
+    marks: Marks = field(default_factory=Marks)
+    marked_version: str | None = None
+    """the new version with the ``marks``, if there are any"""
+    unmeasured: Sequence[str] = ()
+    """the changed files in which executed lines are not measured"""
+    is_runtime: bool = False
+    """whether the change is to Splitbrain's own host for protocols"""
+
+    @property
+    def seconds(self) -> float:
+        return 60 * (self.choices.minutes or (STACK_MINUTES if is_stack(self.spec) else MINUTES))
+
+    def marked(self, run: RunSpec) -> RunSpec:
+        return replace(run, version=self.marked_version or self.spec.version)
+
+    def unmarked(self, run: RunSpec) -> RunSpec:
+        return replace(run, version=self.spec.version)
+
+    def on_change(self, run: RunSpec) -> RunSpec:
+        """Return a run for the new version alone. Its nodes restart where they would have changed their version."""
+        return replace(self.unmarked(run), upgrade_from=None, faults=list(map(_without_upgrade, run.faults)))
+
+    def on_base(self, run: RunSpec) -> RunSpec:
+        """Return that run for the base alone: its nodes start on the old version, and stay on it."""
+        return replace(self.on_change(run), upgrade_from=self.base)
+
+
+def _without_upgrade(fault: Fault) -> Fault:
+    return replace(fault, family="restart", shape="explicit") if is_upgrade(fault.family) else fault

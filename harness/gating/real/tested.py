@@ -1,0 +1,54 @@
+"""Answers "Was the change tested?": which workloads, faults and changed lines ran, and which tests were edited."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from harness.campaigns.hunt_coverage import Tried
+from harness.gating import untested
+from harness.gating.answers import Answer, Finding, Place
+from harness.gating.real.subject import Subject
+from nemeses.phrases import listing
+
+FILES_MAX = 3
+
+
+def answer(subject: Subject, tried: Tried, directory: Path, *, required: bool) -> Answer:
+    """``directory`` has all runs. If the changed lines are ``required``, one that never ran fails the change."""
+    found = _of_lines(subject, directory, required=required)
+    workloads = ", ".join(name for name, runs in tried.workloads.items() if runs) or "none"
+    effective = [name for name, faults in tried.shapes.items() if faults]
+    types = ", ".join(dict.fromkeys(name.partition(":")[0] for name in effective)) or "none"
+    variants = f"{len(effective)} of {len(tried.shapes)} variants"
+    found.summary = f"Workloads: {workloads}. Faults: {types} ({variants}). {found.summary}"
+    reasons = [f"{name}: {why}" for name, why in (tried.skipped | tried.dropped).items()]
+    if missing := [*tried.unreached, *reasons]:
+        found.findings.append(Finding(text="Not tested by any run:", level="warning", details=missing))
+    return found
+
+
+def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
+    marks = subject.marks
+    found = Answer(summary="Which changed lines ran was not measured.")
+    if marks.edits:
+        executed = marks.executed(directory)
+        found = untested.answer(marks.edits, executed, required=required, run="run")
+        if marks.sources and not executed:
+            found.weak.append("no node executed a changed statement, or the nodes import an installed copy")
+        if subject.unmeasured:
+            found.summary += f" That was not measured in {listing(list(subject.unmeasured), FILES_MAX)}."
+    elif required:
+        found.undecided = "--require-tested needs changed Python code in a client file's or a program's nodes"
+    return found
+
+
+def of_edited_tests(files: Sequence[Path]) -> Answer:
+    """List the changed files of the client and the checks."""
+    text = "This file of the test has changed, and both versions use its new content. Review it."
+    return Answer(
+        summary="The client and the checks come from the working tree.",
+        findings=[Finding(text=text, level="warning", places=[Place(str(file), 1, 1)]) for file in files],
+        skipped=True,
+        weak=["the change edits the client or the checks"],
+    )

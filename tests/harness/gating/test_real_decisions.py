@@ -1,0 +1,216 @@
+"""The gate's decisions about real systems, on scripted runs."""
+
+import math
+from itertools import chain, cycle, repeat
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from harness.gating import acceptance, reports
+from harness.gating.answers import Answer, Inquiry
+from harness.gating.change import Change
+from harness.gating.decision import CORRECT, Section
+from harness.gating.real import costs
+from harness.gating.real.attribution import Attribution
+from harness.gating.real.bench import Bench
+from harness.gating.real.deployment import Deployments, mixed_exceptions
+from harness.gating.real.runs import Run
+from harness.gating.real.subject import Subject
+from harness.hunting.preparation import Prepared
+from harness.hunting.space import SearchSpace
+from harness.planning.spec import RunSpec
+from nemeses.fault import Fault
+from tests.text import mentions
+
+LOST, STALE = "set-full:lost", "linearizability:nonlinearizable"
+SPEC = RunSpec(name="kv", bin="/bin/true", env="process")
+
+
+class Scripted:
+    """Stands in for ``Runs``. ``script`` gets "base", "change" or the upgrade's variant, and returns fields."""
+
+    def __init__(self, script, most=math.inf):
+        self.script, self.most, self.ended = script, most, []
+
+    def has_time(self):
+        return len(self.ended) < self.most
+
+    def execute(self, specs):
+        found = list(map(self._run, specs.values()))
+        self.ended += found
+        return found
+
+    def _run(self, spec):
+        if spec.nemesis:
+            family, shape = spec.nemesis[0].split(":")
+            spec.nemesis, spec.faults = (
+                [],
+                [Fault(start_ms=1, stop_ms=2, family=family, shape=shape, target="all")],
+            )
+        variants = [fault.shape for fault in spec.faults if fault.family == "upgrade"]
+        return Run(
+            spec, **self.script(variants[0] if variants else "base" if spec.upgrade_from else "change")
+        )
+
+
+def bench_of(script, accepted=(), most=math.inf):
+    subject, runs = Subject(SPEC, "/"), Scripted(script, most)
+    return Bench(
+        subject, Prepared(SearchSpace(SPEC, ["g-set"], {})), runs, Attribution(subject, runs, accepted, str)
+    )
+
+
+def failing(**patterns):
+    """In a pattern, L and S are the two anomalies, B is both, and ? no verdict. Its last letter repeats."""
+    letters = {name: chain(pattern, repeat(pattern[-1])) for name, pattern in patterns.items()}
+    fields = {
+        key: {"anomalies": signs}
+        for key, signs in {"L": [LOST], "S": [STALE], "B": [STALE, LOST], ".": []}.items()
+    }
+    return lambda name: fields.get(next(letters.get(name, repeat("."))), {"unknown": "no time"})
+
+
+def attributed(bench, *anomalies, **fields):
+    bench.examine(Run(SPEC, anomalies=anomalies or [LOST], **fields))
+    answer = Answer(summary="")
+    bench.attribution.report(bench.cases, answer)
+    return answer
+
+
+def inquiry(until=math.inf):
+    return Inquiry(SPEC, "/", 1, 1, Path(), until, str)
+
+
+@pytest.mark.parametrize(
+    ("base", "change", "verdict", "if_accepted"),
+    [
+        (".", "L", "invalid", "invalid"),
+        ("L.", "L", "invalid", "invalid"),
+        ("S", "L", "invalid", "invalid"),
+        (".", "L.L.L.L.L.L.L.L.", "invalid", "invalid"),
+        ("L", "L", "valid", "valid"),
+        ("....L.", "L.", "valid", "valid"),
+        (".", ".", "unknown", "valid"),
+        (".", ".L.", "unknown", "valid"),
+        ("?", "L", "unknown", "unknown"),
+    ],
+)
+def test_attribution(base, change, verdict, if_accepted):
+    assert attributed(bench_of(failing(base=base, change=change))).verdict == verdict
+    assert attributed(bench_of(failing(base=base, change=change), [LOST])).verdict == if_accepted
+
+
+def test_an_old_failure_hides_no_new_one():
+    [finding] = attributed(bench_of(failing(base="S", change="B")), STALE, LOST).findings
+    assert finding.stops
+    assert LOST in finding.text
+    bench = bench_of(failing(base="LLL.", change="L"))
+    assert [attributed(bench).verdict for _ in range(2)] == ["valid", "invalid"]
+
+
+@pytest.mark.parametrize("pairs", range(5))
+def test_no_line_accepts_a_failure_that_looked_new_when_time_ran_out(pairs):
+    answer = attributed(bench_of(failing(change="L"), [LOST], 2 * pairs))
+    assert (answer.verdict, answer.findings[0].key) == ("unknown", "")
+
+
+def test_a_starved_run_is_excused_only_if_it_never_recurs():
+    assert attributed(bench_of(failing()), is_doubtful=True).verdict == "valid"
+    assert attributed(bench_of(failing(change="L.")), is_doubtful=True).verdict == "unknown"
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "least", "most"), [(0.15, 0.15, 0, 2), (0.5, 0.5, 0, 3), (0.15, 0.95, 190, 200)]
+)
+def test_error_rates(before, after, least, most):
+    draws = np.random.default_rng(1)
+
+    def script(name):
+        return {"anomalies": [LOST] * (draws.random() < (before if name == "base" else after))}
+
+    assert least <= sum(attributed(bench_of(script)).verdict == "invalid" for _ in range(200)) <= most
+
+
+def test_the_suggested_line_still_counts_once_it_is_in_the_base(tmp_path):
+    section = Section("kv", CORRECT, attributed(bench_of(failing())))
+    line = list(reports.console_lines(section))[-1].partition(".txt: ")[2].replace("REASON", "it is known")
+    (tmp_path / acceptance.FILE).write_text(f"{line}\nkv cpu up to 50% because of checksums\n")
+    lines = acceptance.added(Change(tmp_path, tmp_path))
+    assert len(lines) == 1
+    assert acceptance.old_failures(lines, "kv") == {LOST}
+    assert not acceptance.old_failures(lines, "other")
+
+
+@pytest.mark.parametrize(
+    ("broken", "keys"),
+    [
+        ("", []),
+        ("canary", ["mixed-versions"]),
+        ("rollback", ["rollback"]),
+        ("canary rolling rollback change", [""]),
+        ("canary rolling rollback change base", []),  # data
+    ],
+)
+def test_only_an_incompatibility_can_be_accepted(broken, keys):
+    deployments = Deployments(bench_of(failing(**dict.fromkeys(broken.split(), "L"))))
+    deployments.run(inquiry())
+    answer = deployments.answer([])
+    assert [one.key for one in answer.findings if one.stops] == keys
+    assert not answer.undecided
+
+
+@pytest.mark.parametrize(("pattern", "verdict"), [("?.", "valid"), ("?", "unknown")])
+def test_an_upgrade_without_a_verdict_gets_one_more_try(pattern, verdict):
+    deployments = Deployments(bench_of(failing(rolling=pattern)))
+    deployments.run(inquiry())
+    assert deployments.answer([]).verdict == verdict
+
+
+def test_only_the_exceptions_of_mixed_clusters_are_reported(tmp_path):
+    def logging(name, *errors):
+        (node := tmp_path / name / "nodes/n0").mkdir(parents=True)
+        traces = (f'Traceback (most recent call last):\n  File "a.py", line 1\n{error}\n' for error in errors)
+        (node / "stderr.log").write_text("".join(traces))
+        return [Run(SPEC, tmp_path / name)]
+
+    mixed = logging("mixed", "KeyError: 'term'", "EOFError: closed", "KeyError: 'term'")
+    [finding] = mixed_exceptions(mixed, logging("alone", "EOFError: closed"))
+    assert mentions(finding.text, "KeyError", "2 times")
+
+
+def compared(metric, factors, most=math.inf, **tolerances):
+    """The machine's load triples between pairs. The question has no time of its own left."""
+    loads, factors = cycle([1, 1, 3, 3]), cycle(factors)
+
+    def script(name):
+        figures = dict.fromkeys(("cpu", "bytes", "latency_p50", "latency_p99"), 5.0 * next(loads))
+        figures[metric] *= next(factors) if name == "change" else 1
+        return {"figures": figures}
+
+    return costs.answer(inquiry(0), bench_of(script, most=most), tolerances)
+
+
+@pytest.mark.parametrize(
+    ("metric", "factors", "verdict"),
+    [
+        ("cpu", [1.4, 1.6], "invalid"),
+        ("bytes", [1.2], "invalid"),
+        ("latency_p50", [1.5], "invalid"),
+        ("latency_p50", [1.2], "valid"),
+        ("latency_p99", [9], "valid"),
+        ("cpu", [2, 1, 0.9, 1, 1, 1], "valid"),
+    ],
+)
+def test_costs(metric, factors, verdict):
+    answer = compared(metric, factors)
+    assert answer.verdict == verdict
+    assert [one.key for one in answer.findings] == [metric] * (verdict == "invalid")
+    assert "syncs" in answer.summary.partition("not measured")[2]
+    assert "syncs" not in [row[0] for row in answer.table]
+
+
+def test_costs_that_are_still_open_do_not_pass():
+    assert compared("cpu", [1.5], most=12).verdict == "unknown"
+    assert compared("cpu", [1], most=4).verdict == "unknown"
+    assert compared("cpu", [1.5], most=12, cpu=100).verdict == "valid"

@@ -1,0 +1,157 @@
+"""How the gate builds and starts the two versions of a real system."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from harness.cli.init_gate import FILE
+from harness.gating.edits import edits
+from harness.gating.real.marks import Marks
+from harness.gating.real.subject import Choices
+from harness.gating.scope import scope_of
+from harness.live.processes.process import Binary
+from harness.live.third_party.versioned_program import unused_sources
+from harness.planning.spec import RunSpec
+from tests.command_line import refused
+from tests.harness.gating import test_gate
+from tests.harness.gating.test_gate import git
+from tests.text import mentions
+
+pytestmark = pytest.mark.needs("git")
+project = test_gate.project
+NODE = Path(__file__).parents[1] / "live/toy/node.py"
+
+
+def subjects(program, *args, build=None, base="main"):
+    spec = RunSpec(bin=program, args=list(args), env="process")
+    return scope_of(base, [spec], build, Choices(), [], str).subjects
+
+
+def outputs(subject):
+    """Return what a node prints in the old and in the new version."""
+    program = Binary(subject.spec.bin, subject.spec.args, subject.base, subject.spec.version)
+    found = []
+    for version in ("old", "new"):
+        program.install(version)
+        command = program.command(1)
+        found += subprocess.check_output(
+            command, cwd=program.directory, env=program.variables(), text=True
+        ).split()
+    assert not unused_sources([program])
+    return found
+
+
+def test_each_version_is_built_once_outside_the_working_tree(project, tmp_path_factory):
+    log = tmp_path_factory.mktemp("log") / "builds"
+    build = f"echo >> {log}; grep -v // kv.c > kv; chmod +x kv"
+    project.commit("", **{"kv.c": "#!/bin/sh\necho 1\n"})
+    Path("README.md").write_text("prose")
+    assert not subjects("./kv", build=build)
+    Path("kv.c").write_text("#!/bin/sh\necho 2\n")
+    status = git(project.root, "status", "--porcelain", "--ignored")
+    for name in ("./kv", "kv", str(project.root / "kv")):
+        assert outputs(*subjects(name, build=build)) == ["1", "2"]
+    assert log.read_text() == "\n\n"
+    assert git(project.root, "status", "--porcelain", "--ignored") == status
+    Path("kv.c").write_text("#!/bin/sh\n// the same program\necho 1\n")
+    assert not subjects("./kv", build=build)
+    Path("kv.conf").write_text("sync = no")
+    assert subjects("./kv", build=build)
+
+
+@pytest.mark.parametrize("argument", ["ci/node.py", "{}/ci/node.py"])
+def test_a_new_script_imports_the_library_of_each_version(project, argument):
+    project.commit("VALUE = 1")
+    project.edit("VALUE = 2")
+    Path("ci").mkdir()
+    Path("ci/node.py").write_text("import protocol; print(protocol.VALUE)")
+    assert outputs(*subjects(sys.executable, "-S", argument.format(project.root))) == ["1", "2"]
+
+
+def test_a_directory_of_programs_as_the_base(project):
+    for name in ("old", "target"):
+        (project.root / name).mkdir()
+        Path(name, "kv").write_text("#!/bin/sh\necho 1\n")
+        Path(name, "kv").chmod(0o755)
+    assert not subjects("target/kv", base="old")
+    Path("target/kv").write_text("#!/bin/sh\necho 2\n")
+    assert outputs(*subjects("target/kv", base="old")) == ["1", "2"]
+
+
+def test_a_version_that_no_command_uses_is_noticed(project):
+    program = Binary("/bin/true", [], str(project.root))
+    program.command(1)
+    assert unused_sources([program]) == [str(project.root)]
+
+
+def test_mistakes_get_one_line(project, call):
+    Path("kv.go").write_text("package main")
+    refused(call("gate", "--base=main", "--bin=./kv"), "--build", "kv.go")
+    refused(call("gate", "--base=main", "--bin=./kv", "--build=echo undefined; exit 3"), "3", "undefined")
+    refused(call("gate", "--base=.", "--bin=./kv", "--build=make"), "--build", "commit")
+    refused(project.gate("--build=make"), "--build")
+    refused(project.gate("--bin=./kv"), "--bin")
+
+
+MARKED = """\
+import os
+def f(x):
+    "é"; y = "é"
+    for i in 1, *[2]:
+        if x > 5: return 0  # taken
+        elif (x +
+              i) > 9:
+            y = 1  # never
+    try:
+        with open(os.devnull) as file:
+            y += file.read()
+    except OSError:  # never
+        raise  # never
+    print(ascii(y), flush=True)
+    os.kill(os.getpid(), 9)
+    return 1  # never
+f(6), f(1)
+"""
+
+
+def test_marks_survive_a_kill_and_change_nothing(tmp_path):
+    (file := tmp_path / "node.py").write_text(MARKED, "utf-8")
+    marks = Marks(edits(str(file), b"", file.read_bytes()))
+    file.write_bytes(marks.sources[str(file)])
+    with (tmp_path / "stderr.log").open("wb") as log:
+        ran = subprocess.run([sys.executable, "-IS", file], stdout=subprocess.PIPE, stderr=log, check=False)
+    assert (ran.returncode, ran.stdout.decode().strip()) == (-9, ascii("é"))
+    wanted = {first for edit in marks.edits if edit.function for first, _ in edit.statements}
+    missed = wanted - {line for _, line in marks.executed(tmp_path)}
+    assert missed == {number for number, line in enumerate(MARKED.splitlines(), 1) if "never" in line}
+
+
+@pytest.mark.usefixtures("project")
+@pytest.mark.parametrize(
+    ("flags", "as_root"),
+    [
+        (["--bin", "./kv", "--build", "make # all: kv"], True),
+        (["--system", str(NODE.with_name("client.py"))], True),
+        (["--system", "compose.yaml", "--checks", "test_stack.py"], False),
+        (["--system", "protocol.py"], False),
+    ],
+)
+def test_init_writes_the_workflow_for_each_kind(call, flags, as_root):
+    assert call("init", *flags).code == 0
+    steps = yaml.safe_load(Path(FILE).read_text())["jobs"]["gate"]["steps"]
+    [command] = [step["run"] for step in steps if "--base" in step.get("run", "")]
+    assert all(flag in command for flag in flags)
+    assert command.startswith("sudo") == as_root
+
+
+@pytest.mark.nightly
+def test_a_bug_in_a_program_is_stopped(project, call):
+    project.commit(NODE.read_text())
+    project.edit(NODE.read_text().replace('body.get("echo")', '"wrong"'))
+    flags = ("--workload=echo", "--nodes=1", "--time-limit=2", "--recovery-s=0.2", "--minutes=1")
+    called = call("gate", "--base=main", f"--bin={sys.executable}", "--arg=protocol.py", *flags)
+    assert called.code == 1, called
+    assert mentions(project.result("summary.md"), "New failure", "echo")
