@@ -1,8 +1,9 @@
 """The time in which a browser opens and zooms the report of a long run, as a ratio to an earlier commit.
 
-    python -m benchmarks.report_page [--commit 4181557] [--operations 100000] [--rounds 5]
+    python -m benchmarks.report_page [--commit c998dac2] [--operations 100000] [--rounds 5]
 
 Both versions report the same generated run, and take turns in one headless Chromium. Their best rounds count.
+The run is given the steps of a BFT failure, so that its page has a sequence diagram of full size.
 A ratio below 1 means that the present version is faster.
 
 | measure | what is timed |
@@ -17,13 +18,16 @@ The CPU times include what a page draws only after a pause. The first measure ne
 from __future__ import annotations
 
 import argparse
+import shutil
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
 from benchmarks.earlier import ROOT, checkout
-from tests.harness.report import chromium, synthetic
+from harness.diagnosis.sequence.selection import STEPS_MAX
+from harness.storage.steps_file import STEPS_FILE
+from tests.harness.report import chromium, stepped, synthetic
 
 WRITE_REPORT = "import sys, pathlib, harness.report; harness.report.run_report(pathlib.Path(sys.argv[1]))"
 STEPS, NARROWEST_S = 10, 0.05
@@ -63,13 +67,15 @@ def measure(page: chromium.Page, report: Path, length_s: float) -> dict[str, flo
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("--commit", default="4181557", help="the commit to compare with (default: 0.5.0)")
+    parser.add_argument("--commit", default="c998dac2", help="the commit to compare with (default: 0.6.0)")
     parser.add_argument("--operations", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=5)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as name, checkout(arguments.commit) as earlier:
         run = Path(name, "run")
         length_s = synthetic.make(run, "linearizability", arguments.operations).end / 1e9
+        fork = stepped.reported(stepped.FORK, Path(name, "fork"), STEPS_MAX).parent
+        shutil.copy(fork / STEPS_FILE, run)
         before = write_report(earlier, run, Path(name, "before.html"))
         now = write_report(ROOT, run, Path(name, "now.html"))
         with chromium.browser() as page:

@@ -1,6 +1,8 @@
-"""Makes the README's pictures: the top of the report of a run with a planted bug, and of the campaign ``protocols``.
+"""Makes the README's pictures: a report of a planted bug, the campaign ``protocols``, and a sequence diagram.
 
 python docs/screenshot.py docs/report.png docs/protocols.png
+
+The diagram is saved as ``steps.png``, beside the first picture.
 """
 
 from __future__ import annotations
@@ -13,6 +15,9 @@ import tempfile
 from pathlib import Path
 
 RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 1"
+STEPS_RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
+STEPS_SIZE = "1440,960"
+ONLY_STEPS = "<style>main > :not(#steps) { position: fixed; width: 90%; visibility: hidden }</style>"
 RUN_SIZE, CAMPAIGN_SIZE = "1280,994", "1100,542"
 SPLITBRAIN = (sys.executable, "-m", "harness.cli")
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
@@ -45,16 +50,23 @@ def photograph(browser: str, report: Path, picture: Path, size: str, directory: 
     run([browser, *FLAGS, f"--window-size={size}", *sandbox, *files, report.as_uri()], directory)
 
 
+def fail_and_shrink(flags: str, directory: str) -> None:
+    # The store's path is relative, so that the report shows no path of this machine.
+    run([*SPLITBRAIN, "test", *flags.split(), "--store", "store"], directory, code=1)
+    run([*SPLITBRAIN, "shrink", "latest", "--jobs", "1", "--store", "store"], directory)
+
+
 def main(run_picture: Path, campaign_picture: Path | None = None) -> None:
     browser = next(filter(None, map(shutil.which, BROWSERS)), None)
     if browser is None:
         sys.exit(f"no browser on the PATH; expected one of {', '.join(BROWSERS)}")
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory:
         report = Path(directory, "store", "latest", "report.html")
-        # The store's path is relative, so that the report shows no path of this machine.
-        run([*SPLITBRAIN, "test", *RUN.split(), "--store", "store"], directory, code=1)
-        run([*SPLITBRAIN, "shrink", "latest", "--jobs", "1", "--store", "store"], directory)
+        fail_and_shrink(RUN, directory)
         photograph(browser, report, run_picture, RUN_SIZE, directory)
+        fail_and_shrink(STEPS_RUN, directory)
+        report.write_text(report.read_text("utf-8") + ONLY_STEPS, "utf-8")
+        photograph(browser, report, run_picture.with_name("steps.png"), STEPS_SIZE, directory)
         if campaign_picture is not None:
             run([*SPLITBRAIN, "run", "protocols", "--env", "sim", "--store", "store"], directory)
             photograph(browser, report, campaign_picture, CAMPAIGN_SIZE, directory)

@@ -75,7 +75,7 @@ RUNS_PER_LONG = 100
 UNLIMITED_S = 1e9
 """the time limit of a hunt for which only the runs are limited"""
 MESSAGES_S = 1.5
-"""CPU seconds that a report may spend on replays for its sequence diagram; a failing test waits for it"""
+"""CPU seconds that a report may spend on recording all messages of a long run; a failing test waits for it"""
 
 
 class Outcome:
@@ -444,6 +444,7 @@ def _of_run(folder: Path, verdict: Verdict, results: list[Result], first: Sequen
     def report() -> Path:
         if verdict != "invalid":
             return run_report(folder)
+        inspection.record_steps(folder)
         until = time.process_time() + MESSAGES_S
         with in_original_directory(load_spec(folder)[1]):
             return report_with_messages(folder, lambda: time.process_time() >= until)

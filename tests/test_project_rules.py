@@ -228,7 +228,12 @@ def test_protocols_do_not_import_one_another(protocol: str) -> None:
 
 def test_nothing_decides_by_address_or_hash() -> None:
     # These only ask whether they have met an object before, so no result depends on its address.
-    walk_object_graphs = ("gating/resources/memory.py", "gating/resources/work.py")
+    walk_object_graphs = (
+        "gating/resources/memory.py",
+        "gating/resources/work.py",
+        "sim/state_changes.py",
+        "shrinking/whole_state.py",
+    )
     found = [
         f"{path}:{line}: {name}()"
         for path in sources_that_call(UNSTABLE, *DECIDING)

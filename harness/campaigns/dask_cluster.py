@@ -20,8 +20,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from harness.campaigns.jobs import Batch, DiedError, Failure, Job, guarded, make, write_report
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.jobs import Batch, DiedError, Job, make_with_steps, with_report
 from harness.campaigns.known_failures import families
 from harness.campaigns.worker_pool import Processes, cleaning_up
 from harness.errors import UsageError, one_line
@@ -103,7 +102,7 @@ def _made(request: RunRequest) -> RunResponse:
         folder, job = Path(scratch), request.job
         if isinstance(job, Batch):
             return RunResponse(job.work(), (), build())
-        outcome = guarded(job, lambda: make(job, folder))
+        outcome = make_with_steps(job, folder)
         if request.own and (folder / RUN_FILE).is_file():
             spec = msgspec.yaml.decode((folder / RUN_FILE).read_bytes())
             spec["made_by"]["folder"] = request.folder
@@ -291,17 +290,8 @@ class DaskCluster:
         self._compare("a newly joined worker", response.build)
         if isinstance(job, Batch):
             return response.outcome
-        folder = Path(job.folder)
-        outcome: Entry | Failure = response.outcome
-        _write(folder, response.files)
-        if isinstance(outcome, Failure):
-            return outcome
-
-        def with_report() -> Entry:
-            write_report(outcome, folder)
-            return outcome
-
-        return guarded(job, with_report)
+        _write(Path(job.folder), response.files)
+        return with_report(job, response.outcome)
 
 
 def _request(job: Job | Batch) -> RunRequest:

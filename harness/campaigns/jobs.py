@@ -6,7 +6,7 @@ import math
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol, Self
@@ -202,18 +202,34 @@ def write_report(entry: Entry, folder: Path) -> None:
         run_report(folder)
 
 
+def make_with_steps(job: Job, folder: Path) -> Entry | Failure:
+    """Execute a run, and record the steps of a simulated failure. A hunt does that only for those that it prints."""
+    entry = guarded(job, lambda: make(job, folder))
+    if isinstance(entry, Entry) and entry.verdict == "invalid" and job.spec.simulated and not entry.recipe:
+        from harness.shrinking.inspection import record_steps  # noqa: PLC0415 (only failures pay for it)
+
+        with suppress(SpentError, UsageError), within(job.limits):  # the verdict stands without them
+            record_steps(folder)
+    return entry
+
+
+def with_report(job: Job, outcome: Entry | Failure) -> Entry | Failure:
+    """Write the report of a run that has ended."""
+    if isinstance(outcome, Failure):
+        return outcome
+
+    def reported() -> Entry:
+        write_report(outcome, Path(job.folder))
+        return outcome
+
+    return guarded(job, reported)
+
+
 def attempt(job: Job | Batch) -> Any:
     """Execute a batch, or a run with its report. A run's error becomes a ``Failure``, so that others continue."""
     if isinstance(job, Batch):
         return job.work()
-    folder = Path(job.folder)
-
-    def whole() -> Entry:
-        entry = make(job, folder)
-        write_report(entry, folder)
-        return entry
-
-    return guarded(job, whole)
+    return with_report(job, make_with_steps(job, Path(job.folder)))
 
 
 def guarded(job: Job, made: Callable[[], Entry]) -> Entry | Failure:

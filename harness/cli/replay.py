@@ -27,7 +27,14 @@ from harness.diagnosis.findings import findings
 from harness.errors import FAILED, VERDICT_CODES, UsageError
 from harness.planning.spec import SECOND, EnvName
 from harness.report import run_report
-from harness.running.replay import Difference, Replayed, changed_files, in_original_directory, load_spec
+from harness.running.replay import (
+    Difference,
+    Replayed,
+    changed_files,
+    in_original_directory,
+    load_spec,
+    recorded_verdict,
+)
 from harness.running.replay import replay as again
 from harness.storage import run_reader
 from harness.storage.messages_file import REPLY, REQUEST
@@ -68,6 +75,10 @@ def replay(
     no_clients: Annotated[
         bool, typer.Option("--no-clients", help="With --messages: omit client requests and responses.")
     ] = False,
+    stop_at: Annotated[
+        str | None,
+        typer.Option("--break", help="Stop in pdb at this step of a simulated run.", metavar="NODE:STEP"),
+    ] = None,
     verbose: VerboseOption = False,
 ) -> int:
     """Repeat a run. Return the exit code of the worst verdict, or 255 if a simulation diverged from its record."""
@@ -76,6 +87,8 @@ def replay(
     folder = run_folder(where.find(run), where).absolute()
     spec, made_by = load_spec(folder)
     simulated = spec.simulated and place in (None, "sim")
+    if stop_at is not None:
+        return _debug(folder, stop_at, is_plain=(simulated, messages, times) == (True, False, 1))
     if simulated and times > 1:
         raise UsageError(
             "replay: --times applies only to runs on real clusters; a simulated run always repeats byte for byte"
@@ -122,6 +135,22 @@ def replay(
     return _report_divergence(result)
 
 
+def _debug(folder: Path, stop_at: str, *, is_plain: bool) -> int:
+    """Stop in pdb where a core begins to handle a step. Return the exit code of the recorded verdict."""
+    import pdb  # noqa: PLC0415, T100
+
+    from harness.shrinking.inspection import debug_step  # noqa: PLC0415 (imports the simulator)
+
+    node, _, step = stop_at.rpartition(":")
+    if not node or not step.isdecimal():
+        raise UsageError(f"replay: --break: expected NODE:STEP, such as n1:120, got {stop_at!r}")
+    if not is_plain:
+        raise UsageError("replay: --break needs a simulated run, and neither --messages nor --times")
+    with in_original_directory(load_spec(folder)[1]):
+        debug_step(folder, node, int(step), pdb.Pdb(nosigint=True).runcall)
+    return VERDICT_CODES[recorded_verdict(folder) or "unknown"]
+
+
 def _say_checkers(results: Sequence[Result], *, verbose: bool) -> None:
     for line, style in checker_lines(results if verbose else ()):
         say(line, style)
@@ -129,11 +158,12 @@ def _say_checkers(results: Sequence[Result], *, verbose: bool) -> None:
 
 def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool, verbose: bool) -> int:
     """Print the messages of a run, and return the exit code of its recorded verdict."""
-    from harness.shrinking.inspection import activities  # noqa: PLC0415 (imports the simulator)
+    from harness.shrinking.inspection import activities, record_steps  # noqa: PLC0415 (imports the simulator)
 
     if load_spec(folder)[0].simulated and not (folder / "history.jsonl").is_file():
         again(folder, store)  # restores what a campaign has dropped
     found, case = activities(folder), of_run(run_reader.read(folder))
+    record_steps(folder)  # earlier releases stored only the messages
     found = [one for one in found if clients or one.kind not in (REQUEST, REPLY)]
     say("\n".join(message_flow.lines(message_flow.with_faults(found, findings(case, [])), fold=fold)))
     say(f"verdict: {case.verdict}")

@@ -27,10 +27,12 @@ from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import in_original_directory, load_spec
 from harness.shrinking.experiments import experiment
+from harness.shrinking.inspection import record_steps
 from harness.shrinking.regression import FILE
 from harness.shrinking.search import as_played
 from harness.shrinking.search import shrink as make_small
-from harness.storage.shrunk import Shrunk
+from harness.storage.shrunk import FOLDER, Shrunk
+from harness.storage.steps_file import STEPS_FILE
 from nemeses.phrases import count
 
 REAL_MINUTES = 5.0
@@ -143,7 +145,8 @@ def say_failure(run: Entry, directory: Path) -> None:
 
 def _say_diagnosis(run: Path) -> None:
     with suppress(UsageError):  # the run's files may have been deleted before the campaign was resumed
-        if experiment(run):
+        has_new_steps = not (run / FOLDER / STEPS_FILE).is_file() and record_steps(run)
+        if experiment(run) or has_new_steps:
             run_report(run)
         for line in run_headline(run):
             say(f"  {line}")

@@ -33,6 +33,7 @@ from harness.planning.timeouts import quiet_s
 from harness.report import run_report
 from harness.running.run import execute
 from harness.shrinking.experiments import budget_s, experiment
+from harness.shrinking.inspection import record_steps, steps_max
 from harness.storage import node_data
 from harness.storage.store import slug
 from harness.systems.compose import jobs
@@ -111,6 +112,7 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     if is_extended:
         spec = planned.spec
     budget_s()  # rejects a malformed setting before the run, not after it
+    steps_max()
     where = open_store(store)
     folder = where.new(spec.name, spec.seed)
     say(f"seed {spec.seed}; again: splitbrain replay {folder}")
@@ -122,6 +124,7 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
         outcome = execute(planned, folder, report=False, on_progress=progress)
         if outcome.verdict == "invalid":
             experiment(folder)
+            record_steps(folder)
         run_report(folder)
     remarks = list(_remarks(outcome.summary))
     summary = run_headline(folder, verbose=verbose)

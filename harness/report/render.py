@@ -13,6 +13,7 @@ from harness.diagnosis.case import Case
 from harness.diagnosis.findings import findings, of_smallest
 from harness.diagnosis.headline import headline
 from harness.report import assets
+from harness.report.diagram import diagram
 from harness.report.tested import Tested
 from harness.report.views import view
 from harness.storage.redaction import Redactor
@@ -29,6 +30,11 @@ _SCRIPTS = (
     "timeline.js",
     "details.js",
     "operations_table.js",
+    "step_model.js",
+    "step_diagram.js",
+    "step_states.js",
+    "step_panel.js",
+    "step_controls.js",
     "address.js",
     "controls.js",
 )
@@ -52,6 +58,8 @@ class About(msgspec.Struct, kw_only=True):
     """the name and the URL of the reports that this run belongs to: its campaign, and the run it was shrunk from"""
     gate: tuple[str, str] | None = None
     """for a run of a gate: the change that the gate tested, and the URL of its report"""
+    replay_command: str = ""
+    """the command that replays the run, if it is simulated"""
     smallest_page: str = ""
     """the URL of the report of the shrunk run"""
     smallest_command: str = ""
@@ -72,13 +80,16 @@ def draw(case: Case, about: About) -> str:
     runs = [("minimized", *smallest, about.smallest_rows)] if smallest else []
     runs.append(("original", case, found, about.rows))
     views = [view(*run, _DATA_BUDGET // len(runs), about.checker_options, about.redactor) for run in runs]
+    commands = {"minimized": about.smallest_command, "original": about.replay_command}
+    diagrams = [diagram(name, one, its, commands[name]) for name, one, its, _ in runs]
     return assets.render(
         "report.html.j2",
         _SCRIPTS,
-        ("timeline.css",),
+        ("timeline.css", "steps.css"),
         case=case,
         about=about,
         views=views,
+        diagrams=diagrams,
         prose=prose,
         headline=headline(*summarized),
         smallest=case.smallest if smallest else None,

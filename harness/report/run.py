@@ -57,6 +57,7 @@ def run_report(folder_: Path) -> Path:
         else run.notes,
         tested=tested(run, redactor),
         redactor=redactor,
+        replay_command=_replay_command(run, run.folder) if run.spec.get("env", "sim") == "sim" else "",
         smallest_page=f"{FOLDER}/report.html",
         smallest_command=_replay_command(run, run.folder / FOLDER),
     )

@@ -2,27 +2,39 @@
 
 from __future__ import annotations
 
+import os
 from bisect import bisect_right
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from msgspec.structs import replace
 
 from harness.diagnosis.case import of_run
-from harness.diagnosis.findings import findings
+from harness.diagnosis.findings import Findings, findings
 from harness.diagnosis.message_flow import focus_ns
-from harness.errors import UsageError, nearest
-from harness.running.replay import load_spec, recorded_plan
+from harness.diagnosis.sequence.anchors import moments
+from harness.diagnosis.sequence.selection import STEPS_MAX, steps_to_failure
+from harness.errors import HarnessError, UsageError, nearest
+from harness.running.replay import in_original_directory, load_spec, recorded_plan, recorded_verdict
 from harness.running.run import Recording
+from harness.shrinking.step_taps import DebuggingTap, StateTap
 from harness.sim.environment import drive
 from harness.sim.tap import Reached, Tap
 from harness.storage import run_reader
 from harness.storage.messages_file import MESSAGES_FILE, Activity, read_messages, write_messages
+from harness.storage.run_reader import Run
+from harness.storage.steps_file import STEPS_FILE, read_steps, write_steps
 
 DETAILED_BEFORE, DETAILED_AFTER = 2_000, 300
 """changes of state are recorded for so many activities before and after the violation, or the end of the run"""
+STEPS_VARIABLE = "SPLITBRAIN_STEPS"
+NODES = 7
+"""a larger cluster gets fewer steps in proportion, because each has the states of all nodes"""
+WHOLE_MAX = 30_000
+"""of a run with more steps of the simulator, a report records only the periods around the evidence"""
 
 
 def _replayed(folder: Path, tap: Tap) -> Tap:
@@ -51,21 +63,85 @@ def activities(folder: Path, ends: Callable[[], bool] | None = None) -> list[Act
         raise UsageError(
             f"{folder}: no messages were recorded; they are available only for simulated runs and runs with --bin"
         )
-    run, first = run_reader.read(folder), _whole(folder, Tap(ends=ends))
+    return _record(run_reader.read(folder), ends, is_whole=True)
+
+
+def steps_max() -> int:
+    """Return how many steps a report holds. Raises UsageError if the variable is malformed."""
+    given = os.environ.get(STEPS_VARIABLE) or str(STEPS_MAX)
+    if not given.isdecimal():
+        raise UsageError(f"{STEPS_VARIABLE}: expected a number of steps, at least 0, got {given!r}")
+    return int(given)
+
+
+def record_steps(folder: Path) -> bool:
+    """Replay a failed simulated run to store the steps for its report. Return whether there are new ones.
+
+    This executes the system's code, so call it only for a run that this process has made or was asked to replay.
+    """
+    if not steps_max() or recorded_verdict(folder) != "invalid" or read_steps(folder) is not None:
+        return False
+    # A run that does not repeat still gets its report.
+    with suppress(UsageError, HarnessError):
+        spec, made_by = load_spec(folder)
+        if spec.simulated:
+            run = run_reader.read(folder.absolute())
+            with in_original_directory(made_by):
+                _record(run, None, is_whole=run.summary.get("world", {}).get("steps", 0) <= WHOLE_MAX)
+    return (folder / STEPS_FILE).is_file()
+
+
+def _record(run: Run, ends: Callable[[], bool] | None, *, is_whole: bool) -> list[Activity]:
+    """Replay a run once to choose steps, and again to look into them. Only a whole record of messages is stored."""
+    folder, case = run.folder, of_run(run)
+    found = findings(case, [])
+    first = _whole(folder, Tap(ends=ends, periods=None if is_whole else _periods(run, found)))
     if run.summary.get("world", {}).get("hash", first.world.hash) != first.world.hash:
         raise UsageError(
             f"{folder}: the replay differs from the original run, so the code has changed or is not "
             "deterministic; run the test again"
         )
-    case, found = of_run(run), first.activities
-    if found:
-        at = bisect_right(found, focus_ns(case, findings(case, [])), key=lambda one: one.time_ns)
-        begin, end = found[max(0, at - DETAILED_BEFORE)], found[min(at + DETAILED_AFTER, len(found) - 1)]
-        second = _whole(folder, Tap(detailed=range(begin.step, end.step + 1), ends=ends))
-        second.finish()
-        found = second.activities
-    write_messages(folder, found)
-    return found
+    detailed = _detailed(first.activities, focus_ns(case, found))
+    first.finish()
+    limit = steps_max() * NODES // max(NODES, len(case.nodes)) if run.verdict == "invalid" else 0
+    chosen = steps_to_failure(first.activities, found, limit) if limit else None
+    steps = chosen.steps if chosen else []
+    options = {"detailed": detailed} if is_whole else {"periods": ()}
+    second = _whole(folder, StateTap(steps, ends=ends, **options))
+    second.finish()
+    is_faithful = second.world.hash == first.world.hash  # a user's ``__repr__`` may have side effects
+    recorded = (second if is_faithful else first).activities
+    if is_whole:
+        write_messages(folder, recorded)
+    if chosen and is_faithful:
+        write_steps(folder, replace(chosen, has_states=True, is_partial=not is_whole))
+    return recorded
+
+
+def _periods(run: Run, found: Findings) -> list[range]:
+    """Return periods around the evidence that have about ``WHOLE_MAX`` of the simulator's steps in all."""
+    world = run.summary["world"]
+    times = moments(found)
+    length = world["virtual_ns"] * WHOLE_MAX // world["steps"] // max(len(times), 1)
+    return [range(time - length * 3 // 4, time + length // 4 + 1) for time in times]
+
+
+def _detailed(found: Sequence[Activity], time_ns: int) -> range:
+    if not found:
+        return range(0)
+    at = bisect_right(found, time_ns, key=lambda one: one.time_ns)
+    begin, end = found[max(0, at - DETAILED_BEFORE)], found[min(at + DETAILED_AFTER, len(found) - 1)]
+    return range(begin.step, end.step + 1)
+
+
+def debug_step(folder: Path, node: str, step: int, debug: Callable[..., Any]) -> None:
+    """Replay a simulated run up to a step of ``node``, and let ``debug`` call its core. Raises UsageError."""
+    tap = DebuggingTap(node, step, debug)
+    _replayed(folder, tap)
+    if not tap.has_stopped:
+        raise UsageError(
+            f"{folder}: {node!r} runs no code at step {step}; expected a step from the report, and unchanged code"
+        )
 
 
 def core_at(folder: Path, node: str, step: int | None) -> object:

@@ -51,6 +51,7 @@ from harness.storage import node_data
 from harness.storage.experiments import EXPERIMENTS_FILE
 from harness.storage.messages_file import MESSAGES_FILE
 from harness.storage.shrunk import FOLDER, SHRUNK_FILE, Shrunk
+from harness.storage.steps_file import STEPS_FILE
 from harness.storage.store import write_atomic
 from harness.storage.trace_file import TraceFile
 from nemeses.schedule import Schedule
@@ -233,8 +234,8 @@ def shrink(
         return None, outcome
     if best.simulated:
         smallest.mkdir(exist_ok=True)
-        (smallest / MESSAGES_FILE).unlink(missing_ok=True)
-        (smallest / EXPERIMENTS_FILE).unlink(missing_ok=True)
+        for outdated in (MESSAGES_FILE, STEPS_FILE, EXPERIMENTS_FILE):
+            (smallest / outdated).unlink(missing_ok=True)
         running.execute(best, smallest, report=False)
         if outcome.complete:
             outcome.without = [_verdict_without(best, fault) for fault in range(len(best.faults))]

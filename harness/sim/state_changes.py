@@ -19,38 +19,40 @@ HIDDEN = "splitbrain_hidden"
 """the class attribute that names the attributes to leave out"""
 
 _ADDRESS = re.compile(r" at 0x[0-9a-f]+")
-_SCALARS = (str, bytes, int, float, Enum, type(None))
+SCALARS = (str, bytes, int, float, Enum, type(None))
 
 
 def snapshot(core: object) -> dict[str, str]:
     """Return the core's state as path -> value, such as ``log[3]`` -> ``Entry(term=2)``. Outer paths come first."""
     found: dict[str, str] = {}
-    seen: list[object] = [core]
-    pending = deque((name, value, 0) for name, value in _attributes(core))
+    seen = {id(core): core}
+    pending = deque((name, value, 0) for name, value in attributes(core))
     while pending:
         path, value, depth = pending.popleft()
-        if isinstance(value, _SCALARS):
-            found[path] = _text(value)
-        elif callable(value) or (
-            not isinstance(value, tuple | frozenset) and any(value is one for one in seen)
+        if isinstance(value, SCALARS):
+            found[path] = text_of(value)
+        elif (
+            callable(value)
+            or is_outbox(value)
+            or (not isinstance(value, tuple | frozenset) and id(value) in seen)
         ):
             continue
         elif isinstance(value, dict | list | deque) and depth < DEPTH_MAX:
-            seen.append(value)
+            seen[id(value)] = value
             items = list(value.items() if isinstance(value, dict) else enumerate(value))
             if len(items) > ITEMS_MAX:
-                found[path] = f"{len(items)} items, ending with {_text(items[-1][1])}"
+                found[path] = f"{len(items)} items, ending with {text_of(items[-1][1])}"
             else:
-                pending += ((f"{path}[{key!r}]", item, DEPTH_MAX - _is_opaque(item)) for key, item in items)
-        elif _is_opaque(value):
-            seen.append(value)
-            inner = _attributes(value) if depth < DEPTH_MAX else ()
+                pending += ((f"{path}[{key!r}]", item, DEPTH_MAX - is_opaque(item)) for key, item in items)
+        elif is_opaque(value):
+            seen[id(value)] = value
+            inner = attributes(value) if depth < DEPTH_MAX else ()
             pending += ((f"{path}.{name}", item, depth + 1) for name, item in inner)
         elif not (
             isinstance(value, tuple)
-            and any(isinstance(item, dict | list) and any(item is one for one in seen) for item in value)
+            and any(isinstance(item, dict | list) and id(item) in seen for item in value)
         ):
-            found[path] = _text(value)
+            found[path] = text_of(value)
     return found
 
 
@@ -63,30 +65,35 @@ def changes(before: dict[str, str], after: dict[str, str]) -> dict[str, Any]:
     return found
 
 
-def _is_opaque(value: object) -> bool:
+def is_opaque(value: object) -> bool:
     """Return whether an object's ``repr`` says nothing of its state."""
     return type(value).__repr__ is object.__repr__
 
 
-def _attributes(value: object) -> Iterator[tuple[str, Any]]:
+def attributes(value: object) -> Iterator[tuple[str, Any]]:
     slots = (name for kind in type(value).__mro__ for name in vars(kind).get("__slots__", ()))
     hidden = getattr(type(value), HIDDEN, ())
     hidden = hidden if isinstance(hidden, tuple | list | set | frozenset) else (hidden,)
     for name in (*getattr(value, "__dict__", ()), *slots):
         if not name.startswith("__") and name not in hidden and hasattr(value, name):
-            found = getattr(value, name)
-            # The effects that a core collects in a list have their own rows.
-            if not (isinstance(found, list) and found and isinstance(found[-1], Effect)):
-                yield name, found
+            yield name, getattr(value, name)
 
 
-def _text(value: object) -> str:
+def is_outbox(value: object) -> bool:
+    """Return whether a value is a list in which a core has collected effects. Those are shown on their own."""
+    return isinstance(value, list) and bool(value) and isinstance(value[-1], Effect)
+
+
+def text_of(value: object, limit: int = TEXT_MAX) -> str:
     try:
-        if isinstance(value, set | frozenset):
+        if type(value) is int:
+            text = repr(value)
+        elif isinstance(value, (set, frozenset)):
             text = "{" + ", ".join(sorted(map(repr, value))) + "}"
         else:
             text = value.name if isinstance(value, Enum) else repr(value)
     except Exception as e:  # noqa: BLE001  a user's ``__repr__`` must not change the run
         text = f"<{type(e).__name__} in repr>"
-    text = _ADDRESS.sub("", text)
-    return text if len(text) <= TEXT_MAX else text[: TEXT_MAX - 1] + "\u2026"
+    if "0x" in text:
+        text = _ADDRESS.sub("", text)
+    return text if len(text) <= limit else text[: limit - 1] + "\u2026"

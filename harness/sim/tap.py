@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
@@ -21,6 +21,9 @@ from nodes import kernel, usage
 UNTOLD = frozenset({usage.KIND, "invariants", "compatibility"})
 """kinds of trace events that are the harness's bookkeeping"""
 
+Handler = Callable[..., list[Any]]
+"""a core's method that takes an event or a batch and the time, and returns effects"""
+
 
 class Reached(BaseException):
     """Ends a replay at the step that was asked for."""
@@ -32,12 +35,18 @@ class Tap:
     Changes of state are recorded between the steps ``detailed``, and then also at every restart. After the step
     ``until`` the replay ends with Reached, and ``cores`` has the cores of the running nodes. It also ends once
     ``ends()`` is true.
+    If ``periods`` are given, in ns, only the activities within them are kept.
     """
 
     def __init__(
-        self, detailed: range = range(0), until: int | None = None, ends: Callable[[], bool] | None = None
+        self,
+        detailed: range = range(0),
+        until: int | None = None,
+        ends: Callable[[], bool] | None = None,
+        periods: Sequence[range] | None = None,
     ) -> None:
         self._ends = ends
+        self._periods = periods
         self.activities: list[Activity] = []
         self.detailed = detailed
         self.nodes: dict[str, TappedNode] = {}
@@ -51,17 +60,31 @@ class Tap:
         link = partial(TappedNarrowLink, self, bytes_s) if bytes_s else partial(TappedLink, self)
         return partial(TappedNode, self), link
 
+    def handler(self, node: TappedNode, call: Handler) -> Handler:  # noqa: ARG002  for subclasses
+        """Return what to call in place of the core of a node that is about to act."""
+        return call
+
+    def acted(self, node: TappedNode) -> None:
+        """Take note that a node has handled an event, or has crashed."""
+
+    @property
+    def is_recording(self) -> bool:
+        return self._periods is None or any(self.world.time in period for period in self._periods)
+
     def activity(self, kind: str, src: str, **fields: Any) -> Activity:
         return Activity(time_ns=self.world.time, step=self.world.steps, kind=kind, src=src, **fields)
 
     def add(self, activity: Activity, fate: str = "") -> None:
         now = self.world
-        self.activities.append(msgspec.structs.replace(activity, time_ns=now.time, step=now.steps, fate=fate))
+        if self.is_recording:
+            self.activities.append(
+                msgspec.structs.replace(activity, time_ns=now.time, step=now.steps, fate=fate)
+            )
 
     def observe(self, _index: int, _time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         if kind == "synced":
             data = {"token": self.nodes[node].synced}
-        if kind not in UNTOLD:
+        if kind not in UNTOLD and self.is_recording:
             self.add(self.activity(kinds.TRACE, node, type=kind, body=_plain(data)))
 
     def finish(self) -> None:
@@ -119,6 +142,19 @@ class TappedNode(SimNode):
     def protocol_core(self) -> object:
         return self._core if self._liar is None else self._liar.core
 
+    @property
+    def outer_core(self) -> object:
+        """The core with the wrappers that sign its messages or make it Byzantine."""
+        return self._core
+
+    def host_state(self) -> dict[str, str]:
+        """Describe what the host holds for the core."""
+        return {
+            "(process)": "running" if self.up else "down",
+            "(timers)": ", ".join(sorted(str(name) for *_, name in self.timers.pending())) or "none",
+            "(unsynced writes)": ", ".join(f"#{token}" for token, _ in self._written) or "none",
+        }
+
     def sending(self, kind: str, dst: str, type_: str, body: dict[str, Any]) -> Activity:
         unsynced = self._written[-1][0] if self._written else 0
         world = self._world
@@ -169,7 +205,9 @@ class TappedNode(SimNode):
             self._list_arrived(kinds.DELIVERED)
         is_restart = self._state is not None and bool(event) and type(event[0]) is kernel.Start
         is_detailed = self._world.steps in tap.detailed
+        call = tap.handler(self, call)
         super()._step(partial(self._compared, call) if is_detailed or is_restart else call, *event)
+        tap.acted(self)
         if self.up and not is_detailed:
             self._state = None
 
@@ -199,7 +237,8 @@ class TappedNode(SimNode):
             self._state = snapshot(self.protocol_core)
         unsynced = [token for token, _ in self._written]
         super()._die(exit_status, kind, data)
-        if unsynced:
+        self._tap.acted(self)
+        if unsynced and self._tap.is_recording:
             self._tap.activities[-1].body["unsynced_writes"] = unsynced
         self._list_arrived(kinds.DOWN)
 
@@ -210,6 +249,8 @@ class TappedLink(SimLink):
         tap.links.append(self)
         self._tap = tap
         self.flying: list[tuple[Any, Activity]] = []
+        self._handed_over: list[tuple[Any, Activity]] = []
+        """the messages that rounds have delivered, and may deliver again"""
 
     def send(self, message: Any) -> None:
         before = self.doubled - self.lost
@@ -218,7 +259,11 @@ class TappedLink(SimLink):
 
     def misdeliver(self, message: Any, time: int | None, *, copy: bool) -> None:
         super().misdeliver(message, time, copy=copy)
-        self._sent(message, int(time is not None))
+        original = next((pair for pair in reversed(self._handed_over) if pair[0] is message), None)
+        if copy and original is not None and self._in_force.detain is not None:
+            self.flying.append(original)
+        else:
+            self._sent(message, int(time is not None))
 
     def _sent(self, message: Any, copies: int) -> None:
         sent = self._tap.nodes[self.src].sending(
@@ -237,6 +282,8 @@ class TappedLink(SimLink):
 
     def _arrive(self, message: Any, _: Any) -> None:
         sent = self._landed(message)
+        if self._in_force.detain is not None:
+            self._handed_over.append((message, sent))
         if self._in_force.is_cut((self.src, self.dst)):
             self._tap.add(sent, kinds.PARTITIONED)
         else:

@@ -39,25 +39,40 @@ class RecordedNetwork(Network):
     ) -> None:
         super().__init__(latency, streams, deliver)
         self._now, self._is_up = now, is_up
-        self._kept: deque[tuple[int, str, str, str, bytes, str]] = deque()
+        self._kept: deque[tuple[int, str, str, str, bytes, str, int | None]] = deque()
+        self._flying: dict[bytes, list[int]] = {}
+        """delayed line -> when each of its copies was sent"""
         self._size = 0
 
-    def keep(self, kind: str, src: str, dst: str, line: bytes, fate: str = "") -> None:
+    def keep(
+        self, kind: str, src: str, dst: str, line: bytes, fate: str = "", sent: int | None = None
+    ) -> None:
         fate = fate or (kinds.DELIVERED if kind == kinds.REPLY or self._is_up(dst) else kinds.DOWN)
-        self._kept.append((self._now(), kind, src, dst, line, fate))
+        self._kept.append((self._now(), kind, src, dst, line, fate, sent))
         self._size += len(line) + OVERHEAD
         while self._size > BYTES_MAX:
             self._size -= len(self._kept.popleft()[4]) + OVERHEAD
 
+    def served(self, src: str, dst: str, line: bytes) -> None:
+        """Keep a message to or from a service such as lin-kv. Those cross no link."""
+        self.keep(kinds.MESSAGE, src, dst, line, kinds.DELIVERED)
+
     def send(self, src: str, dst: str, line: bytes) -> None:
         count = self.wire((src, dst)).count
         before = self.in_flight + count.delivered + count.refused
+        in_flight = self.in_flight
         super().send(src, dst, line)
+        if copies := self.in_flight - in_flight:
+            self._flying.setdefault(line, []).extend([self._now()] * copies)
         if self.in_flight + count.delivered + count.refused == before:
             self.keep(kinds.MESSAGE, src, dst, line, kinds.DROPPED)
 
     def _arrive(self, wire: Wire, line: bytes) -> None:
-        self.keep(kinds.MESSAGE, wire.src, wire.dst, line, kinds.PARTITIONED if wire.cuts else "")
+        times = self._flying.pop(line, [])
+        sent = times.pop(0) if times else None
+        if times:
+            self._flying[line] = times
+        self.keep(kinds.MESSAGE, wire.src, wire.dst, line, kinds.PARTITIONED if wire.cuts else "", sent)
         super()._arrive(wire, line)
 
     def activities(self, origin_ns: int, events: Iterable[Activity]) -> list[Activity]:
@@ -66,7 +81,7 @@ class RecordedNetwork(Network):
 
     def _parsed(self, origin_ns: int) -> Iterator[Activity]:
         decode = msgspec.json.Decoder(_Line).decode
-        for time, kind, src, dst, line, fate in self._kept:
+        for time, kind, src, dst, line, fate, sent in self._kept:
             try:
                 body = decode(line).body
             except (ValueError, RecursionError, msgspec.MsgspecError):
@@ -80,4 +95,5 @@ class RecordedNetwork(Network):
                 type=type_,
                 body=body,
                 fate=fate,
+                sent_ns=None if sent is None else max(0, sent - origin_ns),
             )

@@ -64,6 +64,8 @@ class Router:
         self._services = services
         self._send = send
         self._replied = replied
+        self.on_served: Callable[[str, str, bytes], None] = lambda _src, _dest, _line: None
+        """sees each message to or from a service"""
 
     def arrived(self, node: str) -> None:
         """Count a message that reached a node while it was paused."""
@@ -132,13 +134,16 @@ class Router:
             self._serve(node, envelope, body)
 
     def _serve(self, node: str, request: _Envelope, body: dict[str, Any]) -> None:
+        self.on_served(node, request.dest, line(node, request.dest, request.body))
         reply = {**self._services[request.dest](node, body), "in_reply_to": body.get("msg_id")}
         if reply.get("code") == NOT_SUPPORTED and body.get("in_reply_to") is not None:
             return  # the node has answered an answer, and would do so for ever
+        response = line(request.dest, node, reply)
+        self.on_served(request.dest, node, response)
         if re.fullmatch(r"c\d+", request.src):  # the node has forwarded a client's request unchanged
             self._replied(node, request.src, reply)
         else:  # even before init_ok: the node may need this reply to finish initialising
-            self.hand(node, line(request.dest, node, reply))
+            self.hand(node, response)
 
     def _keep_dropped(self, node: str, data: bytes) -> None:
         """Count a line that nobody receives, and save it if it is among the node's first."""

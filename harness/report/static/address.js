@@ -32,6 +32,7 @@ function address() {
     ...(V.key !== null && { key: V.key }),
     ...(V.nodes.length && { nodes: V.nodes.join(",") }),
     ...(V.client !== null && { client: V.client }),
+    ...(V.step && { step: V.step }),
     from: inSeconds(V.from),
     to: inSeconds(V.to),
   });
@@ -43,6 +44,8 @@ async function showAddress(parts) {
   [D, O] = await unpack(run);
   V.run = run;
   for (const part of document.querySelectorAll("[data-run]")) part.hidden = part.dataset.run !== run;
+  V.step = parts.get("step");
+  if (S || V.step || $("steps")?.hidden) await showSteps();
   V.key = parts.get("key");
   V.nodes = parts.get("nodes")?.split(",").filter(Boolean) ?? [];
   V.client = D.processes.includes(parts.get("client")) ? parts.get("client") : null;
@@ -114,6 +117,8 @@ async function followClick(event) {
   if (fragment.includes("=")) {
     await follow(Object.fromEntries(new URLSearchParams(fragment)), { isFresh: Boolean(anchor.closest("header")) });
     if ($("timeline").contains(anchor)) return;
+  } else if (fragment === "steps") {
+    return goToSteps();
   } else if (fragment !== "timeline") {
     if ($(fragment)?.closest("[data-run][hidden]")) await follow({}, { isFresh: true });
     return unfold(fragment);
@@ -125,4 +130,5 @@ async function followClick(event) {
 async function followAddress() {
   await showAddress(new URLSearchParams(location.hash.slice(1)));
   unfold(location.hash.slice(1));
+  if (V.step || location.hash === "#steps") await goToSteps();
 }

@@ -183,6 +183,7 @@ function listen() {
   listenToPointers($("tracks"));
   listenToOverview($("overview"));
   listenToTable();
+  listenToSteps();
   document.addEventListener("click", followClick);
   addEventListener("hashchange", followAddress);
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {
@@ -225,6 +226,8 @@ window.splitbrain = {
     $("trouble").textContent = `This browser cannot show the timeline (${error}). The rest of this page works without it.`;
     throw error;
   }),
+  // Resolves once the sequence diagram is drawn.
+  steps: showSteps,
   zoom: (from, to) => look(from * 1e9, to * 1e9),
   // The visible range in ns: [from, to).
   stretch: () => [V.from, V.to],

@@ -1,0 +1,53 @@
+"""Small failed runs with recorded steps."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from harness.planning.spec import RunSpec
+from harness.report import run_report
+from harness.running.run import execute
+from harness.shrinking.inspection import STEPS_VARIABLE, record_steps
+from nemeses.fault import Fault
+from nemeses.steps import Step
+from tests.harness.sim.test_rounds import ELECT, WRITE, S, scripted
+
+HEARTBEATS = [Step(S + 60_000 * n, "fire", "n0", name="heartbeat") for n in range(1, 8)]
+ROUNDS = replace(
+    scripted(
+        ELECT,
+        Step(S + 5_000, "cut", "n2", "n0 n1"),
+        WRITE,
+        Step(S + 20_000, "heal"),
+        Step(S + 30_000, "release", "n0", "n2", "append_entries"),
+        Step(S + 35_000, "repeat", "n0", "n1", "append_entries"),
+        Step(S + 40_000, "kill", "n1"),
+        *HEARTBEATS,
+        Step(S + 450_000, "cut", "n0", "n1 n2"),
+        Step(S + 460_000, "read", "n0"),
+        stop_ms=1500,
+    ),
+    bug="short-read-quorum",
+    time_limit=1.5,
+    quiet=0,
+)
+"""an isolated leader serves a read, after a late message, a duplicate, a restart and some heartbeats"""
+FORK = RunSpec(
+    system="bft",
+    nodes=4,
+    seed=1,
+    time_limit=0.4,
+    rate=20,
+    quiet=0,
+    faults=[Fault(start_ms=0, stop_ms=400, family="byzantine", shape="equivocate", target=["n1", "n2"])],
+)
+
+
+def reported(spec, directory, steps=150):
+    """Make a run that fails, record its steps, and return the path of its report."""
+    assert execute(spec, directory, report=False).verdict == "invalid"
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv(STEPS_VARIABLE, str(steps))
+        assert record_steps(directory)
+    return run_report(directory)
