@@ -81,7 +81,9 @@ def cases(name: str) -> list[Case]:
     if path is None or not path.is_file():
         return []
     try:
-        found = msgspec.convert(yaml.safe_load(path.read_text(encoding="utf-8")), list[Case], strict=False)
+        loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+        loaded = yaml.load(path.read_text(encoding="utf-8"), loader)  # noqa: S506 (a safe loader)
+        found = msgspec.convert(loaded, list[Case], strict=False)
     except (yaml.YAMLError, msgspec.ValidationError) as e:
         raise PairsError(f"pairs/{name}.yaml: {' '.join(str(e).split())}") from e
     for number, case in enumerate(found):
