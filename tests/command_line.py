@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import io
+import secrets
 import shutil
 from collections.abc import Callable
 from contextlib import chdir, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
 from functools import cache
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -30,10 +32,13 @@ def call(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureF
     """Return a function like ``call("test", "--nodes", "0")``, which works in an empty folder with its own store."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SPLITBRAIN_STORE", "store")
+    seeds = count(1)
 
     def run(*argv: str) -> Called:
         capfd.readouterr()
-        code = main([*argv])
+        with monkeypatch.context() as patch:
+            patch.setattr(secrets, "randbelow", lambda _: next(seeds))  # no luck in commands without --seed
+            code = main([*argv])
         out, err = capfd.readouterr()
         return Called(code, out, err)
 

@@ -74,6 +74,7 @@ def exit_code(hunt: Path, *runs: Entry) -> int:
     return main(hunt)
 
 
+@pytest.mark.nightly
 def test_a_failure_of_the_old_version_passes_until_the_new_version_has_one(tmp_path, capsys):
     old, new = old_failure(tmp_path), new_failure(tmp_path)
     assert exit_code(tmp_path, VALID, old) == 0

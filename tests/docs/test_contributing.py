@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from checkers.record import Record
 from harness.hunting import execute_short_runs, short_recipes
 from harness.hunting.space import search_space
@@ -43,6 +45,7 @@ def test_the_checker_gets_its_headline_from_one_file(call, tmp_path: Path) -> No
     assert "Slow response: an operation" in done.out
 
 
+@pytest.mark.nightly
 def test_the_fault_registers_itself_and_takes_effect(tmp_path: Path) -> None:
     pages.write("../CONTRIBUTING.md", tmp_path)
     command = [sys.executable, "-c", WITH_FAULT, str(tmp_path / "nemeses/types"), str(tmp_path / "run")]

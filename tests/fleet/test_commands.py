@@ -157,6 +157,7 @@ def test_who_comes_late_is_refused_by_name(fleet, tmp_path):
     assert tasks(fleet)["done"] == 1
 
 
+@pytest.mark.nightly
 def test_changes_as_lines(fleet):
     command = [*COMMAND, "status", "--watch", "--json", "--seconds", "60"]
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
@@ -310,6 +311,7 @@ def test_a_folder_of_a_later_version(call, tmp_path, command):
     refused(call("fleet", command), f"fleet {command}: {tmp_path}/.fleet/", ".json: ")
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("fleet")
 def test_a_folder_inside_a_fleet_gets_no_fleet_of_its_own(call, tmp_path, monkeypatch):
     (tmp_path / "inner").mkdir()

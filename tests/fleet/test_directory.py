@@ -81,6 +81,7 @@ def serves(fleet):
         return None
 
 
+@pytest.mark.nightly
 def test_two_first_starts_make_one_fleet_which_exits_when_it_is_deleted(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     local, together = Local(tmp_path), threading.Barrier(2)

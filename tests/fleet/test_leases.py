@@ -360,6 +360,7 @@ runpy.run_module("harness.cli", run_name="__main__")
 """
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("words", [["work"], ["lock", "branch"]], ids=["work", "lock"])
 def test_a_signal_that_arrives_during_the_fork_of_a_command_stops_its_holder(board, words):
     board.add("t")

@@ -49,6 +49,7 @@ def test_a_fleet_replaces_its_only_member_grows_and_keeps_its_notes(local):
         assert fleet.get("plan").value == "x"
 
 
+@pytest.mark.nightly
 def test_the_figures_are_at_metrics(local):
     with local.client() as fleet:
         fleet.add("t")

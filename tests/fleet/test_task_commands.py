@@ -109,6 +109,7 @@ def test_a_worker_obeys_timeout_backoff_and_tries_and_keeps_standard_error(board
     assert capfd.readouterr().err == "try 1\ntry 2\n"
 
 
+@pytest.mark.nightly
 def test_a_worker_reports_nothing_for_a_task_that_was_postponed_or_cancelled(board, tmp_path):
     board.add("a")
     start = board.task("a")["revision"]

@@ -119,6 +119,7 @@ def test_a_name_that_never_existed_is_not_found(name):
         import_module(name)
 
 
+@pytest.mark.nightly
 def test_an_old_name_can_be_run():
     done = subprocess.run(
         [sys.executable, "-m", "harness.demo", "--help"], capture_output=True, text=True, check=True

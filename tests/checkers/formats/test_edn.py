@@ -244,6 +244,7 @@ def histories(draw: st.DrawFn) -> list[Op]:
     return [Op(0, 0, 0, "invoke", "read", 1 if keyed else None, None), *draw(st.lists(others, max_size=4))]
 
 
+@pytest.mark.nightly_except("as installed-edn", "uncompiled-elle-json")
 @given(ops=histories())
 @settings(
     max_examples=sized(25, 150), suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None

@@ -29,6 +29,7 @@ def test_the_default_run_checks_notes_tasks_and_locks_and_replaces_a_voter(tmp_p
     assert main(["check", str(found.parent)]) == 0
 
 
+@pytest.mark.nightly
 def test_a_node_that_never_forwards_is_caught_although_clients_fail_over(tmp_path, monkeypatch):
     monkeypatch.setattr(Relay, "request", lambda relay, *key: relay._reject(*key[:2], Relayed(key[2])))
     spec = RunSpec(system="hybrid", workload="tasks", time_limit=1.0, rate=50, nodes=4)

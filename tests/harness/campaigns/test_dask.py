@@ -101,6 +101,7 @@ CHECKER = Pleased
 """
 
 
+@pytest.mark.nightly
 def test_files_of_the_user_go_with_the_runs(call: Call, cluster: Any) -> None:
     Path("judges").mkdir()
     Path("judges/pleased.py").write_text(OWN)
@@ -114,6 +115,7 @@ def test_files_of_the_user_go_with_the_runs(call: Call, cluster: Any) -> None:
     assert f"folder: {Path.cwd()}" in (folder / "run.yaml").read_text()
 
 
+@pytest.mark.nightly
 def test_what_cannot_be_used_is_refused_before_anything_runs(
     call: Call, cluster: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

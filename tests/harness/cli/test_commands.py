@@ -55,7 +55,7 @@ def test_an_invalid_run(call: Call) -> None:
 
 def test_an_unknown_run(call: Call) -> None:
     # no reply can come in a microsecond: nothing is known to have succeeded
-    called = call("test", "--seed", "3", "--time-limit", "1", "--op-timeout", "0.000001")
+    called = call("test", "--seed", "3", "--time-limit", "1", "--rate", "10", "--op-timeout", "0.000001")
     assert called.code == 2, called
     assert "verdict: unknown" in called.out
     assert "unknown stats: " in called.out

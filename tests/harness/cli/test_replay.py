@@ -52,6 +52,7 @@ def test_one_changed_byte(call: Call, folder: Path, name: str) -> None:
     assert not called.err
 
 
+@pytest.mark.nightly
 def test_faults_that_were_given_are_played_again(call: Call, folder: Path) -> None:
     given = ("--schedule", str(folder / "schedule.yaml"))
     called = call("test", "--time-limit", "1", "--quiet", "1", "--seed", "5", *given)
@@ -91,6 +92,7 @@ def test_a_record_that_ends_early(call: Call, folder: Path) -> None:
     assert "recorded: (end of file)" in called.out
 
 
+@pytest.mark.nightly
 def test_another_build_says_nothing_about_determinism(call: Call, folder: Path) -> None:
     path = folder / "run.yaml"
     path.write_text(re.sub(r"sources: \w+", "sources: 0123", path.read_text()))
@@ -102,6 +104,7 @@ def test_another_build_says_nothing_about_determinism(call: Call, folder: Path) 
     assert "different build" in called.out
 
 
+@pytest.mark.nightly
 def test_a_dropped_record_is_written_again(call: Call, folder: Path) -> None:
     write_sums(folder)
     kept = {name: (folder / name).read_bytes() for name in ("history.jsonl", "trace.jsonl")}

@@ -37,6 +37,7 @@ def directory_of(out: str) -> Path:
     return Path(next(line for line in out.splitlines() if line.startswith("report: "))[8:]).parent
 
 
+@pytest.mark.nightly
 def test_the_flag_beside_a_pass_makes_the_run_fail(call: Call) -> None:
     passed = call(*GOSSIP)
     (line,) = (line for line in passed.out.splitlines() if line.startswith("tolerated by set-full"))

@@ -72,6 +72,7 @@ SYSTEM = module.SYSTEM
     refused(project.gate(), "by_path.py")
 
 
+@pytest.mark.nightly
 def test_both_versions_share_a_generated_module(project):
     (project.root / "wires").mkdir()
     files = {".gitignore": "*_pb2.py\n", "wires/__init__.py": "", "wires/a_pb2.py": "X = 1", "a.proto": "old"}

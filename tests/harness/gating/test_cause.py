@@ -278,6 +278,7 @@ def test_an_edit_that_cannot_be_reverted_does_not_hide_the_cause(tmp_path):
     assert cause_of(tmp_path, change, base).names == ["Node.recover"]
 
 
+@pytest.mark.nightly
 def test_a_deleted_override_is_named(tmp_path):
     forgetful = [FORGETS, ("class Node:", "class Core:")]
     subclass = "class Node(Core):\n    pass\n{}\n\nSYSTEM = "

@@ -121,6 +121,7 @@ def test_a_new_message_that_reaches_the_base_is_a_failure(deploy):
     assert keys(deploy(*NEWS, 'Ping(b"v1", 5)', "News()")) == [("failure", "message:news")]
 
 
+@pytest.mark.nightly
 def test_a_break_inside_bytes_is_found_by_a_run(deploy):
     assert keys(deploy("state 1", "state 2")) == [("failure", deployment.MIXED)]
 
@@ -130,6 +131,7 @@ def test_the_consequences_of_a_break_are_no_further_findings(deploy):
     assert keys(deploy('tag="saved"', 'tag="kept"')) == [("failure", "record:saved")]
 
 
+@pytest.mark.nightly
 def test_a_failure_of_the_new_version_alone_cannot_be_accepted(deploy):
     [found] = deploy(*CRASH).findings
     assert (found.level, found.key) == ("failure", "")

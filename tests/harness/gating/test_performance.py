@@ -67,6 +67,7 @@ def test_a_version_that_never_catches_up_is_found(ask) -> None:
     assert mentions(found.findings[0].text, "n2", "catch up")
 
 
+@pytest.mark.nightly
 def test_a_new_field_passes(ask) -> None:
     found = ask(ACK, f"{ACK}    priority: int = 0\n", "steady load")
     assert found.verdict == "valid"

@@ -42,6 +42,7 @@ def test_only_a_system_that_fails_over_loses_a_node_for_good(found: Recovery, si
     assert {run.nodes for run in runs if run.heal == "quorum"} == sizes
 
 
+@pytest.mark.nightly
 def test_trials_share_a_cluster_that_other_users_can_reach(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(trials, "SLOW_START_S", 0.0)
     base, steps = msgspec.structs.replace(BASE, nodes=1, recovery_s=None), list[str]()
@@ -57,6 +58,7 @@ def test_trials_share_a_cluster_that_other_users_can_reach(monkeypatch: pytest.M
     assert mentions(later.left_out["g-counter"], "KeyError", "__splitbrain__", "workloads")
 
 
+@pytest.mark.nightly
 def test_clients_wait_longer_for_a_system_that_was_slow_in_its_trial(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -97,6 +99,7 @@ def test_without_a_leader_the_first_faults_hit_a_random_node() -> None:
     assert not {fault.target for run in runs for fault in make_plan(run).schedule.faults} & set(LEADERS)
 
 
+@pytest.mark.nightly
 def test_calibration_ends_after_its_share_of_the_time(monkeypatch: pytest.MonkeyPatch) -> None:
     async def endless(*_: object) -> None:
         await asyncio.Event().wait()

@@ -74,6 +74,7 @@ def test_an_interrupted_run_leaves_its_trace(tmp_path: Path) -> None:
     assert len([e for e in decoded(trace) if e.kind == "started"]) == 3
 
 
+@pytest.mark.nightly
 def test_faults_on_one_node_take_turns(tmp_path: Path) -> None:
     """If faults overlap, the last request to a node determines its state."""
 

@@ -33,6 +33,7 @@ def old(tmp_path) -> Path:
     return tree
 
 
+@pytest.mark.nightly
 def test_a_node_runs_the_host_of_its_version_and_no_late_step_is_skipped(tmp_path, old):
     steps = [
         Fault(start_ms=start, stop_ms=start + 1, family="upgrade", shape=shape, target=("n0",))

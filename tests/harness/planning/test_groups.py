@@ -202,6 +202,7 @@ class Client:
 """
 
 
+@pytest.mark.nightly
 def test_each_group_of_a_client_file_has_its_own_command_and_ports(tmp_path):
     (tmp_path / "app.py").write_text(APPLICATION)
     found = splitbrain.run(

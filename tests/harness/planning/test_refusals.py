@@ -132,6 +132,7 @@ HISTORY = (
 )
 
 
+@pytest.mark.nightly_except("error0", "error2")
 @pytest.mark.parametrize(
     "error", [KeyError("k"), IndexError("i"), ZeroDivisionError("z"), AssertionError("a")]
 )

@@ -39,6 +39,7 @@ def endless(*_: Any) -> Any:
     return Core()
 
 
+@pytest.mark.nightly
 def test_a_core_that_never_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(SYSTEMS, "endless", msgspec.structs.replace(RAFT, name="endless", build=endless))
     path = tmp_path / "campaign.yaml"

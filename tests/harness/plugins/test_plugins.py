@@ -82,6 +82,7 @@ def test_a_monitor_that_is_no_checker(tmp_path: Path, monkeypatch: pytest.Monkey
         played(monkeypatch, CHAIR, tmp_path / "run")
 
 
+@pytest.mark.nightly
 def test_faults_of_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lonely = "lonely = tests.harness.plugins.lonely:FAMILY"
     monkeypatch.syspath_prepend(str(package(tmp_path / "package", nemeses=lonely)))

@@ -172,6 +172,7 @@ def test_files_in_private_directories_and_secret_arguments_stay_at_home(tmp_path
     assert not any("f0ur!four" in text for text in files.values())
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("place", ["mine/my bin/kv", "elsewhere/kv"])
 def test_the_instructions_provide_a_program_that_a_file_names_by_path(tmp_path, monkeypatch, place):
     project, run, out = tmp_path / "mine", tmp_path / "run", tmp_path / "out"

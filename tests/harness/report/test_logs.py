@@ -38,6 +38,7 @@ def test_a_run_without_times_shows_its_errors(tmp_path):
     assert "When" not in shown
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(("passing", "is_led"), [("ERROR retry 7", True), ("lease 9 revived", False)])
 def test_a_line_leads_only_if_no_passing_run_has_its_template(tmp_path, passing, is_led):
     for number in (1, 2):

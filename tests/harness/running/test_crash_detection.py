@@ -50,6 +50,7 @@ def test_a_crash_that_is_never_detected_is_still_reported(tmp_path, monkeypatch)
     assert "dead-seen-alive" in anomalies(tmp_path, 0)
 
 
+@pytest.mark.nightly
 def test_a_system_without_membership_changes_gets_the_time_too(tmp_path, monkeypatch):
     """No node of the hybrid suspects the crashed one before the usual quiet period has ended."""
     accuse = Membership.accuse
@@ -73,6 +74,7 @@ def test_every_node_of_a_sparse_overlay_counts_as_a_relay(overlay, relays):
     assert len(options_of(make_plan(spec))["relays"]) == relays
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("checker", [{}, {"standstill_s": 0.32}])
 def test_a_fixed_suspicion_timeout_need_not_outlast_pauses_unless_the_user_requires_it(tmp_path, checker):
     config = {"suspicion_mult": 2, "probe_interval_ms": 80, "probe_timeout_ms": 40}

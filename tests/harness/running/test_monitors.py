@@ -85,6 +85,7 @@ def test_a_node_that_starts_and_says_no_more(tmp_path: Path, monkeypatch: pytest
     assert found(run(tmp_path, startup_s=2)) == {("startup", "stuck-startup"), silent}
 
 
+@pytest.mark.nightly
 def test_a_second_leader_without_a_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def change(kind: str, data: Data) -> Data:
         return {**data, "role": "leader", "term": 7} if kind == "role" else data

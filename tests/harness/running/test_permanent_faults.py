@@ -118,6 +118,7 @@ def test_a_write_that_only_an_absent_node_holds_is_not_lost(tmp_path: Path) -> N
     assert outcome.verdict == "valid"
 
 
+@pytest.mark.nightly_except("0")
 @pytest.mark.parametrize("seed", range(4))
 def test_crashed_gossip_nodes_do_not_keep_two_survivors_apart(tmp_path: Path, seed: int) -> None:
     crashes = stays("kill", "explicit", tuple(f"n{i}" for i in range(2, 9)))

@@ -89,6 +89,7 @@ def test_it_fits_a_phone(page, served, dark) -> None:
         assert page.errors == []
 
 
+@pytest.mark.nightly
 def test_the_page_says_when_the_server_has_ended(page, tmp_path) -> None:
     with Server(tmp_path, 0) as server:
         threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()

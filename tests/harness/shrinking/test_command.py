@@ -39,6 +39,7 @@ def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
     regression()
 
 
+@pytest.mark.nightly
 def test_a_run_with_relative_paths_shrinks_from_another_directory(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

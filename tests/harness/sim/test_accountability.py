@@ -60,6 +60,7 @@ def test_one_liar_of_four_does_no_harm_and_is_named(tmp_path):
     assert guilty == results["accountability"].coverage["told_to_lie"]
 
 
+@pytest.mark.nightly
 def test_the_invariants_count_as_checked_when_the_first_node_is_the_liar(tmp_path):
     results, guilty = attack(tmp_path, 4, liars=1)
     assert (guilty, results["invariants"].verdict) == (["n0"], "valid")

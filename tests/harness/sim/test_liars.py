@@ -64,6 +64,7 @@ def test_of_four_members_of_a_chain_one_may_lie(tmp_path: Path, shape: str) -> N
     assert chain(tmp_path, f"byzantine:{shape}").verdict == "valid"
 
 
+@pytest.mark.nightly
 def test_two_of_four_make_the_others_disagree(tmp_path: Path) -> None:
     outcome = chain(tmp_path, "byzantine:equivocate", liars=2)
     assert outcome.verdict == "invalid"

@@ -37,6 +37,7 @@ EARLY = {
 FEW_REQUESTS = {
     *("index-before-term", "reads-before-own-commit", "rot-as-torn-tail", "vote-not-persisted"),
     *("accuses-across-rounds", "lock-ignored", "short-quorum", "unchecked-signatures", "unverified-state"),
+    "hidden-lock",
 }
 """bugs that show with a fifth of the requests, so that such a run is tried first"""
 REPEATED = {

@@ -235,6 +235,7 @@ SYSTEM = System(
 """
 
 
+@pytest.mark.nightly
 def test_an_exchange_that_only_the_speed_of_rounds_makes_fast_is_no_storm(tmp_path):
     (tmp_path / "echo.py").write_text(ECHO.replace("COPIES", "1"))
     spec = scripted(*[Step(10_000, "run")] * 150)

@@ -33,11 +33,13 @@ def test_the_sound_build_is_valid(tmp_path, workload):
     assert own.coverage.get("reads", own.coverage.get("messages_polled", 0)) > 100
 
 
+@pytest.mark.nightly
 def test_a_request_that_is_executed_twice_is_a_message_at_two_offsets(tmp_path):
     found = outcome(tmp_path, "kafka", nodes=5, bug="no-sessions", time_limit=10.0, rate=sized(50.0, 200.0))
     assert {a.type for a in found.results[0].anomalies} == {"duplicate"}
 
 
+@pytest.mark.nightly
 def test_a_store_whose_keys_are_deleted_is_linearizable(tmp_path):
     found = outcome(tmp_path, "store")
     assert found.verdict == "valid", [r.why for r in found.results]

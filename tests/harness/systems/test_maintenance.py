@@ -41,6 +41,7 @@ def spec_of(tmp_path: Path, declared: str | None, **fields: Any) -> RunSpec:
     return RunSpec(system=str(file), env="process", nodes=1, workload="g-set", **fields)
 
 
+@pytest.mark.nightly
 def test_operations_run_inside_the_node_and_a_failed_one_is_no_anomaly(tmp_path: Path) -> None:
     parameters: dict[str, int | str] = {"operation": "all", "pause_ms": 0, "workers": 2}
     period = Fault(

@@ -154,6 +154,7 @@ def test_sigterm_answers_what_is_under_way_and_refuses_the_rest(tmp_path: Path) 
             assert node.end() == 0
 
 
+@pytest.mark.nightly
 def test_a_node_of_another_key_takes_no_part_and_both_logs_say_why(tmp_path: Path) -> None:
     names, ports = ("n0", "n1", "n2"), free_ports(3)
     book = ",".join(f"{n}=127.0.0.1:{p}" for n, p in zip(names, ports, strict=True))
@@ -190,6 +191,7 @@ def certificates(folder: Path, names: dict[str, str]) -> None:
         openssl(*new, *subject, *signed, "-keyout", f"{stem}.key", "-out", f"{stem}.pem")
 
 
+@pytest.mark.nightly
 @pytest.mark.needs("openssl")
 def test_mutual_tls_stands_in_for_the_secret_and_a_certificate_names_its_node(tmp_path: Path) -> None:
     certificates(tmp_path, {"n0": "n0", "n1": "n1", "n2": "n1"})

@@ -80,6 +80,7 @@ def test_a_leak_is_found_and_named(compare):
     assert mentions(found["memory_growth"].details[0], "Replica.recent")
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("brief")
 def test_a_cache_that_fills_late_is_no_leak(compare):
     assert not compare(BOUNDED, NEW_FIELD, after_join("self.recent = [*self.recent[-100:], news]"))

@@ -104,6 +104,7 @@ def test_a_killed_process_leaves_what_it_synced_and_no_more(folder: Path) -> Non
     ]
 
 
+@pytest.mark.nightly
 @pytest.mark.needs("fuse", "namespaces")
 def test_a_copy_of_the_mount_in_another_namespace_does_not_block_a_power_loss(folder: Path) -> None:
     async def main() -> dict[str, int]:

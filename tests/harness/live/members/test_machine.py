@@ -122,6 +122,7 @@ def test_a_node_without_memory_dies_of_it_and_a_lifted_limit_lets_it_live(tmp_pa
     live(main, tmp_path / "run", nodes=1, bin=script(tmp_path, GREEDY))
 
 
+@pytest.mark.nightly
 @pytest.mark.needs("faketime")
 def test_the_wall_clock_of_a_binary_jumps_and_drifts_and_comes_back(tmp_path: Path) -> None:
     binary = script(tmp_path, CLOCK)
@@ -194,6 +195,7 @@ def test_refusals_of_clock_faults_say_what_to_do(monkeypatch: pytest.MonkeyPatch
     assert "programs = [...]" in faketime.refusal("")
 
 
+@pytest.mark.nightly
 def test_a_node_that_exits_just_after_its_memory_limit_is_lifted_is_restarted(tmp_path: Path) -> None:
     async def main(cluster: LiveCluster) -> None:
         await cluster.limit_memory("n0", 1 << 20)

@@ -122,6 +122,7 @@ def test_nodes_see_from_inside_what_the_proxy_does_to_whole_frames(
     live(main, tmp_path / "run", nodes=2, transport="tcp")
 
 
+@pytest.mark.nightly
 def test_a_cut_is_one_way_and_leaves_the_connection(tmp_path: Path) -> None:
     async def main(cluster: LiveCluster) -> None:
         client = Client(cluster)

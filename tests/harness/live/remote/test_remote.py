@@ -191,6 +191,7 @@ def test_a_changed_host_key_is_refused(sshd: Sshd, tmp_path: Path) -> None:
         remote.run("true")
 
 
+@pytest.mark.nightly
 @pytest.mark.needs("sshd")
 def test_log_ins_that_are_dropped_at_random_are_tried_again(tmp_path: Path) -> None:
     busy = Sshd(tmp_path, "MaxStartups 2:60:6\n")
