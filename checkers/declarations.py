@@ -75,6 +75,14 @@ class Severity(StrEnum):
     """something happened too late, or not at all"""
 
 
+class Topic(StrEnum):
+    """What a checker examines. A workload needs at least one checker of ``CORRECTNESS``."""
+
+    CORRECTNESS = "correctness"
+    SERVICE = "service"  # only whether nodes run and respond
+    RUN = "run"  # the quality of the test, not the system
+
+
 class Evidence(StrEnum):
     """What the operations and events that an anomaly cites show. The diagnosis dates and tells it accordingly."""
 
@@ -178,6 +186,12 @@ class Requires(msgspec.Struct, frozen=True):
     """whether a promised ``isolation`` counts; its option ``model``, if any, is then set to the promised level"""
     agree_s: float | None = None
     """if replicas must agree in the final reads, for how many seconds a run waits for that by default"""
+    requests: bool = False
+    """whether it is left out of the monitors of a run without requests"""
+    final_reads: bool = False
+    """whether it is left out for a history without final reads"""
+    whole_reads: bool = False
+    """whether each read must return all that was written, so that runs under load read seldom"""
 
     def __post_init__(self) -> None:
         if not isinstance(self.level, str | None):
@@ -219,6 +233,9 @@ class Description(NamedTuple):
     anomalies: tuple[AnomalyType, ...]
     requires: Requires = Requires()
     detects: Detects = Detects()
+    topic: Topic = Topic.CORRECTNESS
+    explains_omissions: bool = False
+    """whether a valid result has a ``why`` only if something was left out, with or without a ``reason``"""
 
     def has_option(self, name: str) -> bool:
         return any(option.name == name for option in self.options or ())
@@ -251,6 +268,8 @@ def description(checker: Any) -> Description:
         tuple(replace(t, severity=t.severity or severity, guarantee=t.guarantee or guarantee) for t in types),
         Requires() if _borrows(checker, "requires") else declared("requires", Requires, Requires()),
         Detects() if _borrows(checker, "detects") else declared("detects", Detects, Detects()),
+        Topic.CORRECTNESS if _borrows(checker, "topic") else declared("topic", Topic, Topic.CORRECTNESS),
+        declared("explains_omissions", bool, default=False),
     )
 
 

@@ -21,6 +21,7 @@ from checkers.declarations import (
     OptionType,
     Requires,
     Severity,
+    Topic,
     are_options,
 )
 from checkers.operations import operations
@@ -33,6 +34,7 @@ DECLARATIONS = {
     "summary": TEXT._replace(what="a string"),
     "guarantee": TEXT._replace(what="a string"),
     "severity": OptionType("a Severity", lambda value: isinstance(value, Severity)),
+    "topic": OptionType("a Topic", lambda value: isinstance(value, Topic)),
     "accepts": OptionType("a list of Option objects", are_options),
     "anomalies": OptionType("Anomalies(AnomalyType(...), ...)", lambda value: isinstance(value, Anomalies)),
     "requires": OptionType("Requires(...)", lambda value: isinstance(value, Requires)),

@@ -22,6 +22,7 @@ with own_packages():
         OptionType,
         Requires,
         Severity,
+        Topic,
     )
     from checkers.formatting import moment, seconds
     from checkers.registry import describe, online
@@ -59,6 +60,7 @@ __all__ = [
     "Severity",
     "Stepwise",
     "Tolerated",
+    "Topic",
     "TraceEvent",
     "check",
     "conclude",

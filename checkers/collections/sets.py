@@ -32,7 +32,16 @@ from checkers.collections import set_explanations
 from checkers.collections.set_columns import NEVER, REMOVES, Sets
 from checkers.collections.set_explanations import ADDS, UNACKNOWLEDGED, UNDURABLE
 from checkers.columns import Int64, columnar
-from checkers.declarations import Anomalies, AnomalyType, Detects, Evidence, Extent, Severity, option_value
+from checkers.declarations import (
+    Anomalies,
+    AnomalyType,
+    Detects,
+    Evidence,
+    Extent,
+    Requires,
+    Severity,
+    option_value,
+)
 from checkers.formatting import quantiles_ms
 from checkers.operations import Operation
 from checkers.record import Record
@@ -48,6 +57,7 @@ class SetFull:
     summary = "Does every acknowledged element of a set or broadcast become visible and stay visible?"
     guarantee = "Every acknowledged element is visible to every later read."
     initial_state = "empty"
+    requires = Requires(whole_reads=True)
     accepts = (
         shared.LINEARIZABLE.using(
             "whether every read must be up to date, and not only the final reads", False

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from checkers.declarations import Anomalies
+from checkers.declarations import Anomalies, Topic
 from checkers.faults import FINAL, MAIN, Fault, faults, phase_position
 from checkers.history import NEMESIS, Op
 from checkers.liveness.service import Ending, Service
@@ -57,6 +57,7 @@ class Availability:
     name = "availability"
     summary = "How available was the system, during faults and after them?"
     guarantee = "The system serves requests, and recovers after a fault is healed."
+    topic = Topic.RUN
     accepts = ()
     anomalies = Anomalies()
 

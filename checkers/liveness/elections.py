@@ -45,6 +45,7 @@ class Elections(FaultAware):
     summary = "Do elections settle while no fault is active?"
     guarantee = "In the absence of faults, the nodes elect a leader and keep it."
     severity = Severity.LIVENESS
+    explains_omissions = True
     accepts = (
         shared.SETTLE_S.using("how soon after a heal leadership must be stable", SETTLE_S),
         Option("leader_changes_max", NUMBER, "how many leader changes to tolerate after that", 2),

@@ -11,7 +11,16 @@ from collections.abc import Mapping
 from typing import Any
 
 from checkers import options as shared
-from checkers.declarations import NUMBER, Anomalies, AnomalyType, Evidence, Extent, Option, Severity
+from checkers.declarations import (
+    NUMBER,
+    Anomalies,
+    AnomalyType,
+    Evidence,
+    Extent,
+    Option,
+    Requires,
+    Severity,
+)
 from checkers.exemptions import with_exemptions
 from checkers.faults import EXECUTION, LIFE, MESSAGES, Fault
 from checkers.formatting import how_often, seconds
@@ -41,6 +50,8 @@ class Takeover(Stepwise):
     summary = "Did another node take over after the leader was isolated, paused or killed?"
     guarantee = "When the leader fails, another node takes over and serves clients within the time limit."
     severity = Severity.LIVENESS
+    requires = Requires(requests=True)
+    explains_omissions = True
     accepts = (
         shared.PATIENCE_S.using(
             "how long a system may take to serve again: at least 2 s, and three times as long while "

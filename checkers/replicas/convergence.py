@@ -93,9 +93,10 @@ class _Elements(msgspec.Struct):
 
 class Convergence(Running):
     name = "convergence"
-    requires = Requires(agree_s=10.0)
+    requires = Requires(agree_s=10.0, final_reads=True)
     summary = "Do the replicas agree once the faults are over, and how soon?"
     guarantee = "Once every fault is healed, all nodes converge to the same state."
+    explains_omissions = True
     accepts = (
         shared.MAX_CONVERGENCE_S,
         Option("ordered_reads", BOOLEAN, "whether lists must also agree in order", False),

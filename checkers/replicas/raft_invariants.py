@@ -64,6 +64,7 @@ class RaftInvariants(ElectionRules):
         "Raft's safety properties: there is one leader per term, logs agree, committed entries are durable, "
         "and each request is executed once."
     )
+    explains_omissions = True
     accepts = (shared.NODES, shared.ONE_CLOCK)
     anomalies = Anomalies(
         _invariant("MonotonicTerm", "a node's term went backwards", Severity.INTERNAL),

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option
+from checkers.declarations import BOOLEAN, TEXTS, Anomalies, AnomalyType, Option, Topic
 from checkers.faults import Fault, faults
 from checkers.formatting import listing, plural, seconds
 from checkers.record import Record
@@ -88,6 +88,7 @@ class FaultEffect:
     name = "bite"  # the released name, which stored results and signatures contain
     summary = "Did the faults have an effect? Results call this checker `bite`."
     guarantee = "The planned faults had an observable effect on their targets."
+    topic = Topic.RUN
     accepts = (
         Option(
             "nemesis",
