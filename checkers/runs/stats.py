@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-from checkers.declarations import FRACTION, TEXT, Anomalies, Option
+from checkers.declarations import FRACTION, TEXT, Anomalies, Option, Topic
 from checkers.faults import LIFE, faults
 from checkers.formatting import quantiles_ms
 from checkers.history import Op
@@ -60,6 +60,7 @@ class Stats:
     name = "stats"
     summary = "What were the counts, outcomes and latencies of the operations?"
     guarantee = "Enough operations succeed for the run to be meaningful."
+    topic = Topic.RUN
     accepts = (
         Option(
             "min_ok_fraction",

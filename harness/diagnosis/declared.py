@@ -8,7 +8,7 @@ from functools import cache
 from msgspec.structs import replace
 
 from checkers import registry
-from checkers.declarations import AnomalyType, Description, Severity
+from checkers.declarations import AnomalyType, Description, Severity, description
 from checkers.result import Anomaly, Result
 from checkers.txn.isolation import FORBIDDEN, guarantee_of
 
@@ -22,6 +22,11 @@ def _built_in(checker: str) -> Description | None:
     """Describe a built-in checker. In a result, its name may be followed by a space and a file name."""
     name = checker.partition(" ")[0]
     return registry.describe(name) if registry.is_built_in(name) else None
+
+
+def checker_of(result: Result) -> Description:
+    """Describe a result's checker; a third-party one has the defaults."""
+    return _built_in(result.checker) or description(None)
 
 
 def anomaly_type(result: Result, name: str) -> AnomalyType:
