@@ -22,8 +22,8 @@ SHARED = "checkers.kernels.shared"
 
 OLDEST = ("0x030b0000", "cp311")
 """the oldest Python that the project takes: what is compiled for its stable interface also runs on all later ones"""
-FLAGS = ["-O1", "-g0"]
-"""compiles in half the time of -O3, and is as fast"""
+FLAGS = ["-O1", "-g0", "-w"]
+"""compiles in half the time of -O3, and is as fast; warnings about generated C would only bury the progress"""
 SEARCH = {
     "configurations",
     "memo",
