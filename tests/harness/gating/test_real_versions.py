@@ -16,12 +16,12 @@ from harness.live.processes.process import Binary
 from harness.live.third_party.versioned_program import unused_sources
 from harness.planning.spec import RunSpec
 from tests.command_line import refused
-from tests.harness.gating import test_gate
-from tests.harness.gating.test_gate import git
+from tests.harness.gating import projects
+from tests.harness.gating.projects import git
 from tests.text import mentions
 
 pytestmark = pytest.mark.needs("git")
-project = test_gate.project
+project = projects.project
 NODE = Path(__file__).parents[1] / "live/toy/node.py"
 
 
