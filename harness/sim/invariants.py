@@ -45,6 +45,7 @@ class Invariants:
         self._world = world
         self._holding = list(system.invariants)
         self._stepwise = [make() for make in system.step_invariants]
+        self._watching_syncs = [one for one in self._stepwise if isinstance(one, WatchesSyncs)]
         self._counts_steps = not system.invariants
         self._nodes = nodes
         self._byzantine: set[str] = set()
@@ -83,8 +84,8 @@ class Invariants:
 
     def synced(self, node: str, token: int) -> None:
         """Tell the step invariants that watch syncs that a sync of ``node`` has completed."""
-        for invariant in self._stepwise:
-            if isinstance(invariant, WatchesSyncs) and node not in self._byzantine:
+        for invariant in self._watching_syncs:
+            if node not in self._byzantine and any(invariant is one for one in self._stepwise):
                 invariant.synced(node, token)
 
     def _report(self, node: str, invariant: object, violation: _Violation) -> None:

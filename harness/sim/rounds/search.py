@@ -73,6 +73,8 @@ class _Mixture(NamedTuple):
     favourite_traps: int
     overlap: int
     """the chance that a second stimulus follows at once"""
+    patience: int
+    """after how many rounds without a reply the cluster gets the chance to recover"""
 
 
 class Search:
@@ -95,6 +97,8 @@ class Search:
         """the kinds of moments so far, each as often as its weight"""
         self._traps: dict[Kind, _Trap] = {}
         self._rounds = 0
+        self._served_round = 0
+        """the last round in which a node replied, or the cluster could recover"""
         self._mixture: _Mixture | None = None
         self._now_us = 0
         """the time of the steps that are being planned"""
@@ -121,14 +125,19 @@ class Search:
             self._traps |= self._new_traps(1)
         if self._percent(mixture.favourite_traps):
             self._traps |= mixture.favourites
-        self._draws.choice(mixture.stimuli)()
+        if self._rounds - self._served_round > mixture.patience:
+            self._recover()
+        else:
+            self._draws.choice(mixture.stimuli)()
         while not self.planned or self._percent(mixture.overlap):
             self._request(when=AT_ONCE if self.planned else "")
 
     def interrupts(self, kind: Kind, node: str, sender: str) -> bool:
         if kind not in self._seen:
             self._discovered(kind)
-        if kind[0] is SENT_UNSYNCED and node in self._cluster.stalled:
+        if kind[0] is REPLIED:
+            self._served_round = self._rounds
+        elif kind[0] is SENT_UNSYNCED and node in self._cluster.stalled:
             self._exposed.add(node)
         if self._branch is not None:
             self._approach(self._branch, (kind, node, sender))
@@ -159,6 +168,9 @@ class Search:
             self._restart: (0, 2, 4),
             self._release: (0, 2, 6),
             self._repeat: (0, 0, 2, 4),
+            self._burst: (0, 2),
+            self._fail_over: (0, 3),
+            self._restart_many: (0, 1),
         }
         return _Mixture(
             stimuli=[stimulus for stimulus, usual in weights.items() for _ in range(choice(usual))],
@@ -168,6 +180,7 @@ class Search:
             new_trap=choice((0, 30, 30)),
             favourite_traps=choice((0, 30, 70, 70)),
             overlap=choice((0, 0, 20)),
+            patience=choice((6, MIXTURE_ROUNDS)),
         )
 
     def _approach(self, branch: Branch, moment: Moment) -> None:
@@ -199,8 +212,10 @@ class Search:
             reactions = [self._stall, self._lose_write]
         else:
             reactions = [self._isolate, self._isolate, self._crash, self._stall, self._request]
+            reactions += [self._overdue_timer, self._any_stale_message]
         if kind[0] is GETS:
             reactions += [self._isolate_and_hold, self._hold, self._hold, self._hold]
+            reactions += [self._replace_message, self._replace_message, self._reorder]
         if kind[0] is REPLIED:
             reactions += [self._read_elsewhere] * 4
         return _Trap(self._draws.choice(reactions), at_sender=self._percent(50))
@@ -220,6 +235,27 @@ class Search:
 
     def _read(self) -> None:
         self._send("read")
+
+    def _burst(self) -> None:
+        """Send several writes, which fill batches, trigger snapshots and leave a node that is cut off behind."""
+        node = self._some_node(self._setting.served)
+        when = self._draws.choice(("", AT_ONCE))
+        for position in range(self._draws.between(2, 4)):
+            self._add("write", node, number=self._draws.below(1000), when=when if position else "")
+
+    def _fail_over(self) -> None:
+        """Cut off a node, perhaps with a write in progress, and let the others go on without it."""
+        self._focus = self._some_node(self._names)
+        self._isolate()
+        if self._focus in self._setting.served and self._percent(50):
+            self._add("write", self._focus, number=self._draws.below(1000))
+        self._add("run", number=self._setting.recovery_us)
+
+    def _recover(self) -> None:
+        """Let a cluster that serves nobody recover, because further faults would all meet the same state."""
+        self._served_round = self._rounds
+        self._add("heal")
+        self._add("run", number=self._setting.recovery_us // 2)
 
     def _read_elsewhere(self) -> None:
         """Read at a node that may be out of date: one that has not just replied, and best another leader."""
@@ -252,6 +288,12 @@ class Search:
         self._focus = self._some_node(tuple(self._cluster.stalled) or self._names)
         self._crash()
 
+    def _restart_many(self) -> None:
+        """Crash several nodes at once, so that the others cannot restore what one has forgotten."""
+        count = self._draws.choice((2, len(self._names)))
+        for position, node in enumerate(self._draws.shuffle(self._names)[:count]):
+            self._add("power-loss", node, when=AT_ONCE if position else "")
+
     def _release(self) -> None:
         self._old_messages("release", self._cluster.held)
 
@@ -267,10 +309,14 @@ class Search:
         name = draws.choice(types)
         for _ in range(draws.choice((1, 1, 2, 3))):
             recent = by_type[name][-draws.choice((1, 3, 6, 24)) :]
-            position = draws.below(len(recent))
-            _, receiver, sender, _ = recent[position]
-            newer = sum(other[1:3] == (receiver, sender) for other in recent[position + 1 :])
-            self._add(action, sender, receiver, name, newer)
+            self._one_of(action, recent)
+
+    def _one_of(self, action: Action, recent: list[Delivery], when: str = "") -> None:
+        """Deliver one of the latest messages of a type."""
+        position = self._draws.below(len(recent))
+        (_, name), receiver, sender, _ = recent[position]
+        newer = sum(other[1:3] == (receiver, sender) for other in recent[position + 1 :])
+        self._add(action, sender, receiver, name, newer, when)
 
     # --- faults -------------------------------------------------------------------------------------------
 
@@ -315,6 +361,37 @@ class Search:
     def _hold(self) -> None:
         (_, name), receiver, sender, _ = self._cluster.queue[0]
         self._add("hold", sender, receiver, name)
+
+    def _reorder(self) -> None:
+        """Let the rest of the round overtake a message."""
+        self._hold()
+        self.planned.append(replace(self.planned[-1], do="release"))
+
+    def _replace_message(self) -> None:
+        """Give a node an old message of the type that it awaits, instead of the new one."""
+        (_, name), self._focus, _, _ = self._cluster.queue[0]
+        self._hold()
+        self._stale_message(name, AT_ONCE)
+
+    def _any_stale_message(self) -> None:
+        if types := [*self._cluster.held, *self._cluster.delivered]:
+            self._stale_message(self._draws.choice(types))
+
+    def _stale_message(self, name: str, when: str = "") -> None:
+        """Deliver an old message within a round, when its receiver is in a state that does not last."""
+        pools: dict[Action, list[Delivery]] = {
+            "release": self._cluster.held.get(name, []),
+            "repeat": self._cluster.delivered.get(name, []),
+        }
+        for action in self._draws.shuffle(list(pools)):
+            if own := [delivery for delivery in pools[action] if delivery[1] == self._focus]:
+                self._one_of(action, own[-self._draws.choice((1, 3, 6)) :], when)
+                return
+
+    def _overdue_timer(self) -> None:
+        pending = self._cluster.nodes[self._focus].timers.pending()
+        if due := [name for earliest, _, name in pending if earliest <= self._cluster.world.time]:
+            self._add("fire", self._focus, name=self._draws.choice(due))
 
     def _stall(self) -> None:
         self._add("stall", self._focus)
