@@ -1,0 +1,104 @@
+"""The CPU time that a default hunt takes to its first failure, beside that of an earlier release.
+
+    python -m benchmarks.first_failure [CASE ...] [--commit c998dac2 | --checkout DIR] [--seconds 30] [--seeds 3]
+
+A case is a patch as in ``benchmarks/pull_requests/``, or a planted bug as ``SYSTEM:BUG``. The default is the patches
+in ``benchmarks/unseen_bugs/``. ``--checkout`` names a compiled copy of the earlier release.
+
+Each hunt has one worker, and the clock stops when a run is found invalid. Start-up is given separately: the imports,
+those of every checker too, and the hunt's preparation. A version's time for a bug is the median over the seeds, so a
+bug counts as found if most seeds find it.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import math
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, nullcontext
+from functools import partial
+from pathlib import Path
+from statistics import median
+from typing import Any
+
+from benchmarks.earlier import ROOT, checkout
+from benchmarks.gate import python, read
+
+Hunts = list[dict[str, Any]]
+"""what ``timed_hunt.py`` prints for each seed"""
+NOT_SOURCE = shutil.ignore_patterns(".*", "build", "store", "tests")
+
+
+@contextmanager
+def patched(tree: Path, patch: Path) -> Iterator[Path]:
+    with tempfile.TemporaryDirectory() as name:
+        copy = shutil.copytree(tree, Path(name, "tree"), ignore=NOT_SOURCE)
+        subprocess.run(["git", "apply", "-C1", str(patch.resolve())], cwd=copy, check=True)
+        yield copy
+
+
+def hunts(tree: Path, case: str, given: argparse.Namespace) -> Hunts:
+    is_patch = case.endswith(".patch")
+    system, bug = (read(Path(case)).system, "") if is_patch else case.split(":")
+    # A hunt takes consecutive seeds, so those of two hunts must be far apart.
+    seeds = [str(given.seed + 1_000_000 * n) for n in range(given.seeds)]
+    with patched(tree, Path(case)) if is_patch else nullcontext(tree) as directory:
+        script = str(ROOT / "benchmarks/timed_hunt.py")
+        done = python(directory, "-P", script, system, bug, str(given.seconds), *seeds)
+    if done.returncode:
+        raise SystemExit(f"{case}: {done.stderr}")
+    return [json.loads(line) for line in done.stdout.splitlines()]
+
+
+def time_s(of_bug: Hunts) -> float:
+    return median(one["cpu_s"] for one in of_bug)
+
+
+def compared(earlier: Path, given: argparse.Namespace, case: str) -> tuple[Hunts, Hunts]:
+    old = hunts(earlier, case, given)
+    new = hunts(ROOT, case, given)
+    times = (" ".join(f"{one['cpu_s']:6.2f}" for one in version) for version in (old, new))
+    signs = ", ".join(sorted({one["sign"] for one in new if one["sign"]}))
+    print(f"{Path(case).name.removesuffix('.patch'):<48}", "  ->".join(times), "", signs, flush=True)
+    return old, new
+
+
+def summarize(results: list[tuple[Hunts, Hunts]]) -> None:
+    for name, version in zip(("earlier", "present"), zip(*results, strict=True), strict=True):
+        bugs = sum(math.isfinite(time_s(of_bug)) for of_bug in version)
+        each = [one for of_bug in version for one in of_bug]
+        finds = sum(math.isfinite(one["cpu_s"]) for one in each)
+        start_s = median(one["start_s"] for one in each)
+        print(
+            f"{name}: {bugs} of {len(version)} bugs, {finds} of {len(each)} hunts; start-up {start_s:.1f} s"
+        )
+    ratios = [time_s(new) / time_s(old) for old, new in results if math.isfinite(time_s(old) + time_s(new))]
+    if ratios:
+        print(f"median ratio for the {len(ratios)} bugs that both find: {median(ratios):.2f}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("cases", nargs="*", metavar="CASE")
+    parser.add_argument("--commit", default="c998dac2")
+    parser.add_argument("--checkout", type=Path)
+    parser.add_argument("--seconds", type=float, default=30)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seeds", type=int, default=3)
+    parser.add_argument("--jobs", type=int, default=2, help="how many cases are tried at once")
+    given = parser.parse_args()
+    cases = given.cases or sorted(map(str, ROOT.glob("benchmarks/unseen_bugs/*.patch")))
+    tree = nullcontext(given.checkout.resolve()) if given.checkout else checkout(given.commit, compiled=True)
+    with tree as earlier, ThreadPoolExecutor(given.jobs) as pool:
+        summarize(list(pool.map(partial(compared, earlier, given), cases)))
+
+
+if __name__ == "__main__":
+    main()
