@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import math
 from collections import Counter, deque
+from collections.abc import Collection
 from functools import partial
 from pathlib import Path
 
 from harness.campaigns.campaign import Planned
 from harness.campaigns.hunt_coverage import SHORT, Tried
-from harness.campaigns.jobs import Batch
+from harness.campaigns.jobs import Batch, Job
 from harness.campaigns.journal_entry import Entry
 from harness.hunting import code_coverage, execute_short_runs
 from harness.hunting.display import HuntProgress
@@ -35,6 +36,8 @@ SHORT_PER_LONG = 25
 """short runs for each long one, if only the long runs are limited in number"""
 MEASURED = 20
 """code coverage is measured in one of this many batches"""
+FIRST_MEASURED = 4
+"""the first of these in a hunt that only time limits. Measuring halves the speed, and most failures come earlier"""
 KEPT = 3
 """how many failed short runs of each kind are repeated with files; the others are only counted"""
 UNLIMITED_JOBS = 1 << 30
@@ -67,6 +70,10 @@ class SimulatedScheduler(Scheduler):
         self._arcs: code_coverage.Arcs = {}
         self._measured = 0
         self.first = self._first_run(long_run(space, seed))
+        self._postponed: deque[Planned] = deque()
+        """the first long run, while it waits for the end of a batch, which finds most failures sooner"""
+        if self._short_max is None and self._owed:
+            self._postponed.append(self._owed.pop())
         self.simulated_jobs = bounds.runs + (self._short_max or 0) // BATCH if bounds.runs else UNLIMITED_JOBS
 
     @property
@@ -80,8 +87,16 @@ class SimulatedScheduler(Scheduler):
         if retry := self._retry(0.0):
             self._owed.append(retry)
 
+    def next(self, doubtful: Collection[tuple[Job, Entry]]) -> Planned | Batch | None:
+        work = super().next(doubtful)
+        if work is None and self._postponed and not self.is_over():  # the time is up
+            return self._postponed.pop()
+        return work
+
     def new_work(self, search_s: float) -> Planned | Batch | None:
         del search_s  # a simulated job takes too little time to matter
+        if self._postponed and self._short_s:
+            return self._postponed.pop()
         if self._long_is_due():
             return self._planned(long_run(self.space, self._seed + self._long_begun))
         return self._batch() if self._has_short_runs_left() else None
@@ -104,13 +119,14 @@ class SimulatedScheduler(Scheduler):
         name = f"{SHORT} runs from seed {seeds[0]}"
         self._continued[name] = seeds[BATCH:]
         self._batches += 1
+        first_measured = FIRST_MEASURED if self._short_max is None else 1
         work = partial(
             execute_short_runs.batch,
             self.space,
             seeds[:BATCH],
             frontier,
             first=self._bounds.first and not self._kept,  # after an unwanted failure, more will come
-            measure=self._goal.base is None and self._batches % MEASURED == 1,
+            measure=self._goal.base is None and self._batches % MEASURED == first_measured,
             base=self._goal.base,
         )
         return Batch(name, work, self.space.base)
