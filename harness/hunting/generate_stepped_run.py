@@ -34,8 +34,10 @@ from nemeses.fault import Fault
 from nemeses.steps import ROUNDS
 from nemeses.types.clock import within_drift
 
-LENGTHS = (8, 16, 24)
-"""lengths of the main phase, in recovery times"""
+LENGTHS = (4, 12, 16, 20)
+"""lengths of the main phase, in recovery times. Progress is checked at its end, and a later fault can end a stall"""
+LENGTHS_WITH_INVARIANTS = (3, 6, 9, 14)
+"""the same if a faulty step shows before it harms a client. Shorter runs try more settings"""
 BRANCH_LENGTHS = (0, 0, 2, 4)
 """the same for what follows a branch"""
 BATCH_US = 70
@@ -51,9 +53,12 @@ def may_be_stepped(draft: Draft) -> bool:
 
 
 def stepped_ppm(draft: Draft) -> int:
-    """Return the share of these runs. Beside invariants, the other recipes make runs of a third of their cost."""
-    system = draft.space.system
-    return 350_000 if system.invariants or system.step_invariants else 600_000
+    """Return the share of these runs. Beside invariants, the other recipes make cheaper runs."""
+    return 550_000 if _has_invariants(draft.space.system) else 700_000
+
+
+def _has_invariants(system: SystemUnderTest) -> bool:
+    return bool(system.invariants or system.step_invariants)
 
 
 def stepped_run(draft: Draft, draws: Stream) -> RunSpec:
@@ -70,7 +75,7 @@ def stepped_run(draft: Draft, draws: Stream) -> RunSpec:
     options["burst"] = base.options.get("burst", 1)
     options["workload"] = conflicting_options(draws, spec.workload) | base.options.get("workload", {})
     recovery_ms = max(1, round(recovery_s * 1000))
-    limit_ms = recovery_ms * draws.choice(LENGTHS)
+    limit_ms = recovery_ms * draws.choice(LENGTHS_WITH_INVARIANTS if _has_invariants(system) else LENGTHS)
     spec = replace(
         spec,
         spares=draws.between(1, SPARES) if changing else None,
@@ -122,7 +127,7 @@ class _Faults:
         if draws.chance(CLOCK_PPM):
             yield from self._clocks()
         if self._spec.spares:
-            yield from self._in_turn(MEMBERSHIP, draws.between(1, 3), self._members)
+            yield from self._in_turn(MEMBERSHIP, draws.between(1, 4), self._members)
         if draws.chance(HAND_OVER_PPM):
             yield from self._in_turn("request:hand-over", draws.between(2, 6), self._members)
         if draws.chance(RETRY_PPM) and keeps_sessions(self._system, self._config):

@@ -33,7 +33,7 @@ def _with_setting(draft: Draft, draws: Stream) -> RunSpec | None:
 
 
 RECIPES = (
-    Recipe("large-values", heavy_run, 20_000, may_be_heavy, sets=("op_timeout",), stream="strained"),
+    Recipe("large-values", heavy_run, 12_000, may_be_heavy, sets=("op_timeout",), stream="strained"),
     Recipe("drift", drifting_run, 60_000, lambda draft: drifts_as_byzantine(draft.space), stream="strained"),
     Recipe("focused", focused_run, focused_ppm, stream="derive"),
     Recipe(

@@ -79,7 +79,7 @@ def _fewer_interruptions(spec: RunSpec, find: Find) -> RunSpec:
 
 def _earlier_ends(spec: RunSpec) -> Iterator[RunSpec]:
     """Yield the run with less idle time after its last step."""
-    ends_us = (step.at_us + (step.number if step.do == "run" else 0) for step in _steps(spec))
+    ends_us = (step.at_us + (step.number if step.do.startswith("run") else 0) for step in _steps(spec))
     last_ms = max(ends_us, default=0) // 1_000
     for idle_ms in (10, spec.short_ns // MS):
         if (shorter := ending_at(spec, last_ms + idle_ms)) != spec:

@@ -168,7 +168,14 @@ class SimCluster:
         served = tuple(node for group in system.groups if group.serves for node in group.nodes)
         self._prompts = Prompts(self.world, system, served or self.nodes, self._request)
         recovery_us = max(1_000, round((spec.recovery_s or INTERVAL_S) * 1e6))
-        self._setting = Setting(served or self.nodes, system.roles.leader, recovery_us)
+        # Another version's invariant may be one that a change relaxes on purpose.
+        stops_early = spec.checks_from is None
+        self._setting = Setting(
+            served or self.nodes,
+            system.roles.leader,
+            recovery_us,
+            lambda: stops_early and self.invariants.violated,
+        )
         self._manual: ManualCluster | None = None
         """the nodes while they run in rounds"""
         self.examples: dict[str, dict[str, Any]] = {}

@@ -75,6 +75,8 @@ class ManualCluster:
         self.steps = 0
         self.run_until_ns = 0
         """up to this time, timers fire in order"""
+        self.resting = ""
+        """the node whose timers do not"""
         self.stride_ns = US
         self._parts = parts
         self._on_work = on_work
@@ -84,6 +86,7 @@ class ManualCluster:
             "read": self._request,
             "fire": self._fire,
             "run": self._run,
+            "run-without": self._run,
             "cut": self._partition,
             "cut-one-way": self._partition,
             "heal": self._partition,
@@ -182,6 +185,7 @@ class ManualCluster:
 
     def _run(self, step: Step) -> bool:
         self.run_until_ns = self.world.time + step.number * US
+        self.resting = step.node
         self.stride_ns = max(1, step.number // STRIDES) * US
         return True
 

@@ -138,7 +138,7 @@ class Player:
         first = None
         due = cluster.run_until_ns
         for number, node in enumerate(cluster.nodes.values()):
-            for earliest, spread, name in node.timers.pending():
+            for earliest, spread, name in () if node.name == cluster.resting else node.timers.pending():
                 if spread and earliest < due:
                     earliest += _random_delay(number, earliest, spread)  # noqa: PLW2901
                 if earliest < due:

@@ -47,6 +47,8 @@ class Setting(NamedTuple):
     leader: str | None
     """the role of a leader"""
     recovery_us: int
+    has_failed: Callable[[], bool] = lambda: False
+    """whether the run is already known to be invalid, so that more steps would only delay its report"""
 
 
 class Branch(NamedTuple):
@@ -73,6 +75,12 @@ class _Mixture(NamedTuple):
     favourite_traps: int
     overlap: int
     """the chance that a second stimulus follows at once"""
+    loss: int
+    """each message's chance to be held back, so that requests reach different quorums"""
+    filters: int
+    """the chance that other types of messages are blocked from now on"""
+    episodes: int
+    """the chance that a node which has just been cut off stays so for a whole episode"""
     patience: int
     """after how many rounds without a reply the cluster gets the chance to recover"""
 
@@ -88,7 +96,7 @@ class Search:
         self._draws = draws
         self._branch = branch
         self._moments: dict[Moment, int] = {}
-        """until the branch: after how many steps each moment last occurred"""
+        """after how many steps each moment last occurred"""
         self._cluster = cluster
         self._names = tuple(cluster.nodes)
         self._origin_ns = cluster.world.time
@@ -97,6 +105,12 @@ class Search:
         """the kinds of moments so far, each as often as its weight"""
         self._traps: dict[Kind, _Trap] = {}
         self._rounds = 0
+        self._episode: deque[Callable[[], None]] = deque()
+        """the stimuli of the next rounds, in which the partition stays as it is"""
+        self._absent = self._names[0]
+        """the node that is cut off in that episode"""
+        self._blocked: set[tuple[Kind, str]] = set()
+        """the messages that are always held back, by their type and receiver"""
         self._served_round = 0
         """the last round in which a node replied, or the cluster could recover"""
         self._mixture: _Mixture | None = None
@@ -108,6 +122,8 @@ class Search:
         """the nodes that have sent something while their disks stalled"""
 
     def plan(self, now_us: int) -> None:
+        if self._setting.has_failed():
+            return
         self._now_us = now_us + PAUSE_US
         self._rounds += 1
         if self._rounds == 1:
@@ -115,11 +131,17 @@ class Search:
             return
         if self._mixture is None or not self._rounds % MIXTURE_ROUNDS:
             self._mixture = self._new_mixture()
+        while self._episode:
+            self._episode.popleft()()
+            if self.planned:
+                return
         mixture = self._mixture
         least_us = (self._rounds - ROUNDS_PER_RECOVERY) * self._setting.recovery_us // ROUNDS_PER_RECOVERY
         self._now_us = max(self._now_us, least_us)
         if self._percent(mixture.partition):
             self._partition()
+        if self._percent(mixture.filters):
+            self._change_filters()
         self._change_disks(mixture)
         if self._percent(mixture.new_trap):
             self._traps |= self._new_traps(1)
@@ -139,11 +161,18 @@ class Search:
             self._served_round = self._rounds
         elif kind[0] is SENT_UNSYNCED and node in self._cluster.stalled:
             self._exposed.add(node)
+        moment = kind, node, sender
+        if self._moments.get(moment) == self._cluster.steps:
+            return False  # a step can only name a moment's first occurrence
+        self._moments[moment] = self._cluster.steps
         if self._branch is not None:
-            self._approach(self._branch, (kind, node, sender))
-        if kind not in self._traps:
-            return False
-        trap = self._traps.pop(kind)
+            self._approach(self._branch, kind)
+        trap = self._traps.pop(kind, None)
+        if trap is None:
+            loss = self._mixture.loss if sender and self._mixture else 0
+            if not ((kind, node) in self._blocked or (loss and self._percent(loss))):
+                return False
+            trap = _Trap(self._hold, at_sender=False)
         self._focus = sender if sender and trap.at_sender else node
         self._now_us = (self._cluster.world.time - self._origin_ns) // US
         later = list(self.planned)
@@ -151,7 +180,7 @@ class Search:
         trap.reaction()
         has_reacted = bool(self.planned)
         if has_reacted:
-            self.planned[0] = replace(self.planned[0], when=in_words((kind, node, sender)))
+            self.planned[0] = replace(self.planned[0], when=in_words(moment))
         self.planned += later
         return has_reacted
 
@@ -160,40 +189,41 @@ class Search:
     def _new_mixture(self) -> _Mixture:
         choice = self._draws.choice
         weights: dict[Callable[[], None], tuple[int, ...]] = {
-            self._write: (4, 8),
+            self._write: (6, 10),
             self._read: (2, 5),
             self._timers: (2, 6),
-            self._jump: (2, 6, 12),
+            self._jump: (2, 6, 8),
             self._run: (1, 1, 2),
             self._restart: (0, 2, 4),
             self._release: (0, 2, 6),
             self._repeat: (0, 0, 2, 4),
             self._burst: (0, 2),
             self._fail_over: (0, 3),
-            self._restart_many: (0, 1),
+            self._restart_many: (0, 1, 1),
         }
         return _Mixture(
             stimuli=[stimulus for stimulus, usual in weights.items() for _ in range(choice(usual))],
             favourites=self._new_traps(choice((1, 1, 2))),
             partition=choice((10, 30, 60)),
             stall=choice((0, 0, 15)),
-            new_trap=choice((0, 30, 30)),
-            favourite_traps=choice((0, 30, 70, 70)),
+            new_trap=choice((10, 30, 50)),
+            favourite_traps=choice((0, 30, 70, 100)),
             overlap=choice((0, 0, 20)),
-            patience=choice((6, MIXTURE_ROUNDS)),
+            loss=choice((0, 0, 5, 12)),
+            filters=choice((0, 0, 15)),
+            episodes=choice((0, 15, 50)),
+            patience=choice((6, 6, MIXTURE_ROUNDS)),
         )
 
-    def _approach(self, branch: Branch, moment: Moment) -> None:
-        """Set a trap at one of the first moments of a branch. A step can only name a moment's first occurrence."""
-        is_first = self._moments.get(moment) != self._cluster.steps
-        self._moments[moment] = self._cluster.steps
+    def _approach(self, branch: Branch, kind: Kind) -> None:
+        """Set a trap at one of the first moments of a branch."""
         if self._cluster.world.time < self._origin_ns + branch.at_us * US:
             return
         self._draws = branch.draws
-        if is_first and self._percent(40):
+        if self._percent(40):
             self._branch = None
             self._mixture = self._new_mixture()
-            self._traps[moment[0]] = self._new_trap(moment[0])
+            self._traps[kind] = self._new_trap(kind)
 
     def _discovered(self, kind: Kind) -> None:
         """Note a new kind of moment. One that comes late in a run is rare, so it may get a trap right away."""
@@ -254,6 +284,8 @@ class Search:
     def _recover(self) -> None:
         """Let a cluster that serves nobody recover, because further faults would all meet the same state."""
         self._served_round = self._rounds
+        if self._percent(50):
+            self._blocked.clear()
         self._add("heal")
         self._add("run", number=self._setting.recovery_us // 2)
 
@@ -338,25 +370,80 @@ class Search:
         else:
             self._add("cut", sides[0], sides[1])
 
+    def _change_filters(self) -> None:
+        """Block some types of messages, so that one phase of the protocol fails again and again while others work."""
+        self._blocked.clear()
+        for kind in dict.fromkeys(self._kinds):
+            if kind[0] is GETS and self._percent(25):
+                spared = self._draws.below(3)
+                self._blocked.update((kind, node) for node in self._draws.shuffle(self._names)[spared:])
+
     def _change_disks(self, mixture: _Mixture) -> None:
         for node in self._cluster.stalled:
             if node in self._exposed and self._percent(70):
                 self._exposed.remove(node)
                 self._focus = node
                 self._add("power-loss", node)
+                self._rely_on(node)
             elif self._percent(30):
                 self._exposed.discard(node)
                 self._add("sync", node)
         if not self._cluster.stalled and self._percent(mixture.stall):
             self._add("stall", self._draws.choice(self._names))
 
-    def _isolate(self) -> None:
-        if others := " ".join(name for name in self._names if name != self._focus):
-            self._add("cut", self._focus, others)
+    def _isolate(self, when: str = "") -> None:
+        others = " ".join(name for name in self._names if name != self._focus)
+        if not others or self._episode:
+            return
+        self._add("cut", self._focus, others, when=when)
+        if self._mixture is not None and self._percent(self._mixture.episodes):
+            self._begin_episode()
+
+    def _begin_episode(self) -> None:
+        """Let the others go on for a while. Then the node returns, and its old messages arrive, as after a pause."""
+        self._absent = self._focus
+        parts: tuple[tuple[Callable[[], None], int], ...] = (
+            (self._write_at_others, 40),
+            (self._time_out_others, 80),
+            (self._write_at_others, 80),
+            (self._time_out_others, 30),
+            (self._write_at_others, 50),
+            (self._read_at_absent, 60),
+            (self._return, 100),
+        )
+        self._episode.extend(part for part, chance in parts if self._percent(chance))
+
+    def _write_at_others(self) -> None:
+        if others := [node for node in self._setting.served if node != self._absent]:
+            self._add("write", self._some_node(others), number=self._draws.below(1000))
+
+    def _read_at_absent(self) -> None:
+        if self._absent in self._setting.served:
+            self._add("read", self._absent, number=self._draws.below(1000))
+
+    def _time_out_others(self) -> None:
+        paused = self._absent if self._percent(60) else ""
+        recovery_us = self._setting.recovery_us
+        self._add(
+            "run-without" if paused else "run",
+            paused,
+            number=self._draws.between(recovery_us // 2, recovery_us),
+        )
+
+    def _return(self) -> None:
+        self._add("heal")
+        latest = dict.fromkeys(
+            (sender, receiver, name)
+            for name, messages in self._cluster.held.items()
+            for _, receiver, sender, _ in messages[-3:]
+            if self._absent in (sender, receiver)
+        )
+        for sender, receiver, name in self._draws.shuffle(list(latest))[:5]:
+            self._add("release", sender, receiver, name)
 
     def _isolate_and_hold(self) -> None:
         self._hold()
-        self._isolate()
+        self._isolate(AT_ONCE)
 
     def _hold(self) -> None:
         (_, name), receiver, sender, _ = self._cluster.queue[0]
@@ -403,6 +490,14 @@ class Search:
 
     def _crash(self) -> None:
         self._add(self._draws.choice(("kill", "power-loss", "power-loss")), self._focus)
+        self._rely_on(self._focus)
+
+    def _rely_on(self, restarted: str) -> None:
+        """Perhaps cut off another node at once, so that a quorum depends on what the restarted one remembers."""
+        others = [node for node in self._names if node != restarted]
+        if others and not self._episode and self._percent(40):
+            self._focus = self._some_node(others)
+            self._isolate(AT_ONCE)
 
     # --- helpers ------------------------------------------------------------------------------------------
 
