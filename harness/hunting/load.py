@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
+from checkers.registry import describe
 from harness.campaigns.side_by_side import UNLIMITED_RATE
 from harness.hunting.space import LIVE_NODES, SearchSpace
 from harness.planning.random_streams import Streams
@@ -41,9 +42,8 @@ CONTENTION: Mapping[str, Sequence[int]] = {
 """option -> the values that it takes in the workloads whose keys are replaced"""
 REPLACES_KEYS = "key_skew"
 """the option that only those workloads have"""
-READS_EVERYTHING = ("set-full",)
 HEAVY_READ_PERCENT = 2
-"""Under load, workloads with one of those checkers read seldom, because each read returns all that was written."""
+"""Under load, workloads read seldom if each read returns all that was written."""
 
 
 def is_possible(space: SearchSpace) -> bool:
@@ -73,7 +73,7 @@ def heavy(space: SearchSpace, spec: RunSpec, rate: float = HEAVY_RATE) -> RunSpe
     options = {name: value for name, value in spec.options.items() if name != "latency"}
     options |= {name: value for name, value in space.base.options.items() if name == "latency"}
     workload = workloads.get(spec.workload)
-    reads_everything = any(checker in workload.checkers for checker in READS_EVERYTHING)
+    reads_everything = any(describe(name).requires.whole_reads for name in workload.checkers)
     if reads_everything and any(option.name == "read_percent" for option in workload.options):
         options["workload"] = {"read_percent": HEAVY_READ_PERCENT, **options.get("workload", {})}
     spec = replace(spec, rate=rate, options=options)
