@@ -166,6 +166,7 @@ def _scheduler(request: HuntRequest, observer: HuntObserver) -> Scheduler:
             on_step,
             workload=request.workloads,
             nemesis=request.nemesis,
+            runs=request.bounds.runs,
         )
     space = prepared.space
     bounds = replace(request.bounds, seconds=request.left_s())

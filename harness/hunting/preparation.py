@@ -6,6 +6,7 @@ import math
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from textwrap import shorten
 
 import msgspec
 from msgspec.structs import replace
@@ -20,6 +21,7 @@ from harness.campaigns.limits import SpentError, within
 from harness.campaigns.recovery_calibration import planned_s, trial_plan
 from harness.diagnosis.run_summary import why as failure_in_words
 from harness.errors import UsageError, one_line
+from harness.hunting import large_value_trial
 from harness.hunting.execute_short_runs import LIMITS
 from harness.hunting.first_runs import telling
 from harness.hunting.services import aimed
@@ -48,6 +50,10 @@ OVERTIME_S = 120.0
 """how far the first trial and the first run may exceed a hunt's time, so that even a short hunt tests something"""
 WAITING_SHARE = 0.9
 """the share of that in which the measurement waits for the cluster; the rest is for healing its last fault"""
+GROWTH_HUNT_S, GROWTH_HUNT_RUNS = 150.0, 20
+"""a hunt with less time or fewer runs never gets to one that grows the data"""
+LARGE_VALUES_SHARE = 0.1
+"""the share of a hunt's time that the trial of large values may take"""
 MEASURING = "measuring the recovery time (--recovery-s skips this)"
 
 
@@ -89,10 +95,12 @@ def prepare(
     *,
     workload: Sequence[str] = (),
     nemesis: Sequence[str] = (),
+    runs: int | None = None,
 ) -> Prepared:
     """Prepare a hunt of ``base`` before the monotonic time ``until``. Raises UsageError.
 
-    ``on_step`` receives the current step, and ``say`` the findings. ``workload`` and ``nemesis`` limit the hunt.
+    ``on_step`` receives the current step, and ``say`` the findings. ``workload``, ``nemesis`` and ``runs`` limit
+    the hunt.
     """
     on_step("detecting which workloads and faults the system supports")
     space = search_space(base, workload, nemesis)
@@ -123,9 +131,26 @@ def prepare(
             space = measured(space, say, time.monotonic() + waiting_s)
     if time.monotonic() > until:
         raise UsageError("hunt: --minutes: time ran out during preparation; allow more minutes")
+    is_long = GROWTH_HUNT_S <= time_s < math.inf and (runs is None or runs >= GROWTH_HUNT_RUNS)
+    if is_long and large_value_trial.is_wanted(space):
+        on_step("trying large values")
+        space = _with_large_values(space, say, LARGE_VALUES_SHARE * time_s, trials.start_s)
     has_run = must_try or base.recovery_s is None
     space = _with_leads(_with_fresh_reads(space, trials.pending), trials.leads)
     return Prepared(space, replace(trials, leads=[], logs={}), meter.use if has_run else None)
+
+
+def _with_large_values(
+    space: SearchSpace, say: Callable[[str], None], within_s: float, start_s: float
+) -> SearchSpace:
+    """Note whether the system stores large values, and ``say`` why not. A cluster takes ``start_s`` to start."""
+    why = "their trial takes too long for this hunt"
+    if 2 * start_s < within_s:
+        with suppress(CutOffError), _Budget(within_s).spending():
+            why = large_value_trial.obstacle(space)
+    if why:
+        say(f"no runs with large values: {shorten(why, 300)}")
+    return replace(space, stores_large_values=not why)
 
 
 def _with_fresh_reads(space: SearchSpace, pending: Sequence[str] = ()) -> SearchSpace:

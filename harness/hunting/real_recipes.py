@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from harness.hunting import first_pass, load, sweeps
+from harness.hunting import expiry_runs, first_pass, growth, load, sweeps
 from harness.hunting.first_runs import isolating, telling
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.recipe import Draft, Generated, Recipe
@@ -99,6 +99,14 @@ def _holds(draft: Draft, _: Stream) -> RunSpec:
     return sweeps.holds_run(draft.space, draft.streams.seed, draft.hunt.runs[sweeps.HOLD_SWEEP])
 
 
+def _may_expire(draft: Draft) -> bool:
+    return after_first_pass(draft) and bool(expiry_runs.waiting_workloads(draft))
+
+
+def _may_grow(draft: Draft) -> bool:
+    return after_first_pass(draft) and draft.space.stores_large_values
+
+
 def _faults(draft: Draft, _: Stream) -> RunSpec:
     is_heavy = load.is_possible(draft.space) and draft.hunt.runs[FAULTS] % load.HEAVY_ONE_IN == 0
     return load.heavy(draft.space, draft.usual) if is_heavy else draft.usual
@@ -108,7 +116,9 @@ RECIPES = (
     Recipe(load.LOAD, _load, _load_share_ppm, _may_load),
     Recipe(first_pass.RECIPE, _first_pass, applies=lambda draft: not after_first_pass(draft)),
     Recipe(LONGER, _longer, applies=lambda draft: bool(draft.hunt.too_short)),
+    Recipe(expiry_runs.RECIPE, expiry_runs.expiry_run, expiry_runs.share_ppm, _may_expire, expiry_runs.SETS),
     Recipe(sweeps.SWEEP, _sweep, 400_000, _may_sweep),
     Recipe(sweeps.HOLD_SWEEP, _holds, 330_000, _may_hold),
+    Recipe(growth.RECIPE, growth.growth_run, 250_000, _may_grow, growth.SETS),
     Recipe(FAULTS, _faults),
 )

@@ -85,6 +85,8 @@ class SearchSpace(msgspec.Struct, frozen=True, dict=True):
     """the fields of ``base`` that the user has fixed, which keep their values in all runs"""
     focused_settings: tuple[str, ...] = ()
     """the protocol's settings that many short runs should vary, because a change reads them"""
+    stores_large_values: bool = False
+    """whether a third-party system is known to do so"""
 
     @cached_property
     def system(self) -> SystemUnderTest:

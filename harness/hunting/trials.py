@@ -101,7 +101,7 @@ def try_on_one_cluster(
 
     ``finish`` is awaited after each successful trial. It may use the cluster, and returns whether to end the trials.
     """
-    plans = [make_plan(_trial(base, workload)) for workload in trials.pending]
+    plans = [make_plan(trial_of(base, workload)) for workload in trials.pending]
     elections, began = Elections(plans[0].roles), time.monotonic()
     leads: list[Lead] = []
 
@@ -175,7 +175,8 @@ def _latency_s(history: Iterable[Op]) -> float:
     return max(map(statistics.median_low, latencies.values()), default=0) / SECOND
 
 
-def _trial(base: RunSpec, workload: str) -> RunSpec:
+def trial_of(base: RunSpec, workload: str) -> RunSpec:
+    """Return the brief run that tries a workload."""
     return replace(
         base,
         workload=workload,
@@ -193,7 +194,7 @@ def _trial(base: RunSpec, workload: str) -> RunSpec:
 def _lead(base: RunSpec, workload: str, history: list[Op], results: list[Result], *, is_first: bool) -> Lead:
     """Return the lead for an invalid trial. Its run is the same, but has a new cluster and the usual deadlines."""
     retry = replace(
-        _trial(base, workload), quiet=base.quiet, recovery_s=base.recovery_s, options=base.options
+        trial_of(base, workload), quiet=base.quiet, recovery_s=base.recovery_s, options=base.options
     )
     doubt = "" if is_first else " (on the data that earlier trials left)"
     return Lead(

@@ -261,7 +261,9 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
         answers=(bug and bug.answers) or system.answers(len(cluster.nodes)),
         sign=partial(system.sign, config) if system.sign else None,
         signs_replies=system.signs_replies,
-        translate=with_large_values(system.translate, VALUE_BYTES.of(planned.spec)),
+        translate=with_large_values(
+            system.translate, VALUE_BYTES.of(planned.spec), is_random=not planned.spec.simulated
+        ),
         sessionless=tuple(system.sessionless),
         pause_ns=planned.spec.short_ns // SHORT_PAUSES or PAUSE_NS,
     )

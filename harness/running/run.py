@@ -17,6 +17,7 @@ from typing import Any
 
 import msgspec
 
+from checkers import undurable_reads
 from checkers.byzantine import evidence
 from checkers.faults import PHASE
 from checkers.formatting import seconds
@@ -37,7 +38,9 @@ from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (pro
 from harness.planning.promises import with_assumptions
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.running import phases
+from harness.running.assumptions import with_durability_assumptions
 from harness.running.checking import Monitors, judge, own_histories, with_other_version
+from harness.running.client_activity import with_client_activity
 from harness.running.dropped_output import dropped_output
 from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
@@ -157,6 +160,8 @@ class Recording:
             (fault.family, fault.shape) == ("disk", LOST) for fault in planned.schedule.faults
         )
         watching = planned.checkers if watched else ()
+        if not undurable_reads.OPTION.value_in(self._options):
+            watching = tuple(name for name in watching if not undurable_reads.applies_to(name))
         judges = online_checkers(watching, self._options, None if spec.simulated else time.perf_counter)
         self._guard = Watch(self._recorder, judges, threaded=not spec.simulated, sees=planned.workload.sees)
         self._elections, self._tally = Elections(planned.roles), Tally()
@@ -230,6 +235,9 @@ class Recording:
         raise_on(self._guard.discrepancy(results))
         if planned.spec.checks_from is not None:
             results = with_other_version(planned.spec, results, input_of)
+        if planned.sut.adapter is not None:
+            results = [with_client_activity(result, ops, planned.spec) for result in results]
+            results = [with_durability_assumptions(result, input_of(result.checker)) for result in results]
         if self._folder is not None:
             results = [with_rejected_cas(result, input_of(result.checker)) for result in results]
             results += own_histories(planned.spec, self._folder) + antithesis.check_run(self._folder)

@@ -1,0 +1,59 @@
+"""Finds out whether a third-party system and its client file can store large values. Many take only integers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from checkers.history import Op
+from checkers.runs.stats import answers, refused
+from harness.errors import UsageError, one_line
+from harness.hunting.space import SearchSpace
+from harness.hunting.trials import trial_of
+from harness.live.leftovers import run_scratch
+from harness.planning.plan import make_plan
+from harness.planning.run_options import VALUE_BYTES
+from harness.running.run import Recording
+
+WORKLOAD = "register"
+SIZE = 128 << 10
+"""the size of a large value, well below the limits of Consul, ZooKeeper and etcd"""
+TIMEOUT_S = 3.0
+
+
+def is_wanted(space: SearchSpace) -> bool:
+    """Return whether the hunt is free to choose large values, and the faults that follow them."""
+    base = space.base
+    is_limited = space.nemesis or base.upgrade_from or base.functions or VALUE_BYTES.name in base.options
+    return space.system.adapter is not None and WORKLOAD in space.workloads and not is_limited
+
+
+def obstacle(space: SearchSpace) -> str:
+    """Try large values on a new cluster. Return why they cannot be used, or "" if they can."""
+    if "requests" in space.system.stated:  # our own SQL client
+        return ""
+    spec = trial_of(space.base, WORKLOAD)
+    options = {**spec.options, VALUE_BYTES.name: SIZE, "workload": {"keys": 1, "cas_percent": 0}}
+    try:
+        with run_scratch() as folder:
+            recording = Recording(
+                make_plan(replace(spec, options=options, op_timeout=TIMEOUT_S)), Path(folder)
+            )
+            recording.make(None)
+    except UsageError as e:
+        return one_line(str(e))
+    return obstacle_in(recording.history)
+
+
+def obstacle_in(history: Sequence[Op]) -> str:
+    """Return what a history without faults shows against large values. A follower may reject any request."""
+    written = [op.value for op in history if op.f == "write"]
+    read = [op.value for op in history if (op.f, op.type) == ("read", "ok") and op.value is not None]
+    errors = [op for op in history if op.error and not answers(op) and not (read and refused(op.error))]
+    if errors:
+        return one_line(f"a {errors[0].f} failed with {errors[0].error}")
+    if not read or any(value not in written for value in read):
+        return "no read returned one unchanged"
+    return ""
