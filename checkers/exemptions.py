@@ -12,6 +12,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from checkers.labels import label
 from checkers.result import MOSTLY_EXCUSED, Result
 
 EXCUSED = "excused"
@@ -48,7 +49,7 @@ def summary(results: Iterable[Result]) -> list[str]:
     checkers: defaultdict[Exemption, list[str]] = defaultdict(list)
     for result in results:
         for one in exemptions(result):
-            checkers[one].append(result.checker)
+            checkers[one].append(label(result.checker))
     return [f"excused by {', '.join(names)}: {one}" for one, names in checkers.items()]
 
 

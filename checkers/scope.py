@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from checkers.labels import label
 from checkers.registry import BUILT_IN
 from checkers.result import NOT_CHECKED, Result, Tolerated
 
@@ -42,6 +43,11 @@ def was_idle(result: Result) -> bool:
     counted = _SUBJECTS.get(result.checker)
     is_empty = counted is not None and result.coverage.get(counted) in (0, [])
     return result.verdict == "valid" and (result.reason == NOT_CHECKED or is_empty)
+
+
+def unchecked(results: Iterable[Result]) -> list[str]:
+    """Return the labels of the checkers that had nothing to check. A summary already says if there were no faults."""
+    return [label(r.checker) for r in results if was_idle(r) and _SUBJECTS.get(r.checker) != "faults"]
 
 
 def held(results: Iterable[Result]) -> dict[str, str]:
@@ -92,7 +98,8 @@ def tolerated_line(checker: str, tolerated: Tolerated, remedy: str, where: str =
     ``remedy`` is a declaration or a setting. ``where`` follows the count, as in ``" in 3 runs"``.
     """
     times = "once" if tolerated.count == 1 else f"{tolerated.count:,} times"
-    parts = [f"tolerated by {checker}: {tolerated.what} ({times}{where})"]
+    by = "" if label(checker) != checker else f" by {checker}"
+    parts = [f"tolerated{by}: {tolerated.what} ({times}{where})"]
     if tolerated.example:
         parts.append(tolerated.example)
     if remedy:

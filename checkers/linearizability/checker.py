@@ -44,7 +44,7 @@ KINDS = {
     "no possible order": NO_ORDER,
     "stale read": "a read returned an older value than an earlier response had confirmed",
     "incomplete read": "a read lacked data that the other results require it to show",
-    "lost write": "an acknowledged write was missing from every later read",
+    "lost write": "an acknowledged write was missing from a read that began after it",
     "failed write took effect": "a read returned a value whose write had failed (dirty read)",
     "value never written": "a read returned a value that was never written",
     "value read before it was written": "a read returned a value before its write was invoked",
@@ -57,7 +57,7 @@ KINDS = {
 }
 TITLES = {
     "stale read": "stale read",
-    "lost write": "lost write",
+    "lost write": "stale read",  # that nobody read a write does not show that the nodes lack it
     "failed write took effect": "dirty read",
     **{declared.name: declared.title for declared in ANOMALIES.types},
 }

@@ -122,8 +122,8 @@ def _possible(found: Smallest, describer: Describer) -> list[str]:
     only = ", ".join(states) + " ..." * (len(found.states) > STATES_MAX)
     one_of = "one of " if len(states) > 1 else ""
     sentence = (
-        f"{by_then} {describer.object} could only have been {one_of}{only}, and no concurrent operation "
-        "explains the result."
+        f"{by_then} {describer.object} could only have been {one_of}{only}, unless an operation in progress had "
+        "changed it. No concurrent operation explains the result."
     )
     return [sentence]
 

@@ -117,7 +117,9 @@ def _stale(objects: Objects, wrong: int, last: int, why: list[str], old: str) ->
         return Reason(
             "lost write",
             why,
-            [f"No operation ever observed {replaced}, as if the acknowledged write was lost."],
+            [
+                f"No operation ever observed {replaced}, so the history does not show whether any node kept it."
+            ],
         )
     return Reason("stale read", why, [f"So {old} was stale when it was returned."])
 

@@ -50,9 +50,7 @@ NEEDS = OptionType(
 class Progress(Running):
     name = "progress"
     summary = "Are requests served whenever the nodes that they need are healthy?"
-    guarantee = (
-        "Once the nodes that a request needs have been healthy for the allowance, such requests are served."
-    )
+    guarantee = "Once the nodes that a request needs have had time to recover, such requests are served."
     severity = Severity.LIVENESS
     accepts = (
         shared.ALLOWANCE_S.using("how long healthy nodes may take to serve; by default, at least 5 s"),
@@ -228,7 +226,7 @@ class Progress(Running):
         if self._main is None or not 0 < longest <= self._allowance:
             return Result("valid", self.name, coverage=coverage)
         why = (
-            "service during faults was not tested, because no fault outlasted the allowance of "
+            "service during faults was not tested, because no fault outlasted the recovery limit of "
             f"{seconds(self._allowance)} (longest: {seconds(longest)}). For longer faults, increase `interval` and "
             "`time_limit`"
         )
@@ -338,7 +336,7 @@ class Progress(Running):
     def _why_unknown(self, streaks: list[Streak], rule: Rule, health: Health, faults: Timeline) -> str:
         """Return an explanation if the run ended before an outage could be proved or ruled out; otherwise ""."""
         advice = (
-            f"too few requests failed after the allowance of {seconds(self._allowance)} to prove an outage. If "
+            f"too few requests failed after the recovery limit of {seconds(self._allowance)} to prove an outage. If "
             "the system was still recovering, increase `quiet`"
         )
         if unready := health.unready.sometime(self._end - self._allowance, self._end):

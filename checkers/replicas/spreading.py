@@ -139,7 +139,7 @@ class Spreading(FaultAware):
         """Describe the updates that some member never reported, other than the members that are ``gone``."""
         remaining = self._everybody & ~sum(1 << at for node, at in self._places.items() if node in gone)
         count = sum(bool(remaining & ~update.holders) for update in self._open.values())
-        what = "no receipt of an update was counted for some node, which alone does not prove a loss"
+        what = "an update was not seen to reach every node, which alone does not prove a loss"
         return Tolerated("never-learned", count, what)
 
     def _unknown(self, *, spread: bool) -> str:

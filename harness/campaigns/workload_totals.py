@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from checkers import scope
+from checkers import labels, scope
 from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Tolerated
 from nemeses.phrases import count
 
@@ -141,4 +141,4 @@ def caveat_lines(totals: Mapping[str, WorkloadTotals], *, is_hunt: bool = False)
     if more := total.tolerated[LINES_MAX:]:
         yield "also tolerated: " + ", ".join(f"{one.checker}:{one.tolerated.type}" for one in more)
     if total.never_checked:
-        yield f"not checked in any run: {', '.join(total.never_checked)}"
+        yield f"not checked in any run: {', '.join(map(labels.label, total.never_checked))}"

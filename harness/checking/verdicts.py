@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from textwrap import indent
 
-from checkers import exemptions, scope
+from checkers import exemptions, labels, scope
 from checkers.formatting import listing
 from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Verdict
 from splitbrain_io.console import say
@@ -67,13 +67,13 @@ def _signs(results: Sequence[Result]) -> list[str]:
 
 def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:
     """Yield what limits a valid verdict, unless it is already in the ``printed`` lines."""
-    if skipped := [result.checker for result in results if result.reason == NOT_CHECKED]:
+    if skipped := scope.unchecked(results):
         yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
     above = "\n".join([*printed, *scope.held(results).values()]).lower()
     for result in results:
         is_known = result.checker in _ABOUT_FAULTS or result.why.lower() in above
         if result.why and result.reason not in (NOT_CHECKED, SHORT_FAULTS) and not is_known:
-            yield f"note: {result.checker}: {result.why}"
+            yield f"note: {labels.label(result.checker)}: {result.why}"
 
 
 def checker_lines(results: Sequence[Result], printed: Sequence[str] = ()) -> Iterator[tuple[str, str]]:

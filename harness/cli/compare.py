@@ -73,9 +73,12 @@ def compare(
         {"worse": "bold red", "unknown": "bold yellow"}.get(found.verdict, "bold green"),
     )
     say(f"compared: {sentences.compared(found)}")
+    basis = "between runs of the same kind" if any(found.others) else "in a typical pair"
     for answer in found.answers:
         figures = f"{sentences.figure(answer, 0)} -> {sentences.figure(answer, 1)}"
-        told = [figures, sentences.change(answer), sentences.outcome(answer)]
+        if change := sentences.change(answer):
+            figures, change = f"median {figures}", f"{basis}, {change}"
+        told = [figures, change, sentences.outcome(answer)]
         text = f"{answer.words}: {'; '.join(filter(None, told))}"
         say(f"  {answer.outcome:<8}{text}", COLOURS[answer.outcome])
     return found.code

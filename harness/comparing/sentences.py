@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from harness.campaigns.failure_rate import said
 from harness.comparing.comparison import Answer, Comparison
 from harness.comparing.metrics import METRICS
@@ -72,16 +74,21 @@ def change(answer: Answer) -> str:
         return ""
     if answer.change == 0 and answer.low == answer.high == 0:
         return "the same in all runs"
-    ends = (answer.low, answer.high)
     if answer.change > 1:
-        low, high = ("?" if end is None else _times(end) for end in ends)
-        return f"{_times(answer.change)} times as high ({low} to {high})"
-    low, high = ("?" if end is None else f"{round(100 * end):+d}" for end in ends)
+        return f"{_times(answer.change)} times as high ({_interval(answer, _times)})"
+    interval = _interval(answer, lambda end: f"{round(100 * end):+d}", " %")
     if abs(answer.change) < 0.005:
-        return f"about the same ({low} to {high} %)"
-    return (
-        f"{100 * abs(answer.change):.0f} % {'higher' if answer.change > 0 else 'lower'} ({low} to {high} %)"
-    )
+        return f"about the same ({interval})"
+    return f"{100 * abs(answer.change):.0f} % {'higher' if answer.change > 0 else 'lower'} ({interval})"
+
+
+def _interval(answer: Answer, shown: Callable[[float], str], unit: str = "") -> str:
+    low, high = (None if end is None else shown(end) for end in (answer.low, answer.high))
+    if low and high:
+        return f"{low} to {high}{unit}"
+    if low:
+        return f"at least {low}{unit}"
+    return f"at most {high}{unit}" if high else "too few runs for an interval"
 
 
 def _times(change: float) -> str:

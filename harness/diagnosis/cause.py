@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.faults import Fault
+from harness.diagnosis.faults import STEPPED, Fault
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.nearby_faults import period, preceding
@@ -16,34 +16,42 @@ from nemeses.phrases import were
 from nemeses.types import upgrade
 
 
-def cause(case: Case, found: Findings, listed: int) -> str:
-    """Return what experiments showed, or that there were none. The summary lists ``listed`` faults."""
+def cause(case: Case, found: Findings) -> str:
+    """Return what is known about the part of the faults, or "" if that is nothing."""
     worst = found.incidents[0]
     if malformed := _malformed_request(case, worst):
         return malformed
     if not any(fault.start is not None for fault in found.faults):
         return "No fault was injected." if case.is_run else ""
-    if case.is_smallest and (steps := sum(len(fault.steps) for fault in found.faults)):
-        which = f"any one of its {steps:,} steps" if steps > 1 else "its step"
-        return f"Without {which}, the minimized run does not fail in this way."
-    before = preceding(found.faults, worst)
     if case.experiments is not None:
-        before = [fault for fault in before if fault.type in case.experiments.remaining]
-        return f"{_replayed(case.experiments)} {_unlisted(before, listed) if case.is_shrunk else ''}".strip()
-    if not before:
+        return _replayed(case.experiments)
+    if any(fault.type == STEPPED for fault in found.faults):
+        return ""  # its steps also fire the timers and send the requests, so of course they matter
+    if not preceding(found.faults, worst):
         return "No fault had taken effect by the time of these events."
     if case.is_smallest:
         which = "any one of its faults" if len(case.schedule) > 1 else "its fault"
-        return f"Without {which}, the minimized run does not fail in this way. {_unlisted(before, listed)}".strip()
-    return f"Not established by an experiment. {_inventory(before, worst, listed)}"
+        return f"Without {which}, the minimized run does not fail in this way."
+    return ""
+
+
+def unlisted_faults(case: Case, found: Findings, listed: int) -> str:
+    """Count the faults before the anomaly that no replay ruled out, if they are more than the ``listed`` ones."""
+    worst = found.incidents[0]
+    before = preceding(found.faults, worst)
+    kept = [one for one in before if case.experiments is None or one.type in case.experiments.remaining]
+    return _inventory(before, worst, listed) if len(kept) > listed else ""
 
 
 def _replayed(experiments: Experiments) -> str:
     remaining = experiments.remaining
     if not remaining:
         return "No fault is needed: the failure also occurs in a replay without faults."
-    tested = [name for name in remaining if experiments.without(name)]
-    untested = [name for name in remaining if name not in tested]
+    if not experiments.replays:
+        return ""
+    suspects = [name for name in remaining if name != STEPPED]
+    tested = [name for name in suspects if experiments.without(name)]
+    untested = [name for name in suspects if name not in tested]
     dropped = [name for name in experiments.types if name not in remaining]
     sentences = []
     if tested:
@@ -52,7 +60,7 @@ def _replayed(experiments: Experiments) -> str:
         sentences.append(f"The anomaly did recur without the {_types(dropped)}{_other_seed(experiments)}.")
     if upgrade.NAME in dropped:
         sentences.append("So the old version has it even without an upgrade.")
-    if untested:
+    if untested and sentences:
         sentences.append(f"There was no time to replay it without the {_types(untested)}.")
     if tested:
         sentences.append("A fault may matter only for the timing.")
@@ -77,7 +85,8 @@ def _other_seed(experiments: Experiments) -> str:
 
 
 def _types(names: Sequence[str]) -> str:
-    return f"{prose.listing([name.replace('byzantine', 'Byzantine') for name in names], 8)} faults"
+    plain = {"byzantine": "Byzantine", STEPPED: "stepwise"}
+    return f"{prose.listing([plain.get(name, name) for name in names], 8)} faults"
 
 
 def _inventory(before: Sequence[Fault], worst: Incident, listed: int) -> str:
@@ -86,17 +95,12 @@ def _inventory(before: Sequence[Fault], worst: Incident, listed: int) -> str:
     if len(before) == 1:
         return f"Only one fault preceded {anomaly}."
     types = list(dict.fromkeys(fault.type for fault in before))
-    counted = f"{len(before):,} {_types(types)} preceded {anomaly}"
+    counted = f"{len(before):,} {'faults' if STEPPED in types else _types(types)} preceded {anomaly}"
     during = sum(fault.active(*period(worst)) for fault in before)
     if worst.damage.loss is not None and during:
         share = {len(before): "all", 1: "only one"}.get(during, f"{during:,}")
         counted += f", {share} of them active since the write was last confirmed"
-        before = before[:during]
-    return f"{counted}. {_unlisted(before, listed)}".strip()
-
-
-def _unlisted(before: Sequence[Fault], listed: int) -> str:
-    return f"The events show {listed} of these {len(before):,} faults." if 0 < listed < len(before) else ""
+    return f"{counted}. The events show {listed or 'none'}."
 
 
 def _malformed_request(case: Case, worst: Incident) -> str:

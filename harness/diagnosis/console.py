@@ -50,7 +50,8 @@ def _lines(case: Case, warnings: list[str], *, verbose: bool) -> list[str]:
     minimized = [f"This describes the minimized run, which has {case.size}."] if smallest else []
     if verbose:
         return [*lines, *summary.facts, *minimized, *warnings, *missed]
-    return [*[*lines, *minimized, *summary.facts][: LINES_MAX - len(warnings)], *warnings]
+    room = LINES_MAX - len(minimized) - len(warnings)
+    return [*[*lines, *summary.facts][:room], *minimized, *warnings]
 
 
 def _passed(case: Case, found: Findings) -> list[str]:

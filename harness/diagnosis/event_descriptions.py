@@ -24,6 +24,21 @@ def _update(identity: str) -> str:
     return f"{found[1]}'s update #{found[2]}" if found else f"update {identity}"
 
 
+def with_plain_ids(text: str) -> str:
+    """Spell out the ids in what nodes and their checks say: ``the read c3:1`` gives ``the read #1 of client 3``."""
+    text = re.sub(rf"\b{SETUP_CLIENT}:\d+\b", "from Splitbrain itself", text)
+    text = re.sub(r"""(?<![\w"'])c(\d+):(\d+)\b""", r"#\2 of client \1", text)
+    origins = set(re.findall(r"\b(n\d+)/([0-9a-f]{8}):", text))
+    if len(origins) > len(dict(origins)):
+        return text  # only the ids tell a node's incarnations apart
+    return re.sub(r"\b(n\d+)/[0-9a-f]{8}:(\d+)\b", r"#\2 of \1", text)
+
+
+def client_words(name: str) -> str:
+    """Name the sender of a request: ``c4`` gives ``client 4``."""
+    return "Splitbrain itself" if name == SETUP_CLIENT else re.sub(r"^c(?=\d+$)", "client ", name)
+
+
 def _describe_statement(event: TraceEvent) -> str:
     """Describe a signed proposal or vote: the node's own, or one that it received."""
     data = event.data
@@ -94,7 +109,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
             f"{prose.listing([_request(one) for one in d['value']] or ['no request'], 6)}"
         )
         if "height" in d
-        else f"decided {named(str(d['value']))} at index {d['index']}"
+        else f"decided {with_plain_ids(named(str(d['value'])))} at index {d['index']}"
     ),
     "update": lambda d: (
         f"accepted {'add' if d['f'] == 'count' else d['f']} {prose.compact(d['value'])} as {_update(d['id'])}"

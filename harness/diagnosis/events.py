@@ -14,7 +14,7 @@ from checkers.record import TraceEvent
 from harness.diagnosis import prose
 from harness.diagnosis.damage import READS, is_ok
 from harness.diagnosis.event_descriptions import trace_words
-from harness.diagnosis.faults import Fault
+from harness.diagnosis.faults import STEPPED, Fault
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.operations import Operation, contacted_node, error_of, responding_node
 from harness.diagnosis.roles import Roles
@@ -91,10 +91,11 @@ def transaction_words(name: str, operation: Operation, keys: Collection[str]) ->
     if not steps:
         return f"{name}: {operation_words(operation)}"
     did = list(dict.fromkeys(_step_words(step, is_committed=is_committed) for step in steps))
-    outcome = (
-        "committed" if is_committed else "had an unknown outcome" if operation.stop is None else "failed"
-    )
-    return f"{name} {outcome}{on_node(operation)}: it {prose.listing(did, STEPS_MAX)}"
+    listed = prose.listing(did, STEPS_MAX)
+    if is_committed:
+        return f"{name} committed{on_node(operation)}: it {listed}"
+    outcome = "began, with an unknown outcome," if operation.stop is None else "failed"
+    return f"{name} {outcome}{on_node(operation)}".rstrip(",") + f": it tried to {listed}"
 
 
 def _steps(operation: Operation) -> list[list[Any]]:
@@ -112,6 +113,8 @@ def _step_words(step: list[Any], *, is_committed: bool) -> str:
     if function == "r":
         return f"read key {prose.plain(key)}" + (f" as {prose.plain(value)}" if is_committed else "")
     verb = {"append": "appended", "w": "wrote"}.get(function, f"did {function} of")
+    if not is_committed:
+        verb = "write" if function == "w" else function
     return f"{verb} {prose.plain(value)} to key {prose.plain(key)}"
 
 
@@ -134,6 +137,8 @@ def of_fault(fault: Fault, found: Findings) -> Event:
     clause = msgspec.structs.replace(fault.phrase, subject=subject, brief=brief).clause
     start = fault.start or 0
     parts = [f"{clause} ({fault.type}, {prose.span(start, fault.stop, 3)})"]
+    if fault.type == STEPPED:  # the clause says what kind of step it was
+        parts = [clause if fault.stop == start else f"{clause} ({prose.span(start, fault.stop, 3)})"]
     if fault.lost_writes:
         parts.append(f"{prose.listing(list(fault.lost_writes))} lost unsynced data")
     elif fault.crashed and LIFE not in fault.takes and not fault.struck and "restarted" not in clause:

@@ -222,7 +222,8 @@ def _call_words(call: Operation) -> str:
     if is_ok(call):
         return f"{name} returned"
     error = error_of(call)
-    return f"{name} began, and " + (f"ended with \u201c{error}\u201d" if error else "did not succeed")
+    outcome = f"ended with \u201c{error}\u201d" if error else "did not succeed"
+    return f"{name} began, and later {outcome}" if call.stop is None else f"{name} {outcome}"
 
 
 # --- outages ------------------------------------------------------------------------------------------------
@@ -268,10 +269,12 @@ def _failure(operation: Operation, still: str) -> Event:
     node = contacted_node(operation)
     error = error_of(operation)
     outcome = f"ended with \u201c{error}\u201d" if error else "did not succeed"
+    if error and operation.complete is not None:
+        outcome += f" at {prose.seconds(operation.complete.time)} s"
     to = f" to {node}" if node else ""
     return Event(
         invoke.time,
-        f"client {invoke.process}'s {invoke.f} request{to} {still}{outcome}",
+        f"client {invoke.process}'s {invoke.f} request was sent{to}, and {still}{outcome}",
         _link(operation),
         node,
     )

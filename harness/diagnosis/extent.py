@@ -7,7 +7,8 @@ from collections.abc import Callable, Sequence
 from checkers.declarations import Evidence, Extent
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.incidents import Incident, blamed, count_of_type, is_assertion
+from harness.diagnosis.event_descriptions import with_plain_ids
+from harness.diagnosis.incidents import Incident, count_of_type, is_assertion
 from nemeses.phrases import were
 
 KINDS_MAX = 3
@@ -17,16 +18,12 @@ WHY_MAX = 200
 
 def describe_anomalies(case: Case, incidents: Sequence[Incident], name: str) -> list[str]:
     """Return a clause for each type of anomaly, the worst first. The summary calls the worst one ``name``."""
-    firsts: dict[tuple[str, str], Incident] = {}
+    firsts: dict[tuple[str, ...], Incident] = {}
     for incident in incidents:
-        firsts.setdefault((incident.checker, incident.type), incident)
+        firsts.setdefault(incident.identity, incident)
     worst, *others = firsts.values()
     lead = _describe_extent(case, worst, is_named=bool(name))
-    if case.is_run and all(a.trace_indexes and not a.op_indexes for r in blamed(case) for a in r.anomalies):
-        lead += "; no wrong response to a client was found"
-    # The earliest violation in the trace is often the nearest to the defect.
-    earliest = sorted((one for one in others if one.events), key=lambda one: one.seen)[:1]
-    rest = [_describe_extent(case, one, is_named=False) for one in (*others[:1], *earliest, *others)]
+    rest = [_describe_extent(case, one, is_named=False) for one in others]
     descriptions = list(dict.fromkeys([lead, *rest]))
     more = len(descriptions) - KINDS_MAX
     return descriptions[:KINDS_MAX] + ([prose.count(more, "more anomaly type")] if more > 0 else [])
@@ -38,6 +35,7 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
         return text
     if invariant := incident.facts.invariant:
         why = "".join(prose.cut(str(event.data.get("why") or ""), WHY_MAX) for event in incident.events[:1])
+        why = with_plain_ids(why)
         step = "".join(f" after a step of {event.node}" for event in incident.events[:1])
         failed = f"the invariant {invariant} failed{step} at {prose.seconds(incident.seen)} s"
         return why if why and is_named else ": ".join(filter(None, (failed, why)))
@@ -67,7 +65,7 @@ def _with_count(incident: Incident, lead: str, count: int) -> str:
         if len({a.facts.kind for a in incident.result.anomalies if a.type == incident.type}) == 1:
             return f"on {of_keys}, {lead}"
         return f"on key {incident.key}, {lead}; in all, {of_keys} are not linearizable"
-    return f"{lead[:-1]}; {count:,} times)" if lead.endswith(")") else f"{lead} ({count:,} times)"
+    return f"{lead[:-1]}; {count:,} cases)" if lead.endswith(")") else f"{lead} ({count:,} cases)"
 
 
 def _describe_loss(case: Case, incident: Incident) -> str:
@@ -94,6 +92,9 @@ def _describe_unavailability(_: Case, incident: Incident) -> str:
     facts = incident.facts
     if facts.since_ns is None or facts.until_ns is None:
         return ""
+    since, until = facts.since_ns, facts.until_ns
+    if incident.silence is not None:  # the events show the whole outage, of which the checker may cite a part
+        since, until = min(since, incident.silence.start), incident.silence.again or until
     need = f" that need {prose.listing(facts.groups)}" if facts.groups else ""
     state = "was up and" if len(facts.quorum) == 1 else "were up, connected and"
     state = were(facts.quorum) if facts.down else state
@@ -102,7 +103,7 @@ def _describe_unavailability(_: Case, incident: Incident) -> str:
     too = f"; {prose.listing(sorted(others))} had an outage too" if others else ""
     return (
         f"{facts.node or 'the cluster'} served no {facts.requests}{need} in "
-        f"{prose.span(facts.since_ns, facts.until_ns, 3)}, although {prose.listing(facts.quorum)} {state} "
+        f"{prose.span(since, until, 3)}, although {prose.listing(facts.quorum)} {state} "
         f"free of faults in {prose.span(healthy, healthy + facts.allowance_ns, 3)}{too}"
     )
 

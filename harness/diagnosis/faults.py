@@ -27,11 +27,13 @@ from nemeses import registry
 from nemeses.crash import died
 from nemeses.family import Words
 from nemeses.phrases import Phrase, mapping
-from nemeses.steps import Step, recorded_steps
-from nemeses.types import upgrade
+from nemeses.steps import ROUNDS, Step, recorded_steps
+from nemeses.types import start_order, upgrade
 from nemeses.types.request import FOLLOW_UPS, RETRY
+from nemeses.types.step import SHUTDOWN
 from nodes.wal_files import marker
 
+STEPPED = f"step:{ROUNDS}"
 _OUTCOMES = {
     "bit": "took effect",
     "did not bite": "no effect",
@@ -137,6 +139,7 @@ def disturbances(faults: Sequence[Fault]) -> list[Fault]:
         one
         for fault in faults
         if fault.start is not None and not fault.is_follow_up
+        if fault.strikes or fault.type != STEPPED
         for one in fault.strikes or [fault]
         if not one.is_idle or one.lost_writes or {EXECUTION, MESSAGES} & set(one.takes)
     ]
@@ -186,7 +189,7 @@ def _fault(
     harmless = (0, len(marker(0))) if case.has_own_log else (0,)
     effects = mapping(evidence.get("nodes"))
     start = fault.since if fault.start else None
-    if fault.start and {LIFE, EXECUTION} & set(fault.takes):
+    if fault.start and {LIFE, EXECUTION} & set(fault.takes) and not _is_graceful(fault, case):
         during = (e for e in crashes if e.node in fault.targets and fault.since <= e.time <= fault.start.time)
         latest = {e.node: e.time for e in during if (e.kind == "paused") != (LIFE in fault.takes)}
         start = min(latest.values(), default=start)
@@ -233,6 +236,13 @@ def _fault(
             pairs = zip_longest(strikes, strikes[1:])
             found.strikes = [_at_strike(found, *two, wording, losses) for two in pairs]
     return found.strikes[0] if len(found.strikes) == 1 else found
+
+
+def _is_graceful(fault: checkers.faults.Fault, case: Case) -> bool:
+    """Return whether the targets were asked to shut down. They may then reject requests long before they exit."""
+    if fault.family == upgrade.NAME:
+        return not case.has_own_log
+    return fault.family in ("restart", start_order.NAME) or fault.detail.get("shape") == SHUTDOWN
 
 
 def _planned(fault: checkers.faults.Fault, case: Case) -> dict[str, Any]:

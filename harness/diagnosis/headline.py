@@ -10,15 +10,20 @@ import msgspec
 
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.cause import byzantine, cause
+from harness.diagnosis.cause import byzantine, cause, unlisted_faults
+from harness.diagnosis.event_descriptions import with_plain_ids
 from harness.diagnosis.events import Event
 from harness.diagnosis.extent import describe_anomalies
 from harness.diagnosis.findings import Findings
+from harness.diagnosis.first_violation import first_violation, violation_event
+from harness.diagnosis.incidents import Incident, blamed
 from harness.diagnosis.recorded_steps import recorded_facts
 from harness.diagnosis.story import story
 from harness.planning.promises import ASSUMPTION
 
 DETAILS_MAX = 500
+HEADING_MAX = 72
+"""the characters that fit beside the verdict on one line of a page"""
 
 
 class Headline(msgspec.Struct, kw_only=True):
@@ -28,6 +33,10 @@ class Headline(msgspec.Struct, kw_only=True):
     """the guarantee that was violated"""
     name: str
     """the field's name for the worst anomaly"""
+    subject: str
+    """a few words for the worst anomaly, even if it has no name"""
+    invariant: Event | None
+    """the first violated invariant, unless it is the worst anomaly"""
     broken: list[str]
     """a clause for each type of anomaly, the worst first"""
     events: list[Event]
@@ -35,7 +44,9 @@ class Headline(msgspec.Struct, kw_only=True):
     details: str
     """why the events are a violation"""
     cause: str
-    """what experiments showed, or that there were none"""
+    """what is known about the part of the faults"""
+    unlisted: str
+    """how many faults preceded the anomaly, unless the events show them all"""
     byzantine: str
     """the Byzantine nodes, and whether they exceed the tolerance"""
     logged: str
@@ -58,10 +69,13 @@ class Headline(msgspec.Struct, kw_only=True):
 
     @property
     def heading(self) -> str:
-        """Return the same as ``title``, to follow the verdict and a colon."""
-        if not self.name:
-            return f"{self.broken[0]}."
-        return f"{self.name}. {prose.sentence(self.broken[0], self.nodes)}"
+        """Return one line to follow the verdict and a colon. ``lead`` has the rest of ``title``."""
+        return prose.cut(self.subject, HEADING_MAX) if self.lead else self.broken[0]
+
+    @property
+    def lead(self) -> str:
+        is_heading = not self.name and len(self.broken[0]) <= HEADING_MAX
+        return "" if is_heading else prose.sentence(self.broken[0], self.nodes)
 
     @property
     def also(self) -> list[str]:
@@ -87,6 +101,7 @@ class Headline(msgspec.Struct, kw_only=True):
             ("Assumption", self.assumption),
             ("Log", self.logged),
             ("Also", " ".join(self.also)),
+            ("Faults", self.unlisted),
             ("Planted bug", self.planted),
         ]
         return [(label, text) for label, text in rows if text]
@@ -96,6 +111,7 @@ class Headline(msgspec.Struct, kw_only=True):
         return [
             *([f"Guarantee: {self.promise}"] if self.promise else []),
             self.title,
+            *([f"First violated invariant: {self.invariant.text}"] if self.invariant else []),
             *(f"  {line}" for line in self.event_lines()),
             *(f"{label}: {text}" for label, text in self.rows()),
         ]
@@ -107,19 +123,25 @@ def headline(case: Case, found: Findings) -> Headline | None:
         return None
     worst = found.incidents[0]
     name = worst.title
-    broken = [prose.for_summary(text) for text in describe_anomalies(case, found.incidents, name)]
+    first = first_violation(found.incidents)
+    others = [one for one in found.incidents[1:] if first is None or one.identity != first.identity]
+    broken = [prose.for_summary(text) for text in describe_anomalies(case, [worst, *others], name)]
     told = story(case, found)
     details = prose.cut(prose.for_summary(told.details), DETAILS_MAX)
     assumption = worst.anomaly.data.get(ASSUMPTION)
-    return Headline(
+    details = "" if details.rstrip(".").lower() in broken[0].lower() else prose.sentence(details, case.nodes)
+    if case.is_run and all(a.trace_indexes and not a.op_indexes for r in blamed(case) for a in r.anomalies):
+        details = f"{details} No wrong response to a client was found.".strip()
+    summary = Headline(
         promise=declared.guarantee(worst.result, worst.type),
         name=name,
+        subject=name or _subject(worst),
+        invariant=None if first is None else violation_event(case, first),
         broken=broken,
         events=told.events,
-        details=""
-        if details.rstrip(".").lower() in broken[0].lower()
-        else prose.sentence(details, case.nodes),
-        cause=cause(case, found, told.faults),
+        details=details,
+        cause=cause(case, found),
+        unlisted=unlisted_faults(case, found, told.faults),
         byzantine=byzantine(case, found.faults),
         logged=told.logged,
         assumption=prose.sentence(str(assumption)) if assumption else "",
@@ -128,3 +150,22 @@ def headline(case: Case, found: Findings) -> Headline | None:
         nodes=case.nodes,
         is_timed=case.is_timed and max(case.end, told.events[-1].time) >= prose.SECOND // 1000,
     )
+    if case.is_run:
+        _spell_out_ids(summary, worst)
+    return summary
+
+
+def _subject(worst: Incident) -> str:
+    if 0 < len(worst.meaning) <= HEADING_MAX:
+        return worst.meaning
+    return worst.type.replace("-", " ") + (f" on key {worst.key}" if worst.key else "")
+
+
+def _spell_out_ids(summary: Headline, worst: Incident) -> None:
+    """Reword the ids in texts about the trace. In texts about responses, the like would be a client's data."""
+    if summary.invariant is not None:
+        summary.invariant = msgspec.structs.replace(
+            summary.invariant, text=with_plain_ids(summary.invariant.text)
+        )
+    if worst.events and not worst.is_exception:
+        summary.details = with_plain_ids(summary.details)

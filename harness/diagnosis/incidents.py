@@ -90,7 +90,19 @@ class Incident(msgspec.Struct):
         if invariant := self.facts.invariant:
             return f"invariant {invariant} violated"
         title = self.declaration.kind_titles.get(self.kind) or self.declaration.title
-        return title or USUAL_TITLES.get(self.declaration.evidence, "")
+        title = title or USUAL_TITLES.get(self.declaration.evidence, "")
+        return "missing write" if title == USUAL_TITLES[Evidence.LOST_WRITE] and self._may_survive else title
+
+    @property
+    def _may_survive(self) -> bool:
+        """Return whether a node has the affected write, or the reads show only that some nodes lack it."""
+        lacking = self.damage.lacking.keys() & set(self.nodes)
+        return any(self.damage.having) or bool(self.facts.had) or 0 < len(lacking) < len(self.nodes)
+
+    @property
+    def identity(self) -> tuple[str, ...]:
+        """Return what the anomalies have in common that a summary describes together."""
+        return self.checker, self.type, self.facts.invariant
 
     @property
     def damaged(self) -> int:

@@ -26,7 +26,8 @@ def recorded_facts(case: Case, faults: Sequence[Fault], seen: int) -> list[str]:
     if not crashes or case.directory is None:
         return []
     activities = read_messages(case.directory)
-    restarts = [_changed_by_restart(node, crashes[0], activities) for node in crashes[0].crashed]
+    restarted = crashes[0].crashed if (crashes[0].stop or 0) <= seen else []
+    restarts = [_changed_by_restart(node, crashes[0], activities) for node in restarted]
     return [fact for fact in (_sent_before_sync(crashes, seen, activities), *restarts) if fact]
 
 

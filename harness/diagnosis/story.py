@@ -13,6 +13,7 @@ from checkers.record import TraceEvent
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.damage import is_ok
+from harness.diagnosis.event_descriptions import client_words
 from harness.diagnosis.events import (
     Event,
     at_invocation,
@@ -69,6 +70,8 @@ def story(case: Case, found: Findings) -> Story:
     elections = _elections(case, found, min([since, *(fault.time for fault in faults[:1])]), essential)
     ranked = [*essential, *faults[:1], *logged, *faults[1:leading], *elections, *further, *faults[leading:]]
     chosen = list(dict.fromkeys(ranked))[:EVENTS_MAX]
+    if worst.events and len(chosen) < EVENTS_MAX:
+        chosen += input_of_step(case, worst.events[0 if worst.is_exception else -1])
     context = list(islice(_context(case, worst, chosen), max(0, EVENTS_MIN - len(chosen))))
     chosen = [*reversed(context), *chosen]
     unlisted = ""
@@ -124,10 +127,9 @@ def _logged_exception(
 
 
 def _context(case: Case, worst: Incident, chosen: Sequence[Event]) -> Iterator[Event]:
-    """Yield what directly preceded scant evidence: what the node was handling and had done, or the last response."""
+    """Yield what directly preceded scant evidence: what the node had done, or the last response."""
     if worst.events:
         step = worst.events[0 if worst.is_exception else -1]
-        yield from _input_of_step(case, step)
         yield from (event for event in _earlier_steps(case, step) if event not in chosen)
     yield from islice(_earlier_on_key(case, worst, chosen), 1)
     for operation in worst.operations[:1]:
@@ -155,14 +157,15 @@ def _earlier_steps(case: Case, step: TraceEvent) -> Iterator[Event]:
         yield from map(of_trace, reversed(deque(steps, EVENTS_MIN)))
 
 
-def _input_of_step(case: Case, step: TraceEvent) -> Iterator[Event]:
+def input_of_step(case: Case, step: TraceEvent) -> Iterator[Event]:
     """Yield the message, request or timer that a node handled at the time of the violation, if that was recorded."""
     inputs = []
     for one in read_messages(case.directory) if case.directory else ():
         if one.time_ns != step.time:
             continue
         if one.kind in (MESSAGE, REQUEST) and one.dst == step.node and one.fate == DELIVERED:
-            inputs.append(f"{step.node} received the {one.kind} {one.type} from {one.src}")
+            sender = client_words(one.src) if one.kind == REQUEST else one.src
+            inputs.append(f"{step.node} received the {one.kind} {one.type} from {sender}")
         elif one.kind == TIMER and one.src == step.node:
             inputs.append(f"the timer {one.type} fired on {step.node}")
     if len(inputs) == 1:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from checkers import labels
 from checkers.byzantine.evidence import Guilty
 from checkers.result import NOT_CHECKED, Result
 from harness.diagnosis import prose
@@ -17,8 +18,17 @@ from harness.diagnosis.run_summary import warned
 _RUN_QUALITY_CHECKERS = frozenset({"availability", "bite", "harness", "progress", "startup", "stats"})
 
 
+def heading(case: Case) -> str:
+    """Return a few words to follow the verdict of a run that has no anomaly to show."""
+    if case.verdict != "valid":
+        return (
+            "a checker rejected the history" if case.verdict == "invalid" else "the checkers could not decide"
+        )
+    return "no anomalies found, but with a warning" if warned(case.results) else "no anomalies found"
+
+
 def sentence(case: Case, faults: Sequence[Fault]) -> str:
-    """Summarize the run in one sentence, which the page prints after "Valid:", "Invalid:" or "Unknown:"."""
+    """Summarize the run in one sentence, which the page prints below its heading."""
     if case.verdict == "invalid":
         blamed = [result for result in case.results if result.verdict == "invalid"]
         why = "; ".join(_strip_period(result.why) for result in blamed if result.why)
@@ -35,7 +45,7 @@ def _strip_period(text: str) -> str:
 
 def _unknown(results: Sequence[Result]) -> str:
     reasons = [
-        f"{_strip_period(result.why)} ({result.checker} checker)"
+        f"{_strip_period(result.why)} ({labels.label(result.checker)} checker)"
         for result in results
         if result.verdict == "unknown" and result.why
     ]
@@ -53,7 +63,8 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     names = [result.checker for result in case.results if result.reason != NOT_CHECKED]
     idle = any(r.checker == "takeover" and r.coverage.get("leaders_hit") == 0 for r in case.results)
     names = [name for name in names if not (idle and name == "takeover")]
-    checkers = prose.listing([name for name in names if name not in _RUN_QUALITY_CHECKERS] or names)
+    named_checkers = [name for name in names if name not in _RUN_QUALITY_CHECKERS] or names
+    checkers = prose.listing([labels.label(name) for name in named_checkers])
     operations_ = prose.count(len(case.operations), "operation")
     head = f"{operations_} ({ok:,} ok) checked by {checkers}; no anomalies found"
     if checkers == "health" and len(case.operations):

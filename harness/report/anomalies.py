@@ -53,6 +53,7 @@ def card(incident: Incident, history_file: Path | None = None) -> Card:
     times = _with_short_times("\n".join(part.when.replace("\n", " ") for part in cycle)).split("\n")
     frames = incident.facts.traceback
     shown = [name for name, value in (("traceback", frames), ("cycle", cycle)) if value]
+    shown += ["kind"] if incident.kind in incident.declaration.kinds else []  # as the card's meaning
     lines = _with_short_times(anomaly.explanation).splitlines()
     return Card(
         incident=incident,

@@ -106,6 +106,7 @@ def markdown(failed: Failure, archive: Archive) -> str:
     for label, text in (
         ("Promise", summary.promise),
         ("Observed", f"{summary.title} {' '.join(summary.also)}"),
+        ("First violated invariant", summary.invariant.text if summary.invariant else ""),
         ("Details", " ".join([summary.details, *summary.facts, summary.logged])),
         ("Cause", f"{summary.byzantine} {summary.cause}"),
         ("System", system.system),

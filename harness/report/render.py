@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from checkers import exemptions, scope
+from checkers import exemptions, labels, scope
 from harness.diagnosis import prose, verdict_summary
 from harness.diagnosis.case import Case
 from harness.diagnosis.findings import findings, of_smallest
@@ -93,6 +93,7 @@ def draw(case: Case, about: About) -> str:
         prose=prose,
         headline=headline(*summarized),
         smallest=case.smallest if smallest else None,
+        heading=verdict_summary.heading(case),
         sentence=verdict_summary.sentence(case, found.faults),
         notes=[
             *notes,
@@ -100,11 +101,11 @@ def draw(case: Case, about: About) -> str:
         ],
         held=scope.held(case.results) if case.verdict == "valid" else {},
         tolerated=[
-            (result.checker, one, scope.declaration(one, is_run=case.is_run))
-            for result in case.results
+            (labels.label(result.checker), one, scope.declaration(one, is_run=case.is_run))
+            for result in summarized[0].results
             for one in result.tolerated
         ],
-        unchecked=[result.checker for result in case.results if scope.was_idle(result)],
+        unchecked=scope.unchecked(case.results),
         faults=found.faults,
         logs=views[0].logs,
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from functools import partial
@@ -10,6 +11,7 @@ from itertools import groupby
 
 from harness.campaigns.hunt_coverage import ShortRuns
 from harness.campaigns.jobs import Batch
+from harness.campaigns.time_left import SHOWN_FROM_S, left_text
 from harness.campaigns.worker_pool import LocalPool
 from harness.errors import UsageError
 from harness.gating.mutation.outcomes import Outcome, State
@@ -73,8 +75,15 @@ def measure(
     if not short.valid:
         raise UsageError("mutate: no run of the unmutated protocol was valid; `splitbrain hunt` shows why")
 
+    began = time.monotonic()
+    hunted = sum(sightings[target.mutant.trigger].is_met for target in targets)
+    done: list[Target] = []
+
     def show(target: Target, outcome: Outcome) -> None:
-        say(f"  {target.mutant.function}, line {target.mutant.line}: {outcome.text}")
+        done.append(target)
+        left_s = (time.monotonic() - began) * (hunted - len(done)) / len(done)
+        left = f"; about {left_text(left_s)}" if left_s >= SHOWN_FROM_S else ""
+        say(f"  {target.mutant.function}, line {target.mutant.line}: {outcome.text}{left}")
 
     hunts = MutantHunts(space, short, set(short.failures), sightings, seeds[0], cpu_s, on_outcome=show)
     outcomes = hunts.run(targets, jobs)

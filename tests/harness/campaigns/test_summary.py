@@ -41,7 +41,7 @@ def test_a_warning_of_valid_runs_is_shown_once(capsys):
 def test_a_failure_that_is_not_shrunk_is_diagnosed(tmp_path, capsys):
     synthetic.make(tmp_path, "linearizability")
     say_failures(tmp_path, [entry(verdict="invalid", folder=".")])
-    assert mentions(capsys.readouterr().out, "n2 (leader)", "Not established")
+    assert mentions(capsys.readouterr().out, "n2 (leader)")
 
 
 def test_the_python_of_debian_is_not_called_slow(monkeypatch):

@@ -64,7 +64,7 @@ def test_what_limits_a_valid_verdict_stays_visible() -> None:
     verdict, warning, unchecked, note = printed(*results, first=("warning: no failover was tested",))
     assert verdict == "verdict: valid"
     assert mentions(warning, "warning:", "failover")
-    assert mentions(unchecked, "not checked: growth, rest", "--verbose")
+    assert mentions(unchecked, "not checked:", "memory size", "idle traffic", "--verbose")
     assert mentions(note, "note: progress:", "quorum")
     (growth,) = (line for line in printed(*results, verbose=True) if "growth" in line)
     assert "too few samples" in growth

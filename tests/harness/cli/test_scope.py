@@ -102,7 +102,7 @@ def test_totals_add_up_by_workload() -> None:
     assert mentions(guarantee, "g-set: Kept.")
     tolerated, unchecked = caveat_lines(totals)
     assert mentions(tolerated, "6 times in 2 runs", "promises: {consistency: linearizable}")
-    assert unchecked.endswith(": growth")
+    assert unchecked.endswith(": log and memory size")
 
 
 def test_a_hunt_names_the_fault_types_that_it_cannot_inject() -> None:

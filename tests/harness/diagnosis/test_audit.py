@@ -1,20 +1,18 @@
-"""The events in the summaries of simulated failures agree with an independent reading of their records."""
+"""The summaries of simulated failures agree with an independent reading of their records."""
 
 from __future__ import annotations
 
-import json
 import re
 from pathlib import Path
-from urllib.parse import parse_qsl
 
 import pytest
+from msgspec.structs import replace
 
-from harness.diagnosis.events import Event
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
-from tests.harness.diagnosis.runs import summary
-from tests.text import mentions
+from tests.harness.diagnosis.audit import Audit
+from tests.harness.diagnosis.runs import MS, summary
 
 CRASHES = {"shape": "crash-on-send", "how": "power-loss", "down_ms": 0, "nth": 3, "when": "unsynced"}
 CUTS = {"shape": "isolate", "down_ms": 600, "nth": 8}
@@ -44,25 +42,6 @@ def failing_run(folder: Path, name: str) -> Path:
     raise AssertionError(f"{bug} was not found")
 
 
-def lines_of(path: Path) -> list[dict]:
-    return [json.loads(line) for line in path.read_text("utf-8").splitlines()]
-
-
-def is_recorded(event: Event, run: Path) -> bool:
-    """Return whether the raw files have what the event links to, at its time and on a node that it names."""
-    address = dict(parse_qsl(event.link.removeprefix("#")))
-    history = lines_of(run / "history.jsonl")
-    if "op" in address:
-        invoke = history[int(address["op"])]
-        done = next(op for op in history[invoke["index"] + 1 :] if op["process"] == invoke["process"])
-        return any(op["time"] == event.time and mentions(event.text, op["node"]) for op in (invoke, done))
-    if "fault" in address:
-        evidence = [op["value"].get("evidence", {}) for op in history if op["process"] == "nemesis"]
-        strikes = [strike for one in evidence for strike in one.get("strikes", ())]
-        return any(one["time_ns"] == event.time and mentions(event.text, one["node"]) for one in strikes)
-    return any(line["time"] == event.time for line in (*history, *lines_of(run / "trace.jsonl")))
-
-
 @pytest.mark.parametrize(
     "name", ["lost appends", "a stale read", pytest.param("an outage", marks=pytest.mark.nightly)]
 )
@@ -70,7 +49,35 @@ def test_every_event_is_in_the_record(tmp_path, name):
     run = failing_run(tmp_path, name)
     told = summary(run)
     assert 3 <= len(told.events) <= 5
-    assert [event.time for event in told.events] == sorted(event.time for event in told.events)
-    assert [event.text for event in told.events if not is_recorded(event, run)] == []
+    audit = Audit(run)
+    assert audit.unsupported(told) == []
+    for at, event in enumerate(told.events):
+        for false in (
+            replace(event, time=event.time + MS),
+            replace(event, text=re.sub(r"\b(n|server)\d", "n9", event.text)),
+        ):
+            if false != event and "last" not in event.text:
+                events = [*told.events[:at], false, *told.events[at + 1 :]]
+                assert audit.unsupported(replace(told, events=events)), false
     assert any(event.link.startswith("#fault") for event in told.events)
     assert not re.search(r'\d\.\d{4}|\{"', "\n".join(told.lines()))
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    "command",
+    [
+        "test --bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3",
+        "test --system gossip --workload register --nodes 3 --time-limit 1 --seed 1",
+        "hunt --bug always-truncates",
+        "hunt --bug index-before-term",
+        "hunt --system gossip --bug early-collection",
+    ],
+)
+def test_a_summary_is_true_before_and_after_shrinking(call, command):
+    hunting = ["--first", "--no-shrink", "--seed", "1", "--jobs", "1"] if command.startswith("hunt") else []
+    assert call(*command.split(), *hunting).code == 1
+    assert call("shrink", "latest", "--jobs", "1", "--minutes", "0.15").code == 0
+    (minimized,) = Path("store/latest").resolve().rglob("shrunk")
+    for run in (minimized.parent, minimized):
+        assert Audit(run).unsupported(summary(run)) == []

@@ -29,7 +29,8 @@ def replayed(folder, *replays: tuple[list[str], str]):
 
 def test_without_an_experiment_no_fault_is_implicated(tmp_path):
     told = odd(two_faults(), tmp_path)
-    assert mentions(told.cause, "Not established", "kill", "partition")
+    assert told.cause == ""
+    assert mentions(told.unlisted, "2", "kill", "partition")
     assert fault_times(told) == [2.5]
 
 
@@ -64,7 +65,7 @@ def test_a_type_that_no_replay_lacked_is_said_to_be_untested(tmp_path):
 @pytest.mark.parametrize("content", ["{", '{"format": 2, "sign": "", "types": []}'])
 def test_experiments_that_cannot_be_read_are_ignored(tmp_path, content):
     (tmp_path / EXPERIMENTS_FILE).write_text(content)
-    assert mentions(odd(two_faults(), tmp_path).cause, "Not established")
+    assert odd(two_faults(), tmp_path).cause == ""
 
 
 @pytest.mark.parametrize(
@@ -74,7 +75,7 @@ def test_experiments_that_cannot_be_read_are_ignored(tmp_path, content):
 def test_only_complete_shrinking_in_simulation_counts_as_an_experiment(tmp_path, shrunk, is_established):
     (tmp_path / "shrunk.json").write_text(json.dumps({"sign": "mine:odd", "tried": 9, **shrunk}))
     told = odd(two_faults(), tmp_path)
-    assert mentions(told.cause, "Not established") is not is_established
+    assert bool(told.cause) is is_established
     assert fault_times(told) == [0.1, 2.5]
 
 
@@ -130,8 +131,9 @@ def test_a_recurrence_with_another_seed_is_not_passed_off_as_a_replay_of_this_ru
 def test_a_stale_read_is_not_called_a_loss(tmp_path):
     run = Run()
     added = run.does(100 * MS, 101 * MS, "n0", "add", 7)
-    kill(run, 0, 1 * S)
+    for number in range(4):
+        kill(run, number, S + number * 200 * MS)
     read = run.does(2 * S, 2 * S + MS, "n0", "read", None, [])
     run.write(tmp_path, invalid("set-full", Anomaly("stale", added + read, data={"element": 7})))
-    cause = summary(tmp_path).cause
+    cause = summary(tmp_path).unlisted
     assert (mentions(cause, "read that missed"), mentions(cause, "loss")) == (True, False)

@@ -28,7 +28,7 @@ def test_each_type_of_anomaly_is_counted_by_itself(tmp_path):
     counted = {"missing-update": 30, "resurrected-element": 2}
     run.write(tmp_path, invalid("crdt", *found, anomalies=32, by_type=counted))
     told = summary(tmp_path)
-    assert mentions(told.title, "Lost write", "30")
+    assert mentions(told.title, "Missing write", "30")
     assert [mentions(other, "reappeared", "2") for other in told.also] == [True]
 
 
@@ -45,7 +45,7 @@ def test_a_failed_invariant_is_named_and_is_no_raw_json(tmp_path):
     found = Anomaly("invariant-violated", [], [step], "at 1.234567 s", {"invariant": "Execution"})
     lines = run.write(tmp_path, invalid("invariants", found))
     assert mentions(lines[1], "Execution", "too early")
-    assert mentions(lines[-2], "1.234 s", "n1")
+    assert mentions(lines[2], "1.234 s", "n1")
     assert not {"{", '"'} & set("".join(lines))
 
 
@@ -58,15 +58,15 @@ def test_times_in_the_words_of_a_checker_have_three_decimals(tmp_path):
 
 def test_a_long_summary_is_cut_for_the_terminal_unless_it_is_verbose(tmp_path):
     run = Run()
-    for number in range(3):
-        kill(run, number, (number + 2) * S)
+    for number in range(4):
+        kill(run, number, (number + 1) * S)
     cited = run.does(1 * S, 2 * S, "n0", "write", 1) + run.does(5 * S, 6 * S, "n0", "read", None, 0)
     found = Anomaly("nonlinearizable", cited, data={"kind": "stale read", "op": cited[-1]})
     run.write(tmp_path, invalid("linearizability", found), invalid("mine", Anomaly("odd", cited)))
     (tmp_path / "run.yaml").write_text("{nodes: 3, bug: short-read-quorum}")
     brief = run_headline(tmp_path)
     assert len(brief) == LINES_MAX < len(run_headline(tmp_path, verbose=True))
-    assert any(line.startswith("Cause") for line in brief)
+    assert any(line.startswith("Details") for line in brief)
 
 
 @pytest.mark.parametrize(

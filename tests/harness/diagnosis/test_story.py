@@ -192,7 +192,7 @@ def test_a_double_vote_is_told_with_the_crash_between_the_votes(tmp_path):
         "#fault=0",
         f"#event={second}",
     ]
-    assert mentions(told.title, "SingleVote", "no wrong response")
+    assert mentions(told.title + told.details, "SingleVote", "No wrong response")
 
 
 def outage(run: Run, folder, **data):

@@ -36,7 +36,7 @@ class Text(HTMLParser):
                 pass
 
     def handle_data(self, data):
-        if "h1" in self._inside:
+        if {"h1", "hgroup"} & set(self._inside):
             self.h1 += data
         if not {"script", "style"} & set(self._inside):
             self.text.append(data)

@@ -58,7 +58,7 @@ def test_a_cause_is_named_only_where_the_run_was_tried_without_it(tmp_path):
 def test_a_valid_run_says_what_was_judged_and_which_faults_bit(tmp_path):
     synthetic.make(tmp_path, "valid", 1000)
     heading = report(tmp_path).h1
-    assert heading.startswith("Valid: 1,000 operations (")
+    assert mentions(heading, "Valid:", "1,000 operations")
     assert mentions(heading, "linearizability", "no anomalies")
     # of the five faults the clock's evidence says that nothing moved
     assert mentions(heading, "4 of 5 faults", "1 kill, 1 link, 1 partition", "1 pause")
@@ -307,7 +307,7 @@ def test_a_cut_off_history_is_shown_up_to_the_cut(tmp_path):
     path.write_bytes(b"".join(lines[:100]) + lines[100][:20])
     (tmp_path / "results.json").unlink()
     page = report(tmp_path)
-    assert mentions(page.h1, "Unknown:", "no checker")
+    assert mentions(page.h1, "Unknown:", "No checker")
     assert any(mentions(text, "truncated", "line 100") for text in page.text)
     assert any("results.json is missing" in text for text in page.text)
 

@@ -116,7 +116,7 @@ def test_the_checker_of_an_unknown_run_cannot_be_taken_for_the_name_of_a_fault(t
     Run().write(tmp_path, Result("unknown", "bite", why="no call succeeded after the last injected fault"))
     results = tmp_path / "results.json"
     results.write_text(results.read_text().replace('"invalid"', '"unknown"'))
-    assert mentions(page_text(tmp_path), "bite checker")
+    assert mentions(page_text(tmp_path), "fault effect checker")
 
 
 def test_the_run_of_a_gate_names_the_change_and_links_to_the_gate(tmp_path):

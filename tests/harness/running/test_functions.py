@@ -306,7 +306,7 @@ def test_a_double_charge_is_the_headline_and_a_hunt_finds_it(tmp_path, monkeypat
     found = splitbrain.run(SHOP, checks=SHOP, faults=[late], store=tmp_path, **BRIEF | times)
     assert found.signs == splitbrain.check(found.directory).signs == ["assertions:charged_once-failed"]
     assert "rows.count(str(call.n)) = 2" in found.diagnosis
-    assert "charged_once" in found.report.read_text().partition("<h1>")[2].partition("</h1>")[0]
+    assert "charged_once" in found.report.read_text().partition("<h1>")[2].partition("</hgroup>")[0]
     hunted = splitbrain.hunt(
         SHOP, checks=SHOP, runs=6, shrink=False, store=tmp_path, options={"eventually_s": 5}
     )

@@ -1,0 +1,38 @@
+"""The first invariant that the nodes violated. It is usually nearer to the defect than what a client saw."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.diagnosis import prose
+from harness.diagnosis.case import Case
+from harness.diagnosis.events import Event, at_moment
+from harness.diagnosis.incidents import Incident
+from harness.diagnosis.story import input_of_step
+
+
+def first_violation(incidents: Sequence[Incident]) -> Incident | None:
+    """Return the earliest violation of safety in the trace, unless that is the worst anomaly, which comes first."""
+    first = min(filter(_is_of_one_step, incidents), key=lambda one: one.stop, default=None)
+    return None if first is incidents[0] else first
+
+
+def _is_of_one_step(incident: Incident) -> bool:
+    """Return whether a step of a node violated safety. Other anomalies cite steps only as their background."""
+    if not incident.events or incident.declaration.is_timing or incident.is_exception:
+        return False
+    return incident.stop == incident.events[-1].time
+
+
+def violation_event(case: Case, incident: Incident) -> Event:
+    """Say when and how an invariant was violated, and what the node was handling."""
+    step = incident.events[-1]
+    when = f"at {prose.seconds(step.time)} s"
+    if name := incident.facts.invariant:
+        why = prose.cut(str(step.data.get("why") or ""), prose.QUOTE_MAX)
+        sentences = [f"{name}, after a step of {step.node} {when}", why]
+    else:
+        sentences = [f"{incident.type}, {when}", incident.quote or incident.meaning]
+    sentences += [f"{when}, {event.text}" for event in input_of_step(case, step)]
+    text = " ".join(prose.sentence(one, case.nodes) for one in sentences if one)
+    return at_moment(step.time, prose.for_summary(text), step.node, event=step.index)

@@ -1,0 +1,80 @@
+"""A summary claims no more than its evidence shows, in words that a newcomer knows."""
+
+from __future__ import annotations
+
+import pytest
+
+from checkers import registry
+from checkers.record import Record
+from checkers.result import Anomaly
+from harness.diagnosis.event_descriptions import with_plain_ids
+from tests.harness.diagnosis.runs import MS, NODES, Run, S, fault_times, invalid, odd, sets, story, summary
+from tests.text import mentions
+
+
+def missed_write(run, value=7):
+    run.does(2 * S, 3 * S, "n0", "write", value)
+    run.does(4 * S, 5 * S, "n1", "read", None)
+    return registry.create("linearizability").check(Record(run.ops, [], NODES, {}))
+
+
+def test_a_write_that_nobody_read_is_not_called_lost(tmp_path):
+    run = Run()
+    result = missed_write(run)
+    lines = run.write(tmp_path, result)
+    assert summary(tmp_path).heading == "stale read"
+    assert not mentions(" ".join([*lines, result.anomalies[0].explanation]), "lost")
+
+
+@pytest.mark.parametrize(("lacking", "name"), [(NODES, "lost write"), (NODES[:2], "missing write")])
+def test_an_element_is_lost_only_if_every_node_lacks_it(tmp_path, lacking, name):
+    assert sets(tmp_path, [], {node: [5] for node in lacking}).name == name
+
+
+def test_the_first_invariant_comes_before_the_events_and_only_ids_are_reworded(tmp_path):
+    run = Run()
+    anomalies = []
+    for time, name in ((S, "Early"), (2 * S, "Late")):
+        step = run.event(time, "n1", "invariant", name=name, why="it served c3:1")
+        anomalies.insert(0, Anomaly("invariant-violated", [], [step], data={"invariant": name}))
+    lines = run.write(tmp_path, missed_write(run, "c9:9"), invalid("invariants", *anomalies))
+    assert mentions(lines[2], "Early", "1.000 s", "n1", "client 3")
+    told = summary(tmp_path)
+    assert [mentions(other, "Late", "client 3") for other in told.also] == [True]
+    assert "c9:9" in story(told)
+
+
+def test_a_step_that_is_cited_as_background_is_no_violated_invariant(tmp_path):
+    run = Run()
+    elected = run.event(S, "n0", "role", role="leader", term=1)
+    run.write(
+        tmp_path, missed_write(run), invalid("leadership", Anomaly("isolated-leader", [0, 1], [elected]))
+    )
+    assert summary(tmp_path).invariant is None
+
+
+def test_updates_of_two_incarnations_keep_their_ids():
+    assert with_plain_ids("update n0/0000000a:2") == "update #2 of n0"
+    both = "n0/0000000a:2 and n0/0000000b:2"
+    assert with_plain_ids(both) == both
+
+
+@pytest.mark.parametrize(("family", "dated_s"), [("restart", 1), ("kill", 2)])
+def test_a_graceful_restart_dates_from_the_request_to_shut_down(tmp_path, family, dated_s):
+    run = Run()
+    run.event(2 * S, "n0", "killed")
+    run.fault(0, 2 * S + MS, "start", family, targets=["n0"], takes=["life"], since=S)
+    run.fault(0, 2500 * MS, "stop", family, targets=["n0"])
+    assert fault_times(odd(run, tmp_path)) == [dated_s]
+
+
+@pytest.mark.parametrize(("action", "times"), [("read", []), ("kill", [1.5])])
+def test_only_the_steps_that_inject_a_fault_are_told_as_faults(tmp_path, action, times):
+    run = Run()
+    rounds = {"targets": NODES, "detail": {"shape": "rounds"}}
+    steps = [{"at_us": 500_000, "do": action, "node": "n0"}]
+    run.fault(0, S, "start", "step", **rounds)
+    run.fault(0, 2 * S, "stop", "step", **rounds, evidence={"bit": True, "steps": steps})
+    told = odd(run, tmp_path)
+    assert (fault_times(told), told.cause) == (times, "")
+    assert "rounds" not in story(told)
