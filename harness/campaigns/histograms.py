@@ -34,7 +34,7 @@ def _bin(bins: Mapping[int, str], value: int) -> int:
 
 def binned_lengths(results: Sequence[Result]) -> dict[str, list[tuple[int, int]]]:
     """Count a run's injected faults by type and length, for ``Entry.fault_lengths``."""
-    rows = next((r.coverage.get("faults", []) for r in results if r.checker == "availability"), [])
+    rows = (row for r in results if r.checker == "availability" for row in r.coverage.get("faults", ()))
     counts: dict[str, Counter[int]] = {}
     for row in rows:
         length_ms = (row["stop_ns"] - row["start_ns"]) // 1_000_000

@@ -25,8 +25,9 @@ def _update(identity: str) -> str:
 
 
 def with_plain_ids(text: str) -> str:
-    """Spell out the ids in what nodes and their checks say: ``the read c3:1`` gives ``the read #1 of client 3``."""
+    """Spell out the ids in what nodes and their checks say: ``request c3:1`` gives ``request #1 of client 3``."""
     text = re.sub(rf"\b{SETUP_CLIENT}:\d+\b", "from Splitbrain itself", text)
+    text = re.sub(r"\b(read|write) (c\d+:\d+)\b", r"\1 (request \2)", text)  # the number counts all requests
     text = re.sub(r"""(?<![\w"'])c(\d+):(\d+)\b""", r"#\2 of client \1", text)
     origins = set(re.findall(r"\b(n\d+)/([0-9a-f]{8}):", text))
     if len(origins) > len(dict(origins)):

@@ -104,6 +104,8 @@ class Headline(msgspec.Struct, kw_only=True):
             ("Faults", self.unlisted),
             ("Planted bug", self.planted),
         ]
+        if self.byzantine:  # with too many such nodes, the failure is no defect
+            rows.sort(key=lambda row: row[0] != "Cause")
         return [(label, text) for label, text in rows if text]
 
     def lines(self) -> list[str]:
