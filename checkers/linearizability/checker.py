@@ -110,6 +110,7 @@ class Linearizability:
         "Linearizability: every operation appears to take effect atomically between "
         "its invocation and its response."
     )
+    explains_omissions = True
     accepts = (
         shared.MODEL.using(
             "the sequential specification: a built-in model, or `FILE.py:NAME`", CAS_REGISTER.name
