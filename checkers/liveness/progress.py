@@ -21,7 +21,9 @@ from checkers.declarations import (
     Extent,
     Option,
     OptionType,
+    Requires,
     Severity,
+    Topic,
 )
 from checkers.exemptions import with_exemptions
 from checkers.faults import FINAL, MAIN, PHASE, Fault
@@ -52,6 +54,9 @@ class Progress(Running):
     summary = "Are requests served whenever the nodes that they need are healthy?"
     guarantee = "Once the nodes that a request needs have had time to recover, such requests are served."
     severity = Severity.LIVENESS
+    topic = Topic.SERVICE
+    requires = Requires(requests=True)
+    explains_omissions = True
     accepts = (
         shared.ALLOWANCE_S.using("how long healthy nodes may take to serve; by default, at least 5 s"),
         shared.PATIENCE_S.using("a lower limit for the default of `allowance_s`", 0),
