@@ -5,7 +5,7 @@
 benchmarks/published/bugs.yaml lists the bugs. Each hunt is told only the client file, or the Compose file and its
 checks, and the version or setting. It lasts five minutes for a database and ten for a stack. It finds a bug if a run
 fails with one of the bug's symptoms; other failures are listed. A failure of a fixed version is a false alarm, unless
-the list names it as another defect of that system. Times include the hunt's preparation, but not the first build of
+the list names it as a known failure of that system. Times include the hunt's preparation, but not the first build of
 a stack's images. A NAME may be a pattern.
 
 It needs root, `micromamba`, Debian's `python3-venv`, and the extra `fuse`; stacks need `npm` and `docker-compose`,
@@ -37,6 +37,7 @@ import msgspec
 sys.path[0] = str(Path(__file__).resolve().parents[1])
 
 from benchmarks.earlier import ROOT, checkout  # noqa: E402
+from harness.diagnosis.identity import Identity  # noqa: E402
 
 BUGS = ROOT / "benchmarks" / "published" / "bugs.yaml"
 SYSTEM_PYTHON = "/usr/bin/python3"
@@ -63,6 +64,22 @@ class Version(msgspec.Struct, forbid_unknown_fields=True):
     environment: dict[str, str] = {}
 
 
+class KnownFailure(msgspec.Struct, forbid_unknown_fields=True):
+    """Another defect of both versions, which is no find and no false alarm. The other fields are patterns."""
+
+    defect: str
+    fault: str
+    signs: list[str]
+    """the worst anomaly of a failure without an error"""
+    errors: list[str] = []
+    """the error of an outage, or the reason of a crash"""
+
+    def explains(self, failure: Identity, faults: Sequence[str]) -> bool:
+        cause = failure.crash or failure.error
+        is_alike = _matches(cause, self.errors) if cause else _matches(failure.sign, self.signs)
+        return is_alike and any(fnmatch(fault, self.fault) for fault in faults)
+
+
 class Bug(msgspec.Struct, forbid_unknown_fields=True):
     bug: str
     source: str
@@ -74,14 +91,13 @@ class Bug(msgspec.Struct, forbid_unknown_fields=True):
     flags: list[str] = []
     checks: str | None = None
     """the file with the drivers and checks of a Compose stack"""
-    other_defects: dict[str, str] = {}
-    """pattern of a fault -> the defect that it exposes in both versions. That is no find, and no false alarm."""
+    known: list[KnownFailure] = []
 
 
 class Hunt(msgspec.Struct):
     """What a hunt showed. ``found_s`` is when it reported a symptom, in a run with ``faults``.
 
-    ``others`` are its other anomalies, and ``defects`` those of the bug's other defects that it met.
+    ``others`` are its other anomalies, and ``defects`` those of the known failures that it met.
     """
 
     runs: int
@@ -158,6 +174,8 @@ def hunt(bug: Bug, version: Version, name: str, root: Path, options: argparse.Na
     command = [sys.executable, "-m", "splitbrain", "hunt", f"--system={system}", *bug.flags]
     minutes = options.minutes or (STACK_MINUTES if bug.checks else DATABASE_MINUTES)
     command += [f"--minutes={minutes}", "--no-shrink", f"--store={store}"]
+    if options.clusters:
+        command.append(f"--clusters={options.clusters}")
     if bug.checks:
         command.append(f"--checks={ROOT / bug.checks}")
     if version.config:
@@ -176,24 +194,33 @@ def hunt(bug: Bug, version: Version, name: str, root: Path, options: argparse.Na
                 process.send_signal(signal.SIGINT)
     runs = _runs(store)
     unknown = sum(run["verdict"] == "unknown" for run in runs)
-    unexplained = [run for run in runs if not _other_defect(run, bug)]
-    others = sorted(one for one in _anomalies(unexplained) if not _matches(one, symptoms))
-    defects = sorted({_other_defect(run, bug) for run in runs} - {""})
+    others = sorted({one for run in runs for one in _unexplained(run, bug) if not _matches(one, symptoms)})
+    defects = sorted({_known(one, run, bug) for run in runs for one in _failures(run)} - {""})
     faults = next((" + ".join(run["nemesis"]) or "no faults" for run in _hits(runs, bug, symptoms)), "")
     return Hunt(len(runs), unknown, found_s, faults, others, defects, process.returncode)
 
 
 def _hits(runs: Sequence[dict[str, Any]], bug: Bug, symptoms: Sequence[str]) -> list[dict[str, Any]]:
-    """Return the runs that show one of ``symptoms``, and that no other defect explains."""
-    failed = [run for run in runs if any(_matches(one, symptoms) for one in _anomalies([run]))]
-    return [run for run in failed if not _other_defect(run, bug)]
+    """Return the runs that show one of ``symptoms``, apart from their known failures."""
+    return [run for run in runs if any(_matches(one, symptoms) for one in _unexplained(run, bug))]
 
 
-def _other_defect(run: dict[str, Any], bug: Bug) -> str:
-    """Return the other defect that can explain why a run failed; "" if there is none."""
-    faults = run["nemesis"] if run["verdict"] == "invalid" else []
-    defects = bug.other_defects.items()
-    return next((defect for pattern, defect in defects for fault in faults if fnmatch(fault, pattern)), "")
+def _failures(run: dict[str, Any]) -> list[Identity]:
+    """Return the failures of a run. An earlier commit has recorded only its anomalies."""
+    if run["verdict"] != "invalid":
+        return []
+    stored = msgspec.convert(run.get("identities", []), list[Identity])
+    return stored or [Identity(run["sign"], also=tuple(run["anomalies"]))]
+
+
+def _known(failure: Identity, run: dict[str, Any], bug: Bug) -> str:
+    """Return the known defect that explains a failure of a run; "" if there is none."""
+    return next((known.defect for known in bug.known if known.explains(failure, run["nemesis"])), "")
+
+
+def _unexplained(run: dict[str, Any], bug: Bug) -> set[str]:
+    """Return the anomalies of a run that belong to no known failure."""
+    return {sign for one in _failures(run) if not _known(one, run, bug) for sign in one.signs}
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
@@ -202,10 +229,6 @@ def _runs(store: Path) -> list[dict[str, Any]]:
         line for path in store.glob("hunt-*/2*/runs.jsonl") for line in path.read_text().split("\n")[:-1]
     ]
     return [entry for entry in map(json.loads, lines) if "verdict" in entry]
-
-
-def _anomalies(runs: Sequence[dict[str, Any]]) -> set[str]:
-    return {anomaly for run in runs if run["verdict"] == "invalid" for anomaly in run["anomalies"]}
 
 
 def _matches(name: str, patterns: Sequence[str]) -> bool:
@@ -257,6 +280,7 @@ def main() -> int:
     parser.add_argument("--minutes", type=float)
     parser.add_argument("--only", choices=["buggy", "fixed", "install"])
     parser.add_argument("--tries", type=int, default=1)
+    parser.add_argument("--clusters", type=int, help="instead of the number that the hunt chooses")
     parser.add_argument("--commit", help="measure this commit's hunt")
     parser.add_argument("--directory", type=Path, default=Path(tempfile.gettempdir(), "splitbrain-published"))
     options = parser.parse_args()

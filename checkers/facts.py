@@ -70,6 +70,11 @@ class Facts(msgspec.Struct, frozen=True):
     healthy_since_ns: int | None = None
     allowance_ns: int = 0
     successor: str = ""
+    error: str = ""  # the last one
+
+    # Crashes
+    exception: str = ""
+    exit: str = ""  # why a process ended
 
 
 def facts_in(data: Mapping[str, Any]) -> Facts:

@@ -3,6 +3,7 @@
 # `system` is a client file or a Compose file, relative to the project, or a built-in adapter. `symptoms` are patterns
 # of the anomalies that the bug causes. `buggy` and `fixed` add to the bug's `install`, and set its `config` or
 # `environment`; a bug without a fix has no `fixed`.
+# `known` lists other defects of both versions (`KnownFailure`). Each also occurs on ext4 and XFS, without Splitbrain.
 # `install` lists packages from `conda` (conda-forge), `debian` (as program: package), `pip` and `npm`. A stack
 # finds the last two in the variables PYTHONPATH and NODE_PATH.
 
@@ -31,7 +32,11 @@ sqlite-3.51.2:
   symptoms: ["set-full:lost", "list-append:*", "rw-register:*", "linearizability:*", "bank:*"]
   buggy: {install: {pip: [apsw==3.51.2.0]}}
   fixed: {install: {pip: [apsw==3.51.3.0]}}
-  other_defects: {"disk:failed-sync": commits that follow a failed sync of the log are lost}
+  known:
+  - defect: commits that follow a failed sync of the log are lost
+    fault: disk:failed-sync
+    signs: ["set-full:lost", "linearizability:nonlinearizable", "list-append:incompatible-order", "*:G*-realtime", "*:G*-process"]
+    errors: ["*malformed*"]
 
 redis-7.4.0:
   bug: WAITAOF returns before the write is synced
@@ -42,7 +47,11 @@ redis-7.4.0:
   install: {pip: [redis]}
   buggy: {install: {conda: [redis-server=7.4.0]}}
   fixed: {install: {conda: [redis-server=7.4.7]}}
-  other_defects: {"disk:failed-sync": WAITAOF confirms writes that a failed sync has dropped}
+  known:
+  - defect: WAITAOF confirms writes that a failed sync has dropped
+    fault: disk:failed-sync
+    signs: ["set-full:lost"]
+    errors: ["*append only file*", "*AOF*"]
 
 consul-1.7.3:
   bug: A restarted leader serves default reads before it has applied its log
@@ -163,7 +172,11 @@ deltalake-0.22.3:
   install: {pip: [pyarrow==18.1.0]}
   buggy: {install: {pip: [deltalake==0.22.3]}}
   fixed: {install: {pip: [deltalake==1.2.1]}}
-  other_defects: {"*power-loss*": files on a local disk are not synced}
+  known:
+  - defect: files on a local disk are not synced
+    fault: "*power-loss*"
+    signs: ["*:G*-realtime", "*:G*-process"]
+    errors: ["*[Nn]ot*[Ff]ound*", "*[Pp]arquet*", "*[Jj][Ss][Oo][Nn]*", "*DeltaError*"]
 
 # Applications, as Compose stacks.
 

@@ -204,7 +204,9 @@ class Startup(FaultAware):
                     f"{node} panicked {len(row)} times in a row without making progress, most recently at "
                     f"{seconds(row[-1][1])}: {why}"
                 )
-                found.append(Anomaly("panic-loop", [], [event for event, _ in row], text, {"node": node}))
+                found.append(
+                    Anomaly("panic-loop", [], [event for event, _ in row], text, {"node": node, "exit": why})
+                )
         return found
 
     def _unexcused(self, node: str, panics: list[tuple[int, int]]) -> list[tuple[int, int]]:
@@ -279,7 +281,7 @@ class Startup(FaultAware):
             return None
         if life.state == PANICKED and calm and len(self._unexcused(node, life.panics)) < self._panics_max:
             text = f"{node} stopped by itself at {seconds(life.time)} and never came back: {life.why}"
-            return Anomaly("panic", [], [life.event], text, {"node": node})
+            return Anomaly("panic", [], [life.event], text, {"node": node, "exit": life.why})
         waited = self._end - max(life.time, since)
         if life.state != UP or self._works(node, life) or not calm or waited < self._patience:
             return None

@@ -15,19 +15,22 @@ import msgspec
 from checkers.result import Verdict
 from harness.campaigns import histograms
 from harness.campaigns.conclusion import Conclusion, StoredGate
+from harness.campaigns.distinct_failures import grouped
 from harness.campaigns.failure_rate import said
 from harness.campaigns.fault_table import default_table, fault_table
-from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, CrashPoints, ShortRuns
+from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, CrashPoints, FirstPass, ShortRuns
 from harness.campaigns.journal_entry import Entry, by_workload
 from harness.campaigns.recurrence import Recurrence
+from harness.campaigns.starvation import Starvation
 from harness.campaigns.tally import LABELS, Standing, Tally, standing
 from harness.campaigns.workload_totals import WorkloadTotals, caveat_lines
 from harness.diagnosis import declared, prose
+from harness.diagnosis.identity import Identity
 from harness.diagnosis.severity import is_late
 from harness.errors import UNKNOWN, UsageError
 from harness.report import assets, run_report
 from harness.storage.logs import read_templates
-from harness.storage.shrunk import FOLDER
+from harness.storage.shrunk import FOLDER, SECOND
 from harness.storage.shrunk import FOLDER as SHRUNK
 from nemeses.phrases import mapping
 
@@ -297,24 +300,23 @@ def _cells(runs: Sequence[dict[str, Any]]) -> list[tuple[str, str, str, str, Tal
 def _failures(
     runs: Sequence[dict[str, Any]], folder: Path, caught: AbstractSet[Any], short: dict[str, int]
 ) -> list[dict[str, str]]:
-    """Group unexpected failures by anomaly type, and return a table row for each group.
+    """Group unexpected failures by their identity, and return a table row for each group.
 
     ``short`` counts the failed short runs, of which ``runs`` has only the first few.
     """
-    kinds: dict[str, list[dict[str, Any]]] = {}
-    for run in runs:
-        if _standing(run) == "invalid":
-            sign = run.get("sign") or next(iter(_list(run.get("anomalies"))), "")
-            kinds.setdefault(str(sign), []).append(run)
     found = []
-    late = {sign for sign, alike in kinds.items() if alike[0].get("is_liveness") or is_late(sign)}
-    for sign, alike in sorted(kinds.items(), key=lambda kind: kind[0] in late):
-        first = alike[0]
-        row, smallest = _row(first, folder, caught), f"{first.get('folder')}/{SHRUNK}"
+    failed = [(run, _identities(run)) for run in runs if _standing(run) == "invalid"]
+    kinds = [(forms[0], alike) for forms, alike in grouped(failed)]
+    late = {failure for failure, alike in kinds if alike[0].get("is_liveness") or is_late(failure.sign)}
+    for failure, alike in sorted(kinds, key=lambda kind: kind[0] in late):
+        first, sign = alike[0], failure.sign
+        is_worst = failure == _identities(first)[0]
+        directory = SHRUNK if is_worst else SECOND
+        row, smallest = _row(first, folder, caught), f"{first.get('folder')}/{directory}"
         found.append(
             {
-                "sign": sign,
-                "meaning": str(first.get("meaning") or declared.of_signature(sign).meaning)
+                "sign": str(failure),
+                "meaning": str((is_worst and first.get("meaning")) or declared.of_signature(sign).meaning)
                 or prose.shorten(str(first.get("why") or sign), 200),
                 "runs": prose.count(
                     sum(run.get("group") != SHORT for run in alike) + short[sign]
@@ -329,6 +331,14 @@ def _failures(
             }
         )
     return found
+
+
+def _identities(run: dict[str, Any]) -> list[Identity]:
+    """Return the failures of an invalid run from any release."""
+    with suppress(msgspec.ValidationError):
+        if stored := msgspec.convert(run.get("identities"), list[Identity]):
+            return stored
+    return [Identity(str(run.get("sign") or next(iter(_list(run.get("anomalies"))), "")))]
 
 
 def _minimized(runs: Sequence[dict[str, Any]], folder: Path) -> list[Row]:
@@ -397,10 +407,13 @@ def _coverage(found: Any) -> dict[str, Any] | None:
         *([f"short runs {short.points_summary}"] if short and short.points_summary else []),
         *([f"sweeps {points.summary}"] if points else []),
     )
+    unfinished = _of_hunt({"tried": found}, "first_pass", FirstPass)
+    starvation = _of_hunt({"tried": found}, "starvation", Starvation)
+    limits = [limit.summary for limit in (unfinished, starvation) if limit]
     return {
         "workloads": workloads,
         "shapes": shapes,
-        "done": f"{prose.listing(done)}.",
+        "done": " ".join(f"{text[0].upper()}{text[1:]}." for text in (prose.listing(done), *limits)),
         "unreached": [str(line) for line in _list(found.get("unreached"))],
     }
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from harness.campaigns.starvation import Starvation
 from harness.campaigns.workload_totals import WorkloadTotals, add_totals
 from nemeses.phrases import count
 
@@ -152,7 +153,7 @@ class CrashPoints(msgspec.Struct):
 
 
 class FirstPass(msgspec.Struct):
-    """How far the hunt of an application got with its likeliest faults, and how long a hunt needs for all of them."""
+    """How far a hunt on real clusters got with its likeliest faults, and how long a hunt needs for all of them."""
 
     tried: int
     faults: int
@@ -174,9 +175,9 @@ class Tried(msgspec.Struct, kw_only=True):
     ``unreached`` describes what was never tested: one line for workloads and one per fault family.
     ``dropped`` has the reason for each fault family under which the system did not start.
     ``skipped`` has the reason for each workload that was left out because it could not be checked.
-    ``unconfirmed`` describes the failures during preparation that no run confirmed or cleared.
+    ``unconfirmed`` describes the failures during preparation or CPU starvation that no run confirmed or cleared.
     ``by_workload`` has each workload's operations, the guarantees that held, and what was tolerated.
-    ``first_pass`` is set if the hunt of an application ended before it had tried its likeliest faults.
+    ``first_pass`` is set if a hunt on real clusters ended before it had tried its likeliest faults.
     """
 
     workloads: dict[str, int]
@@ -191,6 +192,7 @@ class Tried(msgspec.Struct, kw_only=True):
     unconfirmed: list[str] = []
     by_workload: dict[str, WorkloadTotals] = {}
     first_pass: FirstPass | None = None
+    starvation: Starvation | None = None
 
 
 def ranges(lines: list[int]) -> str:

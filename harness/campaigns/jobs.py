@@ -18,7 +18,9 @@ from harness.campaigns.campaign import Keep, Planned
 from harness.campaigns.histograms import binned_lengths
 from harness.campaigns.journal_entry import Bite, Entry, convergence_s, outage_fraction, recovery_s
 from harness.campaigns.limits import Limits, SpentError, repeating, within
+from harness.campaigns.side_by_side import separate_failures
 from harness.campaigns.workload_totals import Scope
+from harness.diagnosis.identity import identities
 from harness.diagnosis.run_summary import starvation, warned, why
 from harness.diagnosis.severity import signs, timing_signs
 from harness.errors import UsageError
@@ -113,6 +115,8 @@ def make(job: Job, folder: Path) -> Entry:
     if entry.verdict == "invalid":
         entry.sign = next(iter(signs(outcome.results)), "")
         entry.timing = timing_signs(outcome.results)
+        if not spec.simulated:
+            entry.identities = separate_failures(identities(outcome.results), entry, spec)
         entry.caught_by = [sign for sign in entry.anomalies if not entry.wanted or sign in entry.wanted]
         entry.caught = bool(entry.caught_by) or not entry.wanted
     elif entry.verdict == "unknown":

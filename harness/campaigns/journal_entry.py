@@ -12,6 +12,7 @@ from checkers.result import Result, Verdict
 from checkers.runs.antithesis import never_held
 from harness.campaigns.tally import Standing, Tally, standing
 from harness.campaigns.workload_totals import Scope, WorkloadTotals
+from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE, convergence
 from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
 from harness.running.resource_use import Use
@@ -74,7 +75,9 @@ class Entry(msgspec.Struct, kw_only=True):
     timing: list[str] = []
     """those ``anomalies`` that a slow machine can cause, as their checkers declared"""
     sign: str = ""
-    """the worst anomaly, as ``checker:type``; failures with the same sign count as one kind"""
+    """the worst anomaly, as ``checker:type``"""
+    identities: list[Identity] = []
+    """the unrelated failures of a run on a real cluster, the worst first"""
     meaning: str = ""
     is_liveness: bool = False
     """what its checker declares about that anomaly; earlier releases recorded neither"""
@@ -127,6 +130,11 @@ class Entry(msgspec.Struct, kw_only=True):
     def standing(self) -> Standing:
         """How the run counts: by its verdict, unless it is meant to fail."""
         return standing(self.verdict, should_fail=self.expect == "invalid", is_caught=self.caught)
+
+    @property
+    def failures(self) -> list[Identity]:
+        """The failures of an invalid run. Those of simulated runs and of earlier releases have only a sign."""
+        return (self.identities or [Identity(self.sign)]) if self.verdict == "invalid" else []
 
     @property
     def brief(self) -> str:

@@ -22,8 +22,10 @@ from typing import Any, Literal
 import msgspec
 
 from harness.campaigns.campaign import Planned
+from harness.campaigns.distinct_failures import Distinct, distinct
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.recurrence import Recurrence
+from harness.diagnosis.identity import Identity
 from harness.errors import UsageError, nearest
 from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import VERSION_FIELDS, RunSpec
@@ -32,8 +34,8 @@ from harness.running.replay import SCHEDULE_FILE, load_spec
 from harness.shrinking.real_search import REPEATS
 from harness.shrinking.regression import FILE as TEST_FILE
 from harness.shrinking.regression import regression
-from harness.shrinking.search import as_played
-from harness.storage.shrunk import FOLDER, read_shrunk
+from harness.shrinking.search import as_played, shrunk_directory
+from harness.storage.shrunk import read_shrunk
 from harness.storage.store import RUN_FILE, Store, slug, write_atomic
 
 PLACE = "known"
@@ -56,6 +58,12 @@ class Known(msgspec.Struct, kw_only=True):
     found: str
     gone: str = ""
     repeats: int = 1
+    identity: Identity | None = None
+
+    @property
+    def failure(self) -> Identity:
+        """What tells it from other failures. One that an earlier release stored matches all with its sign."""
+        return self.identity or Identity(self.sign)
 
 
 class Failure(msgspec.Struct, kw_only=True):
@@ -74,13 +82,13 @@ def _named(system: str, bug: str | None) -> str:
     return f"{Path(system).name} with {bug}" if bug else Path(system).name
 
 
-def _folder(store: Store, spec: RunSpec, sign: str) -> tuple[Path, Failure | None]:
+def _folder(store: Store, spec: RunSpec, identity: Identity) -> tuple[Path, Failure | None]:
     """Return the folder for a failure, and the failure that is in it. Other settings get a folder of their own."""
     taken = {store.root / PLACE / failure.name: failure for failure in failures(store)}
-    first = store.root / PLACE / slug(_title(spec)) / slug(sign)
+    first = store.root / PLACE / slug(_title(spec)) / slug(identity.sign)
     folders = [first, *(first.with_name(f"{first.name}.{n}") for n in range(2, len(taken) + 2))]
     for folder, failure in taken.items():
-        if failure.known.sign == sign and _same_subject(spec, failure.spec):
+        if failure.known.failure.matches(identity) and _same_subject(spec, failure.spec):
             return folder, failure
     return next(folder for folder in folders if folder not in taken), None
 
@@ -192,16 +200,20 @@ def recurrences(
     tried: dict[int, list[Entry]] = {}
     for entry in entries:
         tried.setdefault(-1 - entry.cell, []).append(entry)
-    kinds = {(run.sign, _named(run.system, run.bug)): run for run in reversed(first_of_each_kind(runs))}
+    kinds = _kinds(runs)
+    new = list(kinds)
     found = []
     for number, one in enumerate(known):
         made = tried.get(number, [])
         own = next((entry for entry in made if entry.caught), None)
-        shown = kinds.pop((one.known.sign, _title(one.spec)), None)
+        same = [kind for kind in kinds if _is_known(kind, one)]
+        new = [kind for kind in new if kind not in same]
+        shown = same[0].example if same else None
         outcome = Recurrence(
             state="again",
             name=one.name,
             sign=one.known.sign,
+            description=str(one.known.failure),
             system=_title(one.spec),
             workload=one.spec.workload,
             since=one.known.found,
@@ -213,20 +225,39 @@ def recurrences(
             outcome.state = "gone" if judged else "untried"
             outcome.since = one.known.gone or now
         found.append(outcome)
-    new = [
-        Recurrence(state="new", sign=sign, system=system, workload=run.workload, folder=run.folder)
-        for (sign, system), run in reversed(kinds.items())
-    ]
-    return [*found, *new]
+    return [*found, *(_new(kind.example) for kind in new)]
+
+
+def _is_known(kind: Distinct, failure: Failure) -> bool:
+    run = kind.example
+    return _named(run.system, run.bug) == _title(failure.spec) and any(
+        map(failure.known.failure.matches, kind.forms)
+    )
+
+
+def _new(run: Entry) -> Recurrence:
+    return Recurrence(
+        state="new",
+        sign=run.sign,
+        description=str(run.failures[0]),
+        system=_named(run.system, run.bug),
+        workload=run.workload,
+        folder=run.folder,
+    )
+
+
+def _kinds(runs: Iterable[Entry]) -> list[Distinct]:
+    """Return the distinct unexpected failures of each system."""
+    by_system: dict[tuple[str, str | None], list[Entry]] = {}
+    for run in runs:
+        if run.standing == "invalid":
+            by_system.setdefault((run.system, run.bug), []).append(run)
+    return [kind for failed in by_system.values() for kind in distinct(failed)]
 
 
 def first_of_each_kind(runs: Iterable[Entry]) -> list[Entry]:
-    """Return the first unexpectedly invalid run for each system and ``checker:anomaly`` signature."""
-    kinds: dict[tuple[str, str | None, str], Entry] = {}
-    for run in runs:
-        if run.verdict == "invalid" and run.expect == "valid":
-            kinds.setdefault((run.system, run.bug, run.sign), run)
-    return list(kinds.values())
+    """Return a run for each distinct unexpected failure. Its entry names only that failure."""
+    return [kind.example for kind in _kinds(runs)]
 
 
 def remember(
@@ -242,14 +273,15 @@ def remember(
             write_atomic(store.root / PLACE / failure.name / KNOWN_FILE, msgspec.json.encode(failure.known))
     for run in first_of_each_kind(runs):
         with suppress(OSError, UsageError):  # skip runs whose files were deleted
-            _keep(store, campaign / run.folder, run.sign, now)
+            _keep(store, campaign / run.folder, run.failures[0], now)
 
 
-def _keep(store: Store, run: Path, sign: str, now: str) -> None:
-    shrunk = read_shrunk(run / FOLDER)
-    source, sign = (run, sign) if shrunk is None else (run / FOLDER, shrunk.sign)
+def _keep(store: Store, run: Path, identity: Identity, now: str) -> None:
+    smallest = shrunk_directory(run, identity)
+    shrunk = read_shrunk(smallest)
+    source, sign = (run, identity.sign) if shrunk is None else (smallest, shrunk.sign)
     spec = as_played(load_spec(source)[0], source)
-    folder, old = _folder(store, spec, sign)
+    folder, old = _folder(store, spec, identity)
     if old is not None and not old.known.gone:
         return
     repeats = _attempts(spec)
@@ -258,7 +290,10 @@ def _keep(store: Store, run: Path, sign: str, now: str) -> None:
     write_atomic(folder / RUN_FILE, msgspec.yaml.encode(spec.stored()))
     shutil.copyfile(source / SCHEDULE_FILE, folder / SCHEDULE_FILE)
     write_atomic(folder / TEST_FILE, regression(spec, sign, repeats))
-    write_atomic(folder / KNOWN_FILE, msgspec.json.encode(Known(sign=sign, found=found, repeats=repeats)))
+    write_atomic(
+        folder / KNOWN_FILE,
+        msgspec.json.encode(Known(sign=sign, found=found, repeats=repeats, identity=identity)),
+    )
     kept = [f for f in failures(store) if same_system(f.spec, spec)]
     kept.sort(key=lambda f: (not f.known.gone, f.known.found))
     for failure in kept[: max(0, len(kept) - KNOWN_MAX)]:

@@ -25,6 +25,8 @@ class Recurrence(msgspec.Struct, kw_only=True):
     """the folder of the run that shows the failure, relative to the campaign's folder"""
     name: str = ""
     """the name of a known failure in the store"""
+    description: str = ""
+    """the sign with what else tells the failure from others, such as its error"""
 
     @property
     def line(self) -> str:
@@ -38,4 +40,4 @@ class Recurrence(msgspec.Struct, kw_only=True):
         aside = (
             "" if self.counts else "; not counted, because this campaign does not include that configuration"
         )
-        return f"{words}: {self.sign} ({self.system}, {self.workload}){aside}"
+        return f"{words}: {self.description or self.sign} ({self.system}, {self.workload}){aside}"

@@ -323,7 +323,7 @@ class CampaignRunner:
         job = self._job(self._restarts.popleft()) if self._restarts else self._next(live=True)
         while job is None and self._doubtful:
             first, entry = next(iter(self._doubtful.values()))
-            if self._is_established(entry.sign):
+            if self._is_established(entry):
                 del self._doubtful[entry.number]
                 self._finished(first, entry)
             elif self._fits(first.spec):
@@ -341,7 +341,7 @@ class CampaignRunner:
         if self._work.real_base is None:
             return None
         for job, entry in self._doubtful.values():
-            is_new = entry.sign not in self._repeated_signs and not self._is_established(entry.sign)
+            is_new = entry.sign not in self._repeated_signs and not self._is_established(entry)
             if is_new and self._fits(job.spec):
                 return job, entry
         return None
@@ -371,12 +371,8 @@ class CampaignRunner:
         elif isinstance(result, Entry) and shared and is_doubtful(result, job.spec):
             self._postpone(job, result)
         else:
-            if first is not None and result.verdict == "valid":
-                result.reason = "starved"
-                result.why = (
-                    f"{first[1].sign} occurred in {first[1].folder} under CPU starvation, but did not recur "
-                    "when the run was repeated in isolation"
-                )
+            if first is not None:
+                _explain_rerun(result, first[1])
             self._finished(job, result)
 
     def _forget(self, job: Job, why: str) -> None:
@@ -398,7 +394,7 @@ class CampaignRunner:
         self.progress.note(text, job.relative)
 
     def _postpone(self, job: Job, entry: Entry) -> None:
-        if self._is_established(entry.sign):
+        if self._is_established(entry):
             self._finished(job, entry)
             return
         self.progress.note(
@@ -414,18 +410,21 @@ class CampaignRunner:
         node_data.keep(self.store, self.folder / entry.folder, spare=True)
         self._doubtful[entry.number] = job, entry
 
-    def _is_established(self, sign: str) -> bool:
-        return any(entry.sign == sign for entry in self.entries.values())
+    def _is_established(self, entry: Entry) -> bool:
+        """Return whether earlier runs have shown all the failures of this one."""
+        known = [one for earlier in self.entries.values() for one in earlier.failures]
+        return all(any(map(one.matches, known)) for one in entry.failures)
 
     def _unconfirmed(self, job: Job, entry: Entry) -> None:
         self._doubtful.pop(entry.number, None)
         entry.why = f"{entry.sign} occurred under CPU starvation and has not been confirmed by a rerun"
         entry.verdict, entry.undecided, entry.sign = "unknown", "starved", ""
         entry.anomalies, entry.caught, entry.caught_by = [], False, []
+        entry.identities = []
         self._finished(job, entry)
 
     def _fits(self, spec: RunSpec) -> bool:
-        return self._work.expected_s(spec) < self._work.within_s()
+        return self._work.expected_s(spec) < self._work.within_s() + self._work.overtime_s
 
     def _seeds(self) -> list[int]:
         return [*(run.spec.seed for run in self.planned), *self._work.seeds]
@@ -458,7 +457,8 @@ class CampaignRunner:
         keep: Keep = "all" if FIRST < run.number < 0 else self.campaign.keep
         self.progress.started(relative)
         run = msgspec.structs.replace(run, spec=spec)
-        return Job(run, str(folder), relative, keep, self.campaign.limits, within_s=self._work.within_s())
+        within_s = self._work.within_s() + (self._work.overtime_s if run.number in self._doubtful else 0.0)
+        return Job(run, str(folder), relative, keep, self.campaign.limits, within_s=within_s)
 
     def _finished(self, job: Job | Batch, result: Any) -> None:
         if isinstance(job, Batch):
@@ -482,7 +482,7 @@ class CampaignRunner:
         else:
             entry = result
         if not job.spec.simulated:
-            is_new = bool(entry.sign) and not self._is_established(entry.sign)
+            is_new = bool(entry.sign) and not self._is_established(entry)
             node_data.keep(self.store, self.folder / entry.folder, spare=not is_new)
             logs.record_templates(self.folder, entry.folder, entry.system, entry.verdict, entry.sign)
         self.entries[entry.number] = entry
@@ -563,6 +563,17 @@ class CampaignRunner:
             text = summary(name, runs, baseline, trend, judgement, known, overview)
             write_atomic(self.folder / "summary.md", text)
         return judgement
+
+
+def _explain_rerun(rerun: Entry, first: Entry) -> None:
+    """Add to a rerun's entry that it has not confirmed the failure of the ``first`` attempt, unless it failed too."""
+    occurred = f"{first.sign} occurred in {first.folder} under CPU starvation"
+    if rerun.verdict == "valid":
+        rerun.reason = "starved"
+        rerun.why = f"{occurred}, but did not recur when the run was repeated in isolation"
+    elif rerun.verdict == "unknown":
+        rerun.undecided = "starved"
+        rerun.why = f"{occurred}, and its rerun had no verdict: {rerun.why}"
 
 
 def _cut_to_lines(path: Path) -> None:

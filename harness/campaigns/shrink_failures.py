@@ -16,6 +16,7 @@ from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec
 from harness.shrinking.search import shrink
 from harness.storage.shrunk import Shrunk
+from splitbrain_io.printable import printable
 
 CAMPAIGN_S = 20.0
 """the time limit for shrinking the failures of a campaign"""
@@ -69,7 +70,22 @@ def minimized(
             clusters_for(load_spec(directory)[0], clusters, run.use) as pool,
         ):
             smallest, outcome = shrink(
-                directory, jobs, on_progress, until=min(until, now + share_s), report=report, clusters=pool
+                directory,
+                jobs,
+                on_progress,
+                until=min(until, now + share_s),
+                report=report,
+                clusters=pool,
+                failure=next(iter(run.identities), None),
             )
             result = Minimized(run, directory, smallest, outcome)
+            _add_to_summary(campaign, run, outcome)
         yield result
+
+
+def _add_to_summary(campaign: Path, run: Entry, outcome: Shrunk) -> None:
+    """Add the other failures that shrinking met to ``summary.md``. The indentation keeps their errors plain text."""
+    for other in outcome.others:
+        line = printable(f"{other.description}: {run.folder}/{other.directory}")
+        with (campaign / "summary.md").open("a", encoding="utf-8") as summary:
+            summary.write(f"\nShrinking met another failure:\n\n    {line}\n")

@@ -9,12 +9,13 @@ from __future__ import annotations
 import math
 import time
 from collections import deque
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Sequence
 from statistics import fmean
 
 from checkers.runs.assertions import anomaly_type
 from harness.campaigns.journal_entry import Entry
 from harness.diagnosis import declared
+from harness.diagnosis.identity import Identity
 from harness.planning.functions import name_of
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -67,6 +68,23 @@ def is_doubtful(entry: Entry, spec: RunSpec) -> bool:
     return all(is_timing(sign, eventually, entry.timing) for sign in entry.anomalies)
 
 
+def separate_failures(found: Sequence[Identity], entry: Entry, spec: RunSpec) -> list[Identity]:
+    """Return a run's failures, without a second one that the first or a lack of CPU may explain.
+
+    An ``eventually`` check fails with any outage. Mere timeouts would need a rerun, which such a run does not get.
+    """
+    if found and is_timing(found[0].sign, spec.eventually, entry.timing):
+        return [found[0]]
+    is_starved = entry.use is not None and entry.use.is_starved
+    return [*found[:1], *(one for one in found[1:] if one.has_cause or not is_starved)]
+
+
+def is_spoiled(entry: Entry, spec: RunSpec) -> bool:
+    """Return whether a lack of CPU may have cost a run its verdict."""
+    is_starved = entry.use is not None and entry.use.is_starved
+    return is_doubtful(entry, spec) or (entry.verdict == "unknown" and is_starved)
+
+
 def is_overloaded(use: Use) -> bool:
     return use.contention > BUSY
 
@@ -114,6 +132,7 @@ class SideBySide:
         self._before_cut: set[str] = set()
         """the jobs that began before the limit was last lowered, and so say nothing about the new one"""
         self._next_start = 0.0
+        self._spoiled: deque[bool] = deque(maxlen=RECENT)
 
     @property
     def limit(self) -> int:
@@ -129,7 +148,16 @@ class SideBySide:
         share = 0.5 if fmean(use.contention for use in self._uses) > BUSY else 1.0
         if self._available is not None and self._available < CPU_SHARE * self._cores:
             share = min(share, max(LEAST_SHARE, FEWEST / max(1, fitting), self._available / self._cores))
-        return min(self._most, max(1, math.ceil(share * fitting)) * self.machines)
+        clusters = max(1, math.ceil(share * fitting))
+        wasted = clusters * sum(self._spoiled) // RECENT
+        return min(self._most, max(1, clusters - wasted) * self.machines)
+
+    def count(self, *, spoiled: bool) -> None:
+        """Note whether sharing the CPUs has cost a run its verdict.
+
+        Starved runs still find bugs, so the limit falls only by as many clusters as have lately given no verdicts.
+        """
+        self._spoiled.append(spoiled)
 
     def in_words(self) -> str:
         """Say how many clusters run at once, and what one uses."""

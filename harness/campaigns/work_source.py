@@ -37,6 +37,8 @@ class WorkSource:
     """the most simulated jobs that it supplies"""
     seeds: tuple[int, ...] = ()
     """those of its first and its latest run"""
+    overtime_s = 0.0
+    """by how much the rerun that confirms a failure may exceed ``within_s``"""
 
     def start(self, directory: Path) -> None:
         """Note that the first run is about to begin, and that the campaign keeps its files in ``directory``."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Annotated, Any
@@ -13,7 +13,6 @@ import typer
 from msgspec.structs import replace
 
 from harness.campaigns.html_report import campaign_report
-from harness.campaigns.journal_entry import Entry
 from harness.campaigns.shrink_failures import Minimized, OnProgress
 from harness.cli.common import (
     DEFAULT_STORE,
@@ -64,15 +63,10 @@ def register(app: typer.Typer) -> None:
     app.command("hunt")(with_flags(hunt, HUNT_FLAGS, **HELP))
 
 
-def outcome_line(code: int, runs: Iterable[Entry], *, unconfirmed: bool = False) -> str:
+def outcome_line(code: int, *, unconfirmed: bool = False) -> str:
     """Return the start of the hunt's last line. It does not say that nothing failed if a failure is unconfirmed."""
-    starved = sum(run.undecided == "starved" for run in runs)
-    if code == OK and starved:
-        return (
-            f"no confirmed failures, but {count(starved, 'run')} failed under CPU starvation without a rerun"
-        )
     if code == UNKNOWN and unconfirmed:
-        return "inconclusive: a failure during preparation was neither confirmed nor cleared"
+        return "inconclusive: a failure was neither confirmed nor cleared"
     return OUTCOMES[code]
 
 
@@ -135,7 +129,7 @@ def _say_result(result: HuntResult, *, verbose: bool) -> None:
     ):
         say(line)
     say_known(result.state, result.directory)
-    outcome = outcome_line(result.judgement.code, runs, unconfirmed=bool(tried.unconfirmed))
+    outcome = outcome_line(result.judgement.code, unconfirmed=bool(tried.unconfirmed))
     if tried.first_pass is not None:
         outcome = f"{outcome}, but {tried.first_pass.summary}"
     if result.interrupted:

@@ -29,9 +29,9 @@ from harness.running.replay import in_original_directory, load_spec
 from harness.shrinking.experiments import experiment
 from harness.shrinking.inspection import record_steps
 from harness.shrinking.regression import FILE
-from harness.shrinking.search import as_played
+from harness.shrinking.search import as_played, shrunk_directory
 from harness.shrinking.search import shrink as make_small
-from harness.storage.shrunk import FOLDER, Shrunk
+from harness.storage.shrunk import FOLDER, SECOND, Shrunk
 from harness.storage.steps_file import STEPS_FILE
 from nemeses.phrases import count
 
@@ -82,6 +82,7 @@ def shrink(
         )
     hint = "" if outcome.complete or minutes == math.inf else "; more --minutes may help"
     tried = f"{count(outcome.tried, 'run')} tried{hint}"
+    _say_others(outcome, folder)
     if smallest is None:
         say(f"found no smaller run that reproduces {outcome.sign} ({tried})")
         _say_reruns(outcome)
@@ -119,17 +120,20 @@ def say_shrinking(time_s: float) -> None:
 def say_shrunk(failure: Minimized) -> None:
     """Print what shrinking made of a campaign's failure, and its diagnosis."""
     run = failure.run
+    is_second = _is_second(run, failure.directory)
     if failure.smallest is None or failure.outcome is None:
+        advice = "See" if is_second else "To keep trying, run: splitbrain shrink"
         say(
-            f"{run.sign} (seed {run.seed}): found no smaller run within the time limit. To keep trying, "
-            f"run: splitbrain shrink {failure.directory}"
+            f"{run.sign} (seed {run.seed}): found no smaller run within the time limit. {advice} {failure.directory}"
         )
     else:
-        page = run_report(failure.directory)
+        page = run_report(failure.smallest if is_second else failure.directory)
         spec, _ = load_spec(failure.smallest)
         say(f"{failure.outcome.sign} (seed {run.seed}) still occurs with {size(spec)}: {page}")
         _say_reruns(failure.outcome)
-    _say_diagnosis(failure.directory)
+    _say_failure_of(run, failure.directory)
+    if failure.outcome is not None:
+        _say_others(failure.outcome, failure.directory)
 
 
 def say_failures(folder: Path, runs: Sequence[Entry]) -> None:
@@ -140,7 +144,26 @@ def say_failures(folder: Path, runs: Sequence[Entry]) -> None:
 
 def say_failure(run: Entry, directory: Path) -> None:
     say(f"{run.sign} (seed {run.seed}): {directory / 'report.html'}")
-    _say_diagnosis(directory)
+    _say_failure_of(run, directory)
+
+
+def _is_second(run: Entry, directory: Path) -> bool:
+    with suppress(UsageError):  # the run's files may have been deleted
+        return any(shrunk_directory(directory, failure).name == SECOND for failure in run.identities)
+    return False
+
+
+def _say_failure_of(run: Entry, directory: Path) -> None:
+    """Explain the failure that an entry names. A run's diagnosis is that of its worst one."""
+    if _is_second(run, directory):
+        say(f"  A second failure of this run: {run.failures[0]}")
+    else:
+        _say_diagnosis(directory)
+
+
+def _say_others(outcome: Shrunk, directory: Path) -> None:
+    for other in outcome.others:
+        say(f"shrinking met another failure, {other.description}: {run_report(directory / other.directory)}")
 
 
 def _say_diagnosis(run: Path) -> None:

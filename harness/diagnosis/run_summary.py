@@ -53,7 +53,7 @@ def starvation(summary: Mapping[str, Any], results: Sequence[Result] = ()) -> st
         case {"seconds": int(seconds), "of": int(total)}:
             return (
                 f"the run was starved of CPU for {seconds} of its {total} s, which can cause timeouts and liveness "
-                "failures; use an idle machine, fewer nodes or a lower rate"
+                "failures; run less beside it, or use fewer nodes or a lower rate"
             )
     return ""
 

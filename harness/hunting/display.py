@@ -15,9 +15,11 @@ from rich.live import Live
 from rich.text import Text
 
 from harness.campaigns.display import COLOURS, run_line, surprising
+from harness.campaigns.distinct_failures import distinct
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
 from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures, warnings
 from harness.campaigns.workload_totals import caveat_lines, overall, workload_lines
+from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE
 from harness.diagnosis.severity import is_late
 from harness.hunting.space import SearchSpace, tried
@@ -77,12 +79,14 @@ def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -
     unconfirmed = (f"unconfirmed failure: {line}" for line in reached.unconfirmed)
     unfinished = [reached.first_pass.summary] if reached.first_pass else []
     late = {entry.sign for entry in entries if entry.is_liveness}
-    return [*counts, *_kinds(long, short, late), *unconfirmed, *skipped, *unfinished]
+    starved = [reached.starvation.summary] if reached.starvation else []
+    return [*counts, *_kinds(long, short, late), *unconfirmed, *starved, *skipped, *unfinished]
 
 
 def _kinds(long: Sequence[Entry], short: ShortRuns, late: set[str]) -> list[str]:
     """Return a line, with the number of runs, for each kind of failure and each checker that could not decide."""
-    failures = Counter(short.failures) + Counter(entry.sign for entry in long if entry.verdict == "invalid")
+    failures = Counter({Identity(sign): runs for sign, runs in short.failures.items()})
+    failures.update({one.identity: len(one.runs) for one in distinct(long)})
     both = ShortRuns()
     for entry in long:
         if entry.verdict == "unknown":
@@ -92,9 +96,9 @@ def _kinds(long: Sequence[Entry], short: ShortRuns, late: set[str]) -> list[str]
     reasons = sorted(both.unknowns.values(), key=lambda reason: -reason.runs)
     return [
         *(
-            f"  {runs:,} invalid: {sign}"
-            for sign, runs in sorted(
-                failures.most_common(), key=lambda kind: kind[0] in late or is_late(kind[0])
+            f"  {runs:,} invalid: {failure}"
+            for failure, runs in sorted(
+                failures.most_common(), key=lambda kind: kind[0].sign in late or is_late(kind[0].sign)
             )
         ),
         *(f"  {r.runs:,} unknown, such as {r.why}" for r in reasons),

@@ -1,7 +1,7 @@
 """The limits of a hunt, and what its schedulers share: they supply the campaign runner with work until a limit.
 
-The hunt discards unfinished runs once it is 2% over its time limit, except for its first run on a real cluster. It
-reserves time for shrinking only if two runs would fit in that time.
+The hunt discards unfinished runs once it is 2% over its time limit, except for its first run on a real cluster and
+the reruns that confirm failures. It reserves time for shrinking only if two runs would fit in that time.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ from harness.campaigns.jobs import Batch, Failure, Job
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import families, settings
 from harness.campaigns.leads import Lead
-from harness.campaigns.side_by_side import SideBySide, most_clusters
+from harness.campaigns.side_by_side import SideBySide, is_spoiled, most_clusters
+from harness.campaigns.starvation import LoadAccount
 from harness.campaigns.work_source import Summary, WorkSource
 from harness.hunting.display import HuntProgress, lines
 from harness.hunting.preparation import OVERTIME_S, Prepared
@@ -75,6 +76,7 @@ class Scheduler(WorkSource, ABC):
     first: Planned
     """the first long run"""
     clusters: SideBySide
+    overtime_s = OVERTIME_S
 
     def __init__(
         self, prepared: Prepared, seed: int, bounds: Bounds, progress: HuntProgress, goal: Goal = ANY_FAILURE
@@ -101,6 +103,7 @@ class Scheduler(WorkSource, ABC):
         self._planned_runs = 0
         self._until = time.monotonic() + bounds.seconds
         self._has_attempted = False
+        self._load = None if self.real_base is None else LoadAccount()
         self._owed: deque[Planned] = deque()
         """the runs that are executed even if the hunt has reached a limit"""
 
@@ -153,7 +156,7 @@ class Scheduler(WorkSource, ABC):
         if entry.number >= 0 and entry.group != SHORT:
             self.long_ended += 1
             self._long_s += entry.elapsed_s
-            self.has_failed |= entry.verdict == "invalid" and self._goal.is_wanted(job.spec, entry.sign)
+            self.has_failed |= any(self._goal.is_wanted(job.spec, one.sign) for one in entry.failures)
         self._is_stopped |= self._goal.stops(job, entry)
         return True
 
@@ -178,7 +181,13 @@ class Scheduler(WorkSource, ABC):
         self._has_attempted = True
         if isinstance(result, Failure):
             self.retries.abandon(job.planned.number)
+        elif isinstance(result, Entry):
+            self.clusters.count(spoiled=shared and is_spoiled(result, job.spec))
         return super().attempt_ended(job, result, shared=shared)
+
+    def extend(self, seconds: float) -> None:
+        """Give the hunt more time, because its goal has used some."""
+        self._until += seconds
 
     def is_over(self) -> bool:
         return self._is_stopped or (self._bounds.first and self.has_failed)
@@ -210,10 +219,13 @@ class Scheduler(WorkSource, ABC):
         )
 
     def summary(self, runs: list[Entry], *, is_final: bool) -> Summary:
-        """A hunt passes if no run is invalid, and at most half are unknown."""
+        """A hunt passes if no run is invalid or awaits confirmation, and at most half are unknown."""
         tried = self.coverage(runs, is_final=is_final)
         tried.skipped = self._prepared.skipped
         tried.unconfirmed = self.retries.unconfirmed()
+        tried.unconfirmed += [f"{run.why} (see {run.folder})" for run in runs if run.undecided == "starved"]
+        if self._load is not None:
+            tried.starvation = self._load.starvation([run.use for run in runs if run.use is not None])
         overview = lines(runs, tried, together=True) if is_final else []
         return Summary(Gate(unknown=self.runs // 2), tried, tuple(overview))
 

@@ -39,6 +39,13 @@ class Use(msgspec.Struct, frozen=True):
     starved: float = 0.0
     contention: float = 0.0
     idle: float | None = None
+    starved_s: float = 0.0
+    """for how many of its seconds it was starved"""
+
+    @property
+    def is_starved(self) -> bool:
+        """Whether it was starved for longer than starting nodes can explain."""
+        return self.starved_s >= max(STARVED_MIN_S, STARVED_MIN_SHARE * self.elapsed_s)
 
     @property
     def load(self) -> float:
@@ -75,7 +82,7 @@ class Meter:
         self._last = self._readings()
         self._began, self._reaped_s = time.monotonic(), _reaped_cpu_s()
         self._scheduled = _scheduled_s("thread-self")
-        self._idle_s = _idle_s()
+        self._idle_s = idle_s()
         self._thread.start()
         return self
 
@@ -89,12 +96,20 @@ class Meter:
         elapsed_s, memory_mb = time.monotonic() - self._began, self._peak_bytes >> 20
         ran_s, waited_s = map(sub, _scheduled_s("thread-self"), self._scheduled)
         starved, contention = round(min(1.0, self._starved), 3), round(waited_s / max(ran_s, 0.001), 3)
-        idle = round((_idle_s() - self._idle_s) / max(elapsed_s, 0.001), 3) if self._idle_s else None
-        self.use = Use(round(elapsed_s, 3), round(cpu_s, 3), memory_mb, starved, contention, idle)
+        idle = round((idle_s() - self._idle_s) / max(elapsed_s, 0.001), 3) if self._idle_s else None
+        self.use = Use(
+            round(elapsed_s, 3),
+            round(cpu_s, 3),
+            memory_mb,
+            starved,
+            contention,
+            idle,
+            round(self._starved_s, 3),
+        )
 
     def starvation(self) -> dict[str, int]:
         """Return for how many of its seconds the run was starved; nothing if starting nodes can explain those."""
-        if self._starved_s < max(STARVED_MIN_S, STARVED_MIN_SHARE * self.use.elapsed_s):
+        if not self.use.is_starved:
             return {}
         return {"seconds": round(self._starved_s), "of": round(self.use.elapsed_s)}
 
@@ -162,7 +177,7 @@ def _scheduled_s(task: int | str) -> tuple[float, float]:
     return 0.0, 0.0
 
 
-def _idle_s() -> float:
+def idle_s() -> float:
     """Return how long this process's CPUs have been idle; 0 if that is unknown."""
     if not is_linux():
         return 0.0

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from checkers.result import Anomaly
+from harness.diagnosis.identity import Identity
 from harness.diagnosis.severity import worst_first
 from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
@@ -26,6 +27,7 @@ from harness.planning.spec import RunSpec
 from harness.running.replay import recorded_results
 from harness.shrinking.delta_debugging import FEW_FAULTS
 from harness.shrinking.real_candidates import Failure, size
+from harness.shrinking.same_failure import SameFailure
 from harness.storage import run_reader
 from harness.storage.shrunk import Shrunk
 
@@ -43,7 +45,7 @@ MISSED = 0.05
 Shown = list[str] | None
 """the signs that a run has in common with the failure; None if it has no result"""
 Fails = Callable[[str, Path | None, RunSpec], Shown]
-"""executes a run, and keeps its files in the folder if it fails in the same way"""
+"""executes a run, and keeps its files in the folder if it fails"""
 Work = Callable[[float], Shown]
 """waits so many seconds, and then does that for one run"""
 
@@ -106,9 +108,11 @@ class RealSearch:
     run to run, so any of them counts as the same failure.
     """
 
-    def __init__(self, spec: RunSpec, folder: Path, sign: str, scratch: Path, until: float) -> None:
+    def __init__(self, spec: RunSpec, folder: Path, failure: Identity, scratch: Path, until: float) -> None:
+        sign = failure.sign
+        self._same = SameFailure(folder, failure)
         checker = sign.partition(":")[0]
-        self._sign = f"{checker}:" if _proof(folder, sign).facts.txns else sign
+        self._sign = f"{checker}:" if failure.of_transactions else sign
         self._scratch, self._until = scratch, until
         self._steps = [_step(spec, folder, [sign])]
         self._running: dict[Future[Any], _Attempt] = {}
@@ -157,6 +161,7 @@ class RealSearch:
             reruns=reruns,
             recurred=best.recurred(sign),
             complete=self.complete,
+            others=self._same.others,
         )
 
     def _is_small(self, spec: RunSpec) -> bool:
@@ -189,6 +194,7 @@ class RealSearch:
 
     def _ended(self, attempt: _Attempt, shown: list[str]) -> None:
         self.tried += 1
+        shown = self._same.confirmed(shown, attempt.folder)
         best, spec = self.best, attempt.spec
         self._overhead_s = time.monotonic() - attempt.began - spec.time_limit
         if spec is attempt.step.spec:

@@ -24,6 +24,7 @@ from msgspec.structs import replace
 
 from checkers.history import Op, read
 from checkers.result import Anomaly
+from harness.diagnosis.identity import Identity, identities
 from harness.diagnosis.severity import signs, timing_signs, worst_first
 from harness.errors import HarnessError, UsageError
 from harness.live.leftovers import run_scratch
@@ -50,7 +51,7 @@ from harness.shrinking.steps import fewest_steps, written_down
 from harness.storage import node_data
 from harness.storage.experiments import EXPERIMENTS_FILE
 from harness.storage.messages_file import MESSAGES_FILE
-from harness.storage.shrunk import FOLDER, SHRUNK_FILE, Shrunk
+from harness.storage.shrunk import FOLDER, SECOND, SHRUNK_FILE, Shrunk
 from harness.storage.steps_file import STEPS_FILE
 from harness.storage.store import write_atomic
 from harness.storage.trace_file import TraceFile
@@ -95,7 +96,7 @@ def fails(sign: str, kept: Path | None, spec: RunSpec) -> Shown:
     """Execute ``spec``, and return its anomalies that match ``sign``; None if it cannot be run or checked.
 
     ``sign`` is ``checker:type``, or ``checker:`` for any type. If ``spec`` enables a deliberate bug, an anomaly
-    counts only if it does not occur without that bug. If one counts, the run's files replace the folder ``kept``.
+    counts only if it does not occur without that bug. The files of a failed run replace ``kept``.
     """
     try:
         with _anomalies(spec, needs_files=kept is not None) as (anomalies, scratch):
@@ -103,7 +104,8 @@ def fails(sign: str, kept: Path | None, spec: RunSpec) -> Shown:
             if found and spec.bug:
                 without = shown(replace(spec, bug=None))
                 found = [one for one in found if one not in without]
-            if found and kept is not None and scratch is not None:
+            has_failed = found if spec.bug else anomalies
+            if has_failed and kept is not None and scratch is not None:
                 shutil.rmtree(kept, ignore_errors=True)
                 node_data.delete(scratch)  # the original run has its own
                 shutil.copytree(scratch, kept)
@@ -199,17 +201,18 @@ def shrink(
     report: bool = True,
     until: float = math.inf,
     clusters: Clusters | None = None,
+    failure: Identity | None = None,
 ) -> tuple[Path | None, Shrunk]:
     """Return a smaller failing run's folder (or None) and statistics. Raises UsageError if the run did not fail.
 
     ``jobs`` simulated runs execute at once, and real ones on ``clusters``. No run begins once ``ends()`` is true, and
-    those on real clusters are over by the monotonic time ``until``.
+    those on real clusters are over by the monotonic time ``until``. ``failure`` defaults to the run's worst.
     """
     spec, _ = load_spec(folder)
-    sign = next(iter(signs(recorded_results(folder))), None)
-    if sign is None:
+    failure = failure or next(iter(identities(recorded_results(folder))), None)
+    if failure is None:
         raise UsageError(f"{folder}: this run has no violation, so there is nothing to shrink")
-    smallest = folder / FOLDER
+    sign, smallest = failure.sign, shrunk_directory(folder, failure)
     with Search(
         sign, jobs, on_progress, tries=tries, ends=lambda: ends() or time.monotonic() > until
     ) as search:
@@ -220,7 +223,7 @@ def shrink(
         clusters = clusters or Clusters()
         clusters.timing = timing_signs(recorded_results(folder))
         with run_scratch() as kept:
-            real = RealSearch(as_played(spec, folder), folder, sign, Path(kept), until)
+            real = RealSearch(as_played(spec, folder), folder, failure, Path(kept), until)
             real.run(fails, clusters, on_progress, lambda: ends() or real.tried >= tries)
             if real.best.folder != folder:
                 best = real.best.spec
@@ -244,6 +247,12 @@ def shrink(
     if report:
         report_with_messages(smallest)
     return smallest, outcome
+
+
+def shrunk_directory(run: Path, failure: Identity) -> Path:
+    """Return where the smallest run for one of a run's failures is kept."""
+    is_second = failure in identities(recorded_results(run))[1:]
+    return run / (SECOND if is_second else FOLDER)
 
 
 def _verdict_without(spec: RunSpec, fault: int) -> str:

@@ -9,6 +9,17 @@ import msgspec
 FOLDER = "shrunk"
 """the folder of the smallest run, inside that of the original run"""
 SHRUNK_FILE = "shrunk.json"
+SECOND = "shrunk-2"
+"""like ``FOLDER``, for a second, unrelated failure of the original run"""
+OTHER = "other"
+"""with a number, the directory of a run in which shrinking met another failure"""
+
+
+class OtherFailure(msgspec.Struct, frozen=True):
+    """Another failure that shrinking met, and the directory of its run within that of the original run."""
+
+    description: str
+    directory: str
 
 
 class Shrunk(msgspec.Struct, kw_only=True):
@@ -31,6 +42,7 @@ class Shrunk(msgspec.Struct, kw_only=True):
     complete: bool = True
     without: list[str] = []
     """for each fault that is left, the verdict of the run without it; empty if these runs were not made"""
+    others: list[OtherFailure] = []
 
 
 def read_shrunk(folder: Path) -> Shrunk | None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from benchmarks.published_bugs import ROOT, Bug, Hunt, Version, _hits, _other_defect, read_bugs
+from benchmarks.published_bugs import ROOT, Bug, Hunt, KnownFailure, Version, _hits, _unexplained, read_bugs
 
 BUG = Bug(
     bug="loses writes",
@@ -10,23 +10,26 @@ BUG = Bug(
     system="store.py",
     symptoms=["set:lost*"],
     buggy=Version(),
-    other_defects={"disk:failed-*": "ignores a failed sync"},
+    known=[KnownFailure("ignores a failed sync", "disk:failed-*", ["set:lost-element"], ["*bad log*"])],
 )
 
 
 @pytest.mark.parametrize(
-    ("verdict", "fault", "anomaly", "is_find", "is_other_defect"),
+    ("verdict", "fault", "anomaly", "error", "is_find", "counts"),
     [
-        ("invalid", "kill:all", "set:lost-element", True, False),
-        ("invalid", "kill:all", "progress:unavailable", False, False),
-        ("invalid", "disk:failed-sync", "set:lost-element", False, True),
-        ("unknown", "disk:failed-sync", "set:lost-element", False, False),
+        ("invalid", "kill:all", "set:lost-element", "", True, True),
+        ("invalid", "kill:all", "progress:unavailable", "bad log", False, True),
+        ("invalid", "disk:failed-sync", "set:lost-element", "", False, False),
+        ("invalid", "disk:failed-sync", "set:duplicate", "", False, True),
+        ("invalid", "disk:failed-sync", "progress:unavailable", "bad log", False, False),
+        ("invalid", "disk:failed-sync", "progress:unavailable", "deadlock", False, True),
+        ("unknown", "kill:all", "set:lost-element", "", False, False),
     ],
 )
-def test_a_find_has_a_symptom_and_no_other_cause(verdict, fault, anomaly, is_find, is_other_defect):
-    run = {"verdict": verdict, "nemesis": [fault], "anomalies": [anomaly]}
+def test_a_find_has_a_symptom_and_no_other_cause(verdict, fault, anomaly, error, is_find, counts):
+    run = {"verdict": verdict, "nemesis": [fault], "identities": [{"sign": anomaly, "error": error}]}
     assert bool(_hits([run], BUG, BUG.symptoms)) is is_find
-    assert bool(_other_defect(run, BUG)) is is_other_defect
+    assert bool(_unexplained(run, BUG)) is counts
 
 
 @pytest.mark.parametrize(

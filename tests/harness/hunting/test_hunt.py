@@ -5,14 +5,12 @@ from __future__ import annotations
 import json
 import re
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
 
 import splitbrain
 from harness.campaigns.runner import read_state
-from harness.cli.hunt import OUTCOMES, outcome_line
 from harness.errors import UsageError
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import short_run
@@ -208,9 +206,3 @@ def test_the_outcome_of_a_hunt_counts_its_runs(tmp_path: Path) -> None:
         runs=6, seed=1, workload="register", nemesis=["partition"], nodes=3, store=tmp_path
     )
     assert outcome.runs == 6
-
-
-def test_the_last_line_mentions_failures_that_were_not_confirmed() -> None:
-    starved, other = SimpleNamespace(undecided="starved"), SimpleNamespace(undecided="bite")
-    assert mentions(outcome_line(0, [starved, other, starved]), "2 runs", "starvation")
-    assert [outcome_line(0, [other]), outcome_line(1, [starved])] == [OUTCOMES[0], OUTCOMES[1]]

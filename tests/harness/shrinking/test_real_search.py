@@ -76,7 +76,7 @@ class Lossy:
         for ms in (written_ms, int(spec.time_limit * 1_000) + 1):
             ops.append(Op(len(ops), ms * MS, 0, "ok", "txn", node="n0"))
         kind = "G0-process" if len(self.runs) == 1 or self.types else "G-single-process"
-        found = [Anomaly(kind, [len(ops) - 2, len(ops) - 1], data={"txns": [], "key": 7})] if cause else []
+        found = [Anomaly(kind, [len(ops) - 2, len(ops) - 1], data={"txns": [[0]], "key": 7})] if cause else []
         results = [Result("invalid" if found else "valid", self.checker, found, anomaly_types=self.types)]
         (folder / "run.yaml").write_bytes(msgspec.yaml.encode(spec))
         (folder / "history.jsonl").write_bytes(msgspec.json.Encoder().encode_lines(ops))

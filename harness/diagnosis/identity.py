@@ -1,0 +1,124 @@
+"""Tells the failures of real systems apart: by the anomaly, the types of request that fail, and their error.
+
+A run shows at most two failures: wrong results, and a loss of service. The anomalies within each follow from one
+another, as an outage does from a crash, or a divergence from a lost write.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+
+import msgspec
+
+from checkers.declarations import Evidence, Severity
+from checkers.result import Anomaly, Result
+from harness.diagnosis import declared
+from harness.diagnosis.severity import worst_first
+from harness.systems.port import STATEMENT
+from splitbrain_io.log_lines import CONTEXT, WORD
+
+TEXT_MAX, SHOWN_MAX = 400, 160
+"""how many characters of an error are stored, and shown"""
+TIMEOUT = re.compile(r"timeout|timed out|deadline|no (response|reply|answer)", re.IGNORECASE)
+"""Such errors count as one, because it is chance which of the timeouts on a request's way expires first."""
+TOTAL_OUTAGE = "no-progress-after-heal"
+"""All requests fail in this anomaly, so it is chance which type it names."""
+
+_Found = Sequence[tuple[Result, Anomaly]]
+
+
+class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What distinguishes a failure. An empty field is unknown, as in the records of earlier releases."""
+
+    sign: str
+    """its worst anomaly, as ``checker:type``"""
+    requests: tuple[str, ...] = ()
+    """the types of request that were not served"""
+    error: str = ""
+    """the last error of those requests"""
+    also: tuple[str, ...] = ()
+    """its other anomalies"""
+    crash: str = ""
+    """why a node exited"""
+    of_transactions: bool = False
+    """whether it violates isolation, where one defect shows as different anomalies from run to run"""
+
+    @property
+    def signs(self) -> tuple[str, ...]:
+        return self.sign, *self.also
+
+    @property
+    def has_cause(self) -> bool:
+        """Whether it has a crash or an error that says more than that time ran out."""
+        return bool(self.crash or (self.error and not TIMEOUT.search(self.error)))
+
+    def matches(self, other: Identity) -> bool:
+        """Return whether both are the same failure. With the same crash or error, the anomalies may differ."""
+        if self.contradicts(other):
+            return False
+        share_error = self.error and other.error and not TIMEOUT.search(self.error)
+        return bool(self.sign == other.sign or share_error or (self.crash and other.crash))
+
+    def contradicts(self, other: Identity) -> bool:
+        """Return whether their crashes, errors or requests differ. After a crash, the errors only follow from it."""
+        if self.crash and other.crash:
+            return _words(self.crash) != _words(other.crash)
+        if self.requests and other.requests and set(self.requests).isdisjoint(other.requests):
+            return True
+        if TIMEOUT.search(self.error) and TIMEOUT.search(other.error):
+            return False
+        return bool(self.error and other.error) and _words(self.error) != _words(other.error)
+
+    def __str__(self) -> str:
+        cause = self.crash or (
+            self.error and f"{', '.join(self.requests) or 'requests'} fail with {self.error}"
+        )
+        if len(cause) > SHOWN_MAX:
+            cause = f"{cause[: SHOWN_MAX // 2]} ... {cause[-SHOWN_MAX // 2 :]}"
+        return f"{self.sign} [{cause}]" if cause else self.sign
+
+
+def identities(results: Sequence[Result]) -> list[Identity]:
+    """Return the unrelated failures of a run, the worst first.
+
+    Beside wrong results, only an outage or a crash is a second failure. A lagging replica, say, is not.
+    """
+    found = worst_first(results)
+    wrong = [pair for pair in found if not _is_of_service(*pair)]
+    service = [pair for pair in found if _is_of_service(*pair)]
+    if wrong and service:
+        second = _identity(service)
+        if second.error or second.crash:
+            return [_identity(wrong), second]
+    return [_identity(found)] if found else []
+
+
+def _is_of_service(result: Result, anomaly: Anomaly) -> bool:
+    return declared.anomaly_type(result, anomaly.type).severity in (Severity.CRASH, Severity.LIVENESS)
+
+
+def _identity(found: _Found) -> Identity:
+    sign, *also = dict.fromkeys(f"{result.checker}:{anomaly.type}" for result, anomaly in found)
+    service = [(result, anomaly) for result, anomaly in found if _is_of_service(result, anomaly)]
+    outages = [
+        a for result, a in service if declared.anomaly_type(result, a.type).evidence is Evidence.OUTAGE
+    ]
+    requests = {a.facts.requests for a in outages if a.type != TOTAL_OUTAGE and a.facts.error}
+    return Identity(
+        sign,
+        requests=tuple(sorted(requests)),
+        error=_first(anomaly.facts.error.partition(STATEMENT)[0] for anomaly in outages),
+        also=tuple(also),
+        crash=_first(anomaly.facts.exception or anomaly.facts.exit for _, anomaly in service),
+        of_transactions=bool(found[0][1].facts.txns),
+    )
+
+
+def _first(texts: Iterable[str]) -> str:
+    return " ".join(next(filter(None, texts), "").split())[:TEXT_MAX]
+
+
+def _words(text: str) -> list[bytes]:
+    """Return an error without what varies from run to run, such as numbers, nodes, dates and paths."""
+    return WORD.findall(CONTEXT.sub(b" ", text.encode(errors="replace")))

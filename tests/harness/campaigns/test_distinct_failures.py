@@ -1,0 +1,108 @@
+"""Which failures of real systems count as one, in summaries, among known failures and in shrinking."""
+
+import msgspec
+import pytest
+
+from checkers.result import Anomaly, Result
+from harness.campaigns.distinct_failures import distinct
+from harness.campaigns.known_failures import Failure, Known, first_of_each_kind, recurrences
+from harness.campaigns.side_by_side import separate_failures
+from harness.diagnosis.identity import identities
+from harness.planning.spec import RunSpec
+from harness.running.resource_use import Use
+from harness.shrinking.same_failure import SameFailure
+from harness.shrinking.search import shrunk_directory
+from harness.systems.port import STATEMENT
+from tests.harness.campaigns.entries import entry
+
+LOST = Result("invalid", "set-full", [Anomaly("lost")])
+TOTAL = "no-progress-after-heal"
+
+
+def outage(error, requests="writes", kind="quorum-unavailable"):
+    return Result("invalid", "progress", [Anomaly(kind, data={"requests": requests, "error": error})])
+
+
+def crash(why):
+    return Result("invalid", "startup", [Anomaly("panic", data={"exit": why})])
+
+
+def cycles(*types, checker="list-append"):
+    return Result("invalid", checker, [Anomaly(name, data={"txns": [[0, 1]]}) for name in types])
+
+
+def failed(*results, **fields):
+    found = identities(results)
+    return entry(verdict="invalid", sign=found[0].sign, identities=found, **fields)
+
+
+def stored(directory, *results):
+    directory.mkdir()
+    (directory / "results.json").write_bytes(msgspec.json.encode({"verdict": "invalid", "results": results}))
+    return directory
+
+
+@pytest.mark.parametrize(
+    ("runs", "failures"),
+    [
+        ([[outage("n0: bad page 7 in /tmp/a/db")], [outage("n2: bad page 913 in /tmp/b/db")]], 1),
+        ([[outage("bad page")], [outage("locked")]], 2),
+        ([[outage("bad page")], [outage("timeout")]], 2),
+        ([[outage("timeout")], [outage("deadline exceeded")]], 1),
+        ([[outage("timeout", "reads")], [outage("timeout", "writes")]], 2),
+        ([[outage("timeout", "reads", TOTAL)], [outage("timeout", "writes", TOTAL)]], 1),
+        ([[outage("bad page")], [outage("bad page", kind=TOTAL)]], 1),
+        ([[outage(f"locked{STATEMENT}SELECT")], [outage(f"locked{STATEMENT}UPDATE")]], 1),
+        ([[crash("bad log"), outage("refused")], [crash("bad log")]], 1),
+        ([[crash("bad log"), outage("refused")], [crash("no memory"), outage("refused")]], 2),
+        ([[LOST, outage("bad page")]], 2),
+        ([[LOST, Result("invalid", "convergence", [Anomaly("diverged")])]], 1),
+        ([[cycles("G-single")], [cycles("G2-item")], [cycles("internal", "G-single", "G2-item")]], 1),
+        ([[cycles("G2-item")], [cycles("G2-item", checker="rw-register")]], 1),
+        ([[cycles("G1a")], [cycles("G2-item")]], 2),
+    ],
+)
+def test_each_bug_is_one_failure(runs, failures):
+    assert len(distinct(failed(*results) for results in runs)) == failures
+
+
+def test_a_second_failure_is_shown_by_a_run_of_its_own_if_there_is_one():
+    both, alone = failed(LOST, outage("bad page")), failed(outage("bad page"), number=1)
+    assert [run.sign for run in first_of_each_kind([both])] == [both.sign, alone.sign]
+    assert [run.number for run in first_of_each_kind([both, alone])] == [0, 1]
+
+
+@pytest.mark.parametrize(
+    ("error", "starved_s", "failures"), [("timeout", 9, 1), ("timeout", 0, 2), ("bad", 9, 2)]
+)
+def test_timeouts_under_starvation_are_no_second_failure(error, starved_s, failures):
+    run = failed(LOST, outage(error), use=Use(10, 1, 1, starved_s=starved_s))
+    assert len(separate_failures(run.identities, run, RunSpec())) == failures
+
+
+@pytest.mark.parametrize(
+    ("error", "states"), [("bad page 1", ["again"]), ("locked", ["untried", "new"]), (None, ["again"])]
+)
+def test_a_known_failure_matches_by_its_error_if_it_was_stored_with_one(error, states):
+    fields = {"format": 1, "sign": "progress:quorum-unavailable", "found": "then"}
+    fields |= {"identity": identities([outage(error)])[0]} if error else {}
+    known = Failure(
+        name="one", known=msgspec.json.decode(msgspec.json.encode(fields), type=Known), spec=RunSpec()
+    )
+    found = recurrences([known], [], [failed(outage("bad page 2"))], lambda _: True, "now")
+    assert [one.state for one in found] == states
+
+
+def test_shrinking_keeps_its_failure_and_reports_another_once(tmp_path):
+    results = LOST, outage("bad page 1")
+    original = stored(tmp_path / "run", *results)
+    first, second = identities(results)
+    assert [shrunk_directory(original, one).name for one in (first, second)] == ["shrunk", "shrunk-2"]
+    same = SameFailure(original, second)
+    assert same.confirmed([second.sign], stored(tmp_path / "a", outage("bad page 2"))) == [second.sign]
+    assert same.confirmed([], stored(tmp_path / "b", LOST)) == []
+    for name in "cd":
+        assert same.confirmed([second.sign], stored(tmp_path / name, outage("stuck"))) == []
+    [other] = same.others
+    assert "stuck" in other.description
+    assert "stuck" in (original / other.directory / "results.json").read_text()
