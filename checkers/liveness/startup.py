@@ -19,7 +19,16 @@ from typing import Any
 import msgspec
 
 from checkers import options as shared
-from checkers.declarations import BOOLEAN, NUMBER, Anomalies, AnomalyType, Evidence, Option, Severity
+from checkers.declarations import (
+    BOOLEAN,
+    NUMBER,
+    Anomalies,
+    AnomalyType,
+    Evidence,
+    Option,
+    Severity,
+    Topic,
+)
 from checkers.exemptions import Exemption, with_exemptions
 from checkers.faults import away
 from checkers.formatting import plural, seconds
@@ -95,6 +104,7 @@ class Startup(FaultAware):
     summary = "Does every node start successfully and run without uncaught exceptions?"
     guarantee = "Every node starts successfully and does not crash with an exception."
     severity = Severity.LIVENESS
+    topic = Topic.SERVICE
     accepts = (
         Option("startup_s", NUMBER, "how long a node may take to start", STARTUP_S),
         Option("panics_max", NUMBER, "how many crashes in a row are a crash loop", PANICS_MAX),

@@ -20,9 +20,10 @@ from harness.campaigns.journal_entry import Bite, Entry, convergence_s, outage_f
 from harness.campaigns.limits import Limits, SpentError, repeating, within
 from harness.campaigns.side_by_side import separate_failures
 from harness.campaigns.workload_totals import Scope
+from harness.diagnosis import declared
 from harness.diagnosis.identity import identities
 from harness.diagnosis.run_summary import starvation, warned, why
-from harness.diagnosis.severity import signs, timing_signs
+from harness.diagnosis.severity import is_late, signs, timing_signs
 from harness.errors import UsageError
 from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
@@ -114,6 +115,8 @@ def make(job: Job, folder: Path) -> Entry:
     entry.anomalies = sorted({f"{r.checker}:{a.type}" for r in counted for a in r.anomalies})
     if entry.verdict == "invalid":
         entry.sign = next(iter(signs(outcome.results)), "")
+        entry.meaning = declared.of_signature(entry.sign, outcome.results).meaning
+        entry.is_liveness = is_late(entry.sign, outcome.results)
         entry.timing = timing_signs(outcome.results)
         if not spec.simulated:
             entry.identities = separate_failures(identities(outcome.results), entry, spec)
