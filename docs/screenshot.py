@@ -30,6 +30,7 @@ FLAGS = (
     "--no-first-run",
     "--hide-scrollbars",
     "--disable-lcd-text",
+    "--run-all-compositor-stages-before-draw",
     "--virtual-time-budget=5000",  # lets the page's script finish drawing
 )
 

@@ -33,6 +33,7 @@ from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import load_spec
+from harness.shrinking.inspection import record_steps
 from harness.shrinking.search import shrink
 from harness.storage.store import Store, utc_now
 from nemeses.phrases import count
@@ -230,6 +231,8 @@ def _new_failure(inquiry: Inquiry, hunter: ChangeHunter, entry: Entry, changed: 
     spec, smallest = load_spec(directory)[0], None
     with suppress(UsageError, HarnessError):  # the run is evidence even if it cannot be made smaller
         smallest, _ = shrink(directory, inquiry.jobs, lambda *_: None, until=time.monotonic() + SHRINK_S)
+    if smallest is None:
+        record_steps(directory)
     run_report(directory)
     details = headline(directory)
     if not hunter.origins.base_is_complete:

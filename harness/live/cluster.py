@@ -148,6 +148,8 @@ class LiveCluster(LiveRuntime):
             if spec.bin
             else None
         )
+        if self.recorded is not None:
+            self._router.on_served = self.recorded.served
         self._carrier = self.recorded or Network(latency, streams, self._router.deliver)
         self.network: Wires = self._carrier if proxies is None else proxies
         if isinstance(proxies, LinkProxies):

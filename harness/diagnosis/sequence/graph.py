@@ -52,6 +52,8 @@ class Graph:
             step.position = position
             step.previous = own[-1] if own else None
             own.append(step)
+            if step.previous and not (self.is_simulated or step.received):
+                _link(step.previous, step)  # a real node's reply or lost message is a step of its own
 
     def latest(self, node: str, time_ns: int) -> Vertex | None:
         """Return the last step of ``node`` up to a time."""

@@ -13,7 +13,7 @@ from harness.diagnosis.findings import Findings
 from harness.diagnosis.sequence.anchors import anchors, is_about_period
 from harness.diagnosis.sequence.arrows import Arrows
 from harness.diagnosis.sequence.graph import Graph, Vertex, causal_past, reachable
-from harness.storage.messages_file import MESSAGE, REQUEST, TIMER, TRACE, WRITE, Activity
+from harness.storage.messages_file import DELIVERED, MESSAGE, REQUEST, TIMER, TRACE, WRITE, Activity
 from harness.storage.steps_file import Step, Steps
 
 STEPS_MAX = 400
@@ -40,9 +40,12 @@ def steps_to_failure(activities: Sequence[Activity], found: Findings, limit: int
     # Any node could have ended an outage, so no step is irrelevant to it.
     past = set(candidates) if is_outage else causal_past(ends)
     arrows = Arrows(graph, found.faults)
-    key = past.intersection(_key_steps(graph, ends, past, arrows))
+    key = set(_key_steps(graph, ends, past, arrows))
     if is_outage:
         key.update(_last_of_each_kind(candidates)[-KINDS_MAX:])
+
+    for step in key.union(*map(_serving, candidates)):
+        step.is_periodic = False
 
     def remoteness(step: Vertex) -> tuple[bool, int]:
         return step not in key, _distance(step, ends) * REMOTENESS ** (step.is_periodic + (step not in past))
@@ -53,7 +56,6 @@ def steps_to_failure(activities: Sequence[Activity], found: Findings, limit: int
         own = [anchor for anchor in marked if anchor.step is step]
         described = _described(step, arrows)
         described.relevance = "key" if step in key else "past" if step in past else "other"
-        described.is_periodic = step.is_periodic and step not in key
         described.omitted = step.position - expected
         described.marks = [prose.cut(anchor.text, TEXT_MAX) for anchor in own]
         described.is_violation = any(anchor.is_violation for anchor in own)
@@ -73,15 +75,20 @@ def _distance(step: Vertex, ends: Iterable[Vertex]) -> int:
     return min(max(end.position - step.position, 2 * (step.position - end.position)) for end in ends)
 
 
-def _key_steps(graph: Graph, ends: Sequence[Vertex], past: set[Vertex], arrows: Arrows) -> Iterator[Vertex]:
-    def causes(step: Vertex) -> list[Vertex]:
-        # What a real node sends by itself is a step of its own, which most likely follows from the one before.
-        return step.causes if graph.is_simulated or step.received else [step.previous or step]
+def _serving(step: Vertex) -> Iterator[Vertex]:
+    """Yield the direct consequences of a client's request, if ``step`` handles one."""
+    if any(one.kind == REQUEST for one in step.received):
+        yield from islice(reachable([step], attrgetter("consequences")), CHAIN_MAX)
 
+
+def _key_steps(graph: Graph, ends: Sequence[Vertex], past: set[Vertex], arrows: Arrows) -> Iterator[Vertex]:
     for end in ends:
-        yield from islice(reachable([end], causes), CHAIN_MAX)
-        if any(one.kind == REQUEST for one in end.received):
-            yield from islice(reachable([end], attrgetter("consequences")), CHAIN_MAX)
+        yield from islice(reachable([end], attrgetter("causes")), CHAIN_MAX)
+        for step in _serving(end):
+            if step in past or any(one.fate != DELIVERED for one in step.sent):
+                yield step
+        if not graph.is_simulated:  # a real node does not say which message it reacts to
+            yield from past.intersection(graph.steps[max(0, end.position - CHAIN_MAX) : end.position])
     ordered = sorted(past, key=attrgetter("position"))
     turns = [step for step in ordered if any(one.kind == TRACE and one.type in TURNS for one in step.local)]
     disturbed = [
@@ -108,6 +115,7 @@ def _described(step: Vertex, arrows: Arrows) -> Step:
         number=step.number,
         node=step.node,
         time_ns=step.time_ns,
+        is_periodic=step.is_periodic,
         received=list(map(arrows.arrow, step.received)),
         sent=list(map(arrows.arrow, step.sent)),
         events=[prose.cut(_in_words(one), TEXT_MAX) for one in step.local],

@@ -26,6 +26,12 @@ FLAGS = (
     "--remote-debugging-pipe",
 )
 PATIENCE_S = 120
+OVERFLOWING = """[...document.querySelectorAll("main *")].filter((e) => {
+  if (!e.checkVisibility() || e.closest(".scroll, .skip, select")) return false;
+  const box = e.getBoundingClientRect();
+  const isCut = e.clientWidth > 0 && e.scrollWidth > e.clientWidth + 1;
+  return box.left < 0 || box.right > document.documentElement.clientWidth || isCut;
+}).map((e) => e.outerHTML.slice(0, 80))"""
 BECOME = "import os, sys; a = sys.argv; os.dup2(int(a[1]), 3); os.dup2(int(a[2]), 4); os.execvp(a[3], a[3:])"
 
 
@@ -157,6 +163,12 @@ class Page:
             params["captureBeyondViewport"] = True
             params["clip"] = {"x": 0, "y": 0, "width": size["width"], "height": size["height"], "scale": 1}
         path.write_bytes(base64.b64decode(self.call("Page.captureScreenshot", **params)["data"]))
+
+
+def quiet(page: Page) -> None:
+    """Check that the page fetched nothing and that no script failed."""
+    assert page.errors == []
+    assert [url for url in page.requests if not url.startswith(("file:", "data:"))] == []
 
 
 @contextlib.contextmanager

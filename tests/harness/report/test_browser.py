@@ -18,18 +18,13 @@ from harness.report import history_report, run_report
 from harness.report.assets import BYTES_MAX
 from tests.harness.diagnosis import runs
 from tests.harness.report import chromium, synthetic
+from tests.harness.report.chromium import OVERFLOWING, quiet
 from tests.harness.report.histories import CYCLE, STALE, made
 from tests.harness.report.node_logs import TRACEBACK, write_log
 from tests.text import mentions
 
 SECOND = 1_000_000_000
 CTRL, SHIFT = 2, 8
-OVERFLOWING = """[...document.querySelectorAll("main *")].filter((e) => {
-  if (!e.checkVisibility() || e.closest(".scroll, .skip, select")) return false;
-  const box = e.getBoundingClientRect();
-  const isCut = e.clientWidth > 0 && e.scrollWidth > e.clientWidth + 1;
-  return box.left < 0 || box.right > document.documentElement.clientWidth || isCut;
-}).map((e) => e.outerHTML.slice(0, 80))"""
 PARTS = """[...document.querySelectorAll("header, .toolbar :is(h2, label, button), canvas, #legend, #details, .hint")]
   .filter((e) => e.checkVisibility()).map((e) => e.getBoundingClientRect())
   .map(({ x, y, width, height }) => ({ x, y, w: width, h: height }))"""
@@ -68,12 +63,6 @@ def overlapping(ops, start, stop, end):
         for op in (invoke, done)
         if op is not None
     )
-
-
-def quiet(page):
-    """Check that the page fetched nothing and that no script failed."""
-    assert page.errors == []
-    assert [url for url in page.requests if not url.startswith(("file:", "data:"))] == []
 
 
 def details(page):

@@ -11,6 +11,8 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from harness.campaigns.campaign import Planned
+from harness.campaigns.jobs import Job, attempt
 from harness.diagnosis.sequence.arrows import Arrows
 from harness.diagnosis.sequence.graph import Graph, causal_past
 from harness.report import diagram, run_report
@@ -148,6 +150,24 @@ def test_the_debugger_stops_in_the_core_at_a_step(run, call, monkeypatch, ending
 @pytest.mark.parametrize(("place", "word"), [("12", "NODE:STEP"), ("n0:-1", "NODE:STEP"), ("n9:1", "n9")])
 def test_a_step_that_does_not_exist_is_rejected(run, call, place, word):
     refused(call("replay", str(run), "--break", place), word)
+
+
+def test_a_campaign_records_the_steps_of_its_failures_only(tmp_path, monkeypatch):
+    monkeypatch.setenv(inspection.STEPS_VARIABLE, "5")
+    for name, bug in (("failed", stepped.ROUNDS.bug), ("passed", None)):
+        spec = msgspec.structs.replace(stepped.ROUNDS, bug=bug)
+        attempt(Job(Planned(0, 0, "", "valid", spec), str(tmp_path / name), name, "all"))
+    assert steps_in(tmp_path / "failed" / "report.html").has_states
+    assert [path.parent.name for path in tmp_path.rglob(MESSAGES_FILE)] == ["failed"]
+
+
+@pytest.mark.nightly
+def test_an_outage_shows_what_each_node_was_stuck_in(tmp_path):
+    steps = steps_in(stepped.reported(stepped.OUTAGE, tmp_path, steps=40))
+    assert steps.is_outage
+    key = [step for step in steps.steps if step.relevance == "key"]
+    assert any(call.function.startswith("DeafLeader.") for step in key for call in step.calls)
+    assert any((one.type, one.fate) == ("heartbeat_ok", "partitioned") for step in key for one in step.sent)
 
 
 def test_a_state_with_cycles_long_lists_and_a_broken_repr_is_described():

@@ -9,12 +9,12 @@ import pytest
 from harness.report import run_report
 from harness.storage.steps_file import read_steps, write_steps
 from tests.harness.report import chromium, stepped
-from tests.harness.report.test_browser import OVERFLOWING, quiet
+from tests.harness.report.chromium import OVERFLOWING, quiet
 
 SELECTED = '#sequence [aria-selected="true"]'
 SCREENS = [
     (1366, False),
-    (390, True),
+    pytest.param(390, True, marks=pytest.mark.nightly),
     pytest.param(1366, True, marks=pytest.mark.nightly),
     pytest.param(390, False, marks=pytest.mark.nightly),
 ]

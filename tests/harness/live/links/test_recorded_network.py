@@ -22,6 +22,7 @@ for line in sys.stdin:
     me, body = m["dest"], m["body"]
     if body["type"] == "echo":
         send(me, "n1" if me == "n0" else "n0", type="heard", text="<b>")
+        send(me, "lin-kv", type="write", key=0, value=1, msg_id=1)
     if "msg_id" in body:
         send(me, m["src"], type=body["type"] + "_ok", in_reply_to=body["msg_id"], echo="something else")
 """
@@ -40,7 +41,10 @@ def test_the_api_the_command_and_the_report_show_them(call, tmp_path):
         rate=50,
     )
     assert result.verdict == "invalid"
-    messages = result.messages()
+    served = [one for one in result.messages() if "lin-kv" in (one.src, one.dst)]
+    assert {one.type for one in served} == {"write", "write_ok"}
+    assert " data-steps=" in result.report.read_text()
+    messages = [one for one in result.messages() if one not in served]
     assert {(one.type, one.body["text"]) for one in messages} == {("heard", "<b>")}
     assert {one.fate for one in messages} <= {"partitioned", "delivered"}
     assert {"request", "reply"} <= {one.kind for one in result.messages(everything=True)}
