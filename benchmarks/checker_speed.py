@@ -2,7 +2,8 @@
 
     python -m benchmarks.checker_speed [--commit c998dac2 | --checkout DIR] [--ops 20000] [--rounds 7] [--only TEXT]
 
-A process of each version checks the same records in turn, and the least times are compared. The records are the
+A process of each version checks the same records in turn. A row has the least times, and the median of the rounds'
+ratios, which a change in the machine's speed affects less. The records are the
 histories of benchmarks/streams.py, some of them also as files, and simulated runs with all their checkers.
 ``--commit`` compiles that commit's kernels first; ``--checkout`` names a directory in which they are compiled.
 """
@@ -19,6 +20,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from itertools import chain
 from pathlib import Path
+from statistics import median
 
 from benchmarks import streams
 from benchmarks.earlier import ROOT, checkout
@@ -28,7 +30,14 @@ from checkers.record import Record, TraceEvent
 from harness.checking.run_folder import options_of
 from harness.running.replay import recorded_results
 
-RUNS = (("raft", "bank"), ("raft", "kafka"), ("gossip", "pn-counter"), ("bft", "register"))
+RUNS = (
+    ("fleet", "tasks"),
+    ("fleet", "lock"),
+    ("raft", "bank"),
+    ("raft", "kafka"),
+    ("gossip", "pn-counter"),
+    ("bft", "register"),
+)
 FLAGS = "--nemesis partition,kill --interval 2 --time-limit 6 --seed 1"
 FILES = ("register", "list-append", "set-full")
 WORKER = """
@@ -113,9 +122,10 @@ def main() -> None:
                 continue
             rounds = [[timed(one, None if turn else job) for one in workers] for turn in range(args.rounds)]
             (old, was), (new, verdict) = map(min, zip(*rounds, strict=True))
+            ratio = median(second[0] / first[0] for first, second in rounds)
             verdicts = verdict if verdict == was else f"{was} -> {verdict}"
             print(
-                f"{label:<34}{old * 1000:8.1f} ->{new * 1000:8.1f} ms  ratio {new / old:.2f}  {verdicts}",
+                f"{label:<34}{old * 1000:8.1f} ->{new * 1000:8.1f} ms  ratio {ratio:.2f}  {verdicts}",
                 flush=True,
             )
 
