@@ -32,6 +32,7 @@ from harness.hunting.recipe import Generated
 from harness.hunting.retries import GROUP, Retries, is_only_late
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
+from harness.running import unused_versions
 
 GRACE = 0.02
 """runs on real clusters are cut off when the hunt is overdue by this share of its time"""
@@ -227,7 +228,8 @@ class Scheduler(WorkSource, ABC):
         if self._load is not None:
             tried.starvation = self._load.starvation([run.use for run in runs if run.use is not None])
         overview = lines(runs, tried, together=True) if is_final else []
-        return Summary(Gate(unknown=self.runs // 2), tried, tuple(overview))
+        is_other_version = any(run.undecided == unused_versions.NAME for run in runs)
+        return Summary(Gate(unknown=0 if is_other_version else self.runs // 2), tried, tuple(overview))
 
     def _needed_minutes(self, left: Iterable[RunSpec]) -> int:
         """Estimate how long a hunt needs for its first pass: the time so far, and the runs that are ``left``."""

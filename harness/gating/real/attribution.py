@@ -35,7 +35,7 @@ class Case:
     run: Run
     """the latest run of the change that had it"""
     is_side_effect: bool = False
-    """whether it only says that something was late, beside a worse anomaly"""
+    """whether it follows from a worse anomaly, and so matters only if it looks more frequent"""
     pairs: int = 0
     before: int = 0
     after: int = 0
@@ -85,7 +85,7 @@ class Attribution:
 
     def examine(self, run: Run) -> list[Case]:
         """Repeat a run until each of its anomalies is decided, one is new, or the time is up."""
-        cases = [Case(sign, run, sign in run.timing and sign != run.anomalies[0]) for sign in run.anomalies]
+        cases = [Case(sign, run, sign in run.side_effects) for sign in run.anomalies]
         pair = {"base": self._subject.on_base(run.spec), "change": self._subject.unmarked(run.spec)}
         for _ in range(PAIRS_MAX):
             still_open = list(filter(self._is_open, cases))
@@ -104,9 +104,10 @@ class Attribution:
         if case.looks_new or case.is_side_effect:
             return case.looks_new
         is_explained = case.sign in self._of_base or case.sign in self._accepted or case.run.is_doubtful
-        return case.pairs < (
-            PAIRS_IF_KNOWN if is_explained and case.after <= case.before else PAIRS_IF_UNKNOWN
-        )
+        if not is_explained or case.after > case.before:
+            return case.pairs < PAIRS_IF_UNKNOWN
+        # Other failures may be waiting for what is left of the overrun.
+        return case.pairs < (1 if self._runs.is_overdue() and not case.after else PAIRS_IF_KNOWN)
 
     def origin(self, case: Case) -> Origin:
         """Return a case's origin by all runs so far. The base may have shown its anomaly under another schedule."""

@@ -22,6 +22,8 @@ class Bench:
     counts_syncs: bool = False
     cases: list[Case] = field(default_factory=list)
     """the failures that need no node of the base"""
+    without_faults: list[tuple[Run, Run]] = field(default_factory=list)
+    """pairs of runs that show the costs"""
     under_kills: list[tuple[Run, Run]] = field(default_factory=list)
     """pairs of runs in which nodes were killed, which show the time to fail over"""
 

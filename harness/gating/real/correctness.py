@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Iterator
 
@@ -73,7 +74,12 @@ class RealHunt:
 
     def _add(self, run: Run) -> None:
         self.runs.append(run)
+        began = time.monotonic()
         self._bench.examine(run)
+        now = time.monotonic()
+        # Half of the time that is left stays free for attributing the last failures.
+        spare_s = (self._bench.runs.until - now) / 2 - self.scheduler.within_s()
+        self.scheduler.extend(max(0.0, min(now - began, spare_s)))
 
     def answer(self) -> Answer:
         state = self._runner.state
@@ -81,7 +87,9 @@ class RealHunt:
             "unknown" if r.unknown else "invalid" if r.anomalies else "valid" for r in self.runs
         )
         counts = ", ".join(f"{number} {verdict}" for verdict, number in verdicts.most_common())
-        summary = f"The hunt made {count(len(self.runs), 'run')}: {counts}." if counts else "No hunt was run."
+        summary = (
+            f"The hunt made {count(len(self.runs), 'run')}: {counts}." if counts else "The hunt made no run."
+        )
         answer = Answer(
             summary=summary, report=str(campaign_report(self._runner.folder)) if state.runs else ""
         )

@@ -39,31 +39,41 @@ def cost_run(space: SearchSpace, seed: int, *, counts_syncs: bool) -> RunSpec:
     return replace(spec, options=options | spec.options)
 
 
+def add_pair(bench: Bench, seed: int) -> None:
+    spec = cost_run(bench.prepared.space, seed, counts_syncs=bench.counts_syncs)
+    bench.without_faults.append(bench.pair(spec))
+
+
 def answer(inquiry: Inquiry, bench: Bench, tolerances: Mapping[str, float]) -> Answer:
     """Run pairs until every metric is decided or the time is up. One that looks worse may take longer."""
     tolerances = {**TOLERANCES, **tolerances}
-    pairs: list[tuple[Run, Run]] = []
-    trouble = "time ran out; allow more --minutes"
-    for number in range(PAIRS_MAX):
-        results = _results(pairs, DECIDING, tolerances)
+    for number in range(len(bench.without_faults), PAIRS_MAX):
+        results = _results(_measured(bench.without_faults), DECIDING, tolerances)
         unsure = [result for result in results if result.outcome == "unsure"]
         is_needed = number < PAIRS_MIN or any(map(_looks_worse, unsure))
         is_useful = inquiry.left_s() > 0 and (bool(unsure) or not results)
         if not (is_needed or is_useful) or bench.has_new_failure or not bench.runs.has_time():
             break
-        pair = bench.pair(
-            cost_run(bench.prepared.space, inquiry.seed + number, counts_syncs=bench.counts_syncs)
-        )
-        if unmeasured := [run for run in pair if "latency_p50" not in run.figures]:
-            trouble = unmeasured[0].why or "no request was served"
-        else:
-            pairs.append(pair)
+        add_pair(bench, inquiry.seed + number)
     if bench.has_new_failure:
         return Answer(summary="The change fails, so its costs were not compared.", skipped=True)
+    pairs = _measured(bench.without_faults)
     found = _answer(pairs, bench.under_kills, tolerances)
     if len(pairs) < PAIRS_MIN:
+        idle = (run for pair in bench.without_faults for run in pair if not _has_served(run))
+        trouble = next(
+            (run.why or "no request was served" for run in idle), "time ran out; allow more --minutes"
+        )
         found.undecided = f"a pass needs {PAIRS_MIN} pairs of runs, but {trouble}"
     return found
+
+
+def _has_served(run: Run) -> bool:
+    return "latency_p50" in run.figures
+
+
+def _measured(pairs: Pairs) -> Pairs:
+    return [pair for pair in pairs if all(map(_has_served, pair))]
 
 
 def _results(pairs: Pairs, names: Iterable[str], tolerances: Mapping[str, float]) -> list[Result]:

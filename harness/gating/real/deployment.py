@@ -77,6 +77,8 @@ class Deployments:
 
     def answer(self, unmixed: Iterable[Run]) -> Answer:
         """``unmixed`` are all runs of a single version, whose logs show which exceptions are usual."""
+        if not self._runs:
+            return Answer(summary="The change fails without faults, so no upgrade was run.", skipped=True)
         checked = [_described(name, run) for name, run in self._runs.items() if not run.unknown]
         answer = Answer(
             summary=f"Ran {listing(checked) or 'no upgrade'}.", findings=list(self._breaks.values())

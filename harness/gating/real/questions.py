@@ -58,7 +58,9 @@ class RealQuestions:
         with LocalPool(min(2, subject.choices.clusters or 2, most_clusters(subject.spec))) as pool:
             bench = self._bench(pool)
             deployments = Deployments(bench)
-            if not subject.is_runtime:  # each built-in protocol has its own answer
+            # A failure that needs no fault is cheapest to attribute in a run without any.
+            costs.add_pair(bench, self.seed)
+            if not (subject.is_runtime or bench.has_new_failure):
                 with self._asking(DEPLOYABLE, subject.seconds) as inquiry:
                     deployments.run(inquiry)
             with self._asking(SLOWER, COSTS_SHARE * subject.seconds) as inquiry:
@@ -68,7 +70,7 @@ class RealQuestions:
                 hunt = RealHunt(inquiry, bench)
                 hunt.run()
         answers = {CORRECT: hunt.answer()}
-        if not subject.is_runtime:
+        if not subject.is_runtime:  # each built-in protocol has its own answer
             unmixed = [run for run in bench.runs.ended if not any(map(is_upgrade, run.spec.disturbances()))]
             answers[DEPLOYABLE] = deployments.answer([*unmixed, *hunt.runs])
         answers[SLOWER] = slower
@@ -95,6 +97,7 @@ class RealQuestions:
         self._try_base(bench)
         if is_stack(subject.spec):  # its images have been built by now
             self._until = time.monotonic() + subject.seconds
+        runs.due = self._until
         runs.until = self._until + max(OVERRUN_SHARE * subject.seconds, OVERRUN_MIN_S)
         return bench
 

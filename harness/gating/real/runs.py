@@ -38,8 +38,8 @@ class Run:
     unknown: str = ""
     """why it has no verdict; empty if it has one"""
     why: str = ""
-    timing: Sequence[str] = ()
-    """the anomalies that a slow machine can cause"""
+    side_effects: Sequence[str] = ()
+    """the anomalies that probably follow from a worse one"""
     is_doubtful: bool = False
     """whether a lack of CPU may explain all anomalies"""
     figures: Mapping[str, float] = field(default_factory=dict)
@@ -62,7 +62,7 @@ class Run:
             anomalies if entry.verdict == "invalid" else (),
             entry.brief if entry.verdict == "unknown" else "",
             entry.why,
-            entry.timing,
+            [sign for failure in entry.failures for sign in failure.also],
             is_starved,
             figures_of(parent, entry),
             entry,
@@ -74,6 +74,8 @@ class Runs:
 
     def __init__(self, pool: Place, directory: Path, until: float) -> None:
         self.until = until
+        self.due = until
+        """when the budget ends, and the overrun begins"""
         self.ended: list[Run] = []
         self._pool = pool
         self._directory = directory
@@ -81,6 +83,9 @@ class Runs:
 
     def has_time(self) -> bool:
         return time.monotonic() < self.until
+
+    def is_overdue(self) -> bool:
+        return time.monotonic() > self.due
 
     def execute(self, specs: Mapping[str, RunSpec]) -> list[Run]:
         """Execute the named runs side by side, if the pool has room. They take turns at starting first."""
@@ -102,7 +107,7 @@ class Runs:
         if isinstance(result, Entry):
             return Run.of(result, self._directory)
         if result.at_start:
-            return Run(spec, directory, [NO_START], why=result.message, timing=[NO_START])
+            return Run(spec, directory, [NO_START], why=result.message)
         return Run(spec, directory, unknown=result.message, why=result.message)
 
 

@@ -9,6 +9,7 @@ from harness.campaigns.hunt_coverage import Tried
 from harness.gating import untested
 from harness.gating.answers import Answer, Finding, Place
 from harness.gating.real.subject import Subject
+from harness.planning.upgrades import is_upgrade
 from nemeses.phrases import listing
 
 FILES_MAX = 3
@@ -23,7 +24,8 @@ def answer(subject: Subject, tried: Tried, directory: Path, *, required: bool) -
     variants = f"{len(effective)} of {len(tried.shapes)} variants"
     found.summary = f"Workloads: {workloads}. Faults: {types} ({variants}). {found.summary}"
     reasons = [f"{name}: {why}" for name, why in (tried.skipped | tried.dropped).items()]
-    if missing := [*tried.unreached, *reasons]:
+    unreached = [line for line in tried.unreached if not is_upgrade(line)]  # those have their own question
+    if missing := [*unreached, *reasons]:
         found.findings.append(Finding(text="Not tested by any run:", level="warning", details=missing))
     return found
 
@@ -31,15 +33,17 @@ def answer(subject: Subject, tried: Tried, directory: Path, *, required: bool) -
 def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
     marks = subject.marks
     found = Answer(summary="Which changed lines ran was not measured.")
-    if marks.edits:
+    if marks.sources:
         executed = marks.executed(directory)
         found = untested.answer(marks.edits, executed, required=required, run="run")
-        if marks.sources and not executed:
+        if not executed:
             found.weak.append("no node executed a changed statement, or the nodes import an installed copy")
         if subject.unmeasured:
             found.summary += f" That was not measured in {listing(list(subject.unmeasured), FILES_MAX)}."
     elif required:
-        found.undecided = "--require-tested needs changed Python code in a client file's or a program's nodes"
+        found.undecided = (
+            "--require-tested needs changed Python functions in a client file's or a program's nodes"
+        )
     return found
 
 

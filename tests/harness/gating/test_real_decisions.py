@@ -36,6 +36,9 @@ class Scripted:
     def has_time(self):
         return len(self.ended) < self.most
 
+    def is_overdue(self):
+        return False
+
     def execute(self, specs):
         found = list(map(self._run, specs.values()))
         self.ended += found
@@ -113,6 +116,12 @@ def test_an_old_failure_hides_no_new_one():
 def test_no_line_accepts_a_failure_that_looked_new_when_time_ran_out(pairs):
     answer = attributed(bench_of(failing(change="L"), [LOST], 2 * pairs))
     assert (answer.verdict, answer.findings[0].key) == ("unknown", "")
+
+
+def test_a_side_effect_matters_only_if_it_is_more_frequent():
+    for change, verdict in (("S", "valid"), ("B", "invalid")):
+        bench = bench_of(failing(base="S", change=change))
+        assert attributed(bench, STALE, LOST, side_effects=[LOST]).verdict == verdict
 
 
 def test_a_starved_run_is_excused_only_if_it_never_recurs():

@@ -151,7 +151,7 @@ def test_init_writes_the_workflow_for_each_kind(call, flags, as_root):
 def test_a_bug_in_a_program_is_stopped(project, call):
     project.commit(NODE.read_text())
     project.edit(NODE.read_text().replace('body.get("echo")', '"wrong"'))
-    flags = ("--workload=echo", "--nodes=1", "--time-limit=2", "--recovery-s=0.2", "--minutes=1")
+    flags = ("--workload=echo", "--nodes=1", "--time-limit=0.5", "--recovery-s=0.2", "--minutes=1")
     called = call("gate", "--base=main", f"--bin={sys.executable}", "--arg=protocol.py", *flags)
     assert called.code == 1, called
     assert mentions(project.result("summary.md"), "New failure", "echo")
