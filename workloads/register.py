@@ -22,6 +22,8 @@ from workloads.replies import field, ok
 KEY_DOES_NOT_EXIST = 20
 UNOPPOSED_MAX = 50
 """If the first so many compare-and-sets all succeed, clients send outdated ones until one is rejected."""
+BRIEF_USES = 2
+"""If keys are replaced this soon, even a short outage would leave a series of empty ones."""
 OPTIONS = (
     Option("keys", 8, 1, 10_000, "number of keys in use at a time"),
     Option("ops_per_key", 500, 0, 1_000_000, "number of operations before a key is replaced; 0 means never"),
@@ -116,7 +118,12 @@ def generator(options: dict[str, Any]) -> Gen:
     o = resolve("register", OPTIONS, options)
     n = o["keys"]
     return Mix(
-        Keys.begin(n, o["ops_per_key"], o["key_skew"]), (None,) * n, 1, o["read_percent"], o["cas_percent"]
+        Keys.begin(n, o["ops_per_key"], o["key_skew"]),
+        (None,) * n,
+        1,
+        o["read_percent"],
+        o["cas_percent"],
+        keeps_empty_keys=0 < o["ops_per_key"] <= BRIEF_USES,
     )
 
 

@@ -17,7 +17,9 @@ SYSTEMS = [
 
 
 @pytest.mark.parametrize(("name", "flags"), SYSTEMS)
-@pytest.mark.parametrize("workload", ["register", "g-set", "bank", "txn-list-append", "txn-rw-register"])
+@pytest.mark.parametrize(
+    "workload", ["register", "store", "g-set", "bank", "txn-list-append", "txn-rw-register"]
+)
 def test_a_correct_database_is_valid(call, store, name, flags, workload):
     system = f"{EXAMPLES / name}.py"
     called = call("test", "--system", system, "--workload", workload, "--store", str(store), *LOAD, *flags)

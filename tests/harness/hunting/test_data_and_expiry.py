@@ -36,14 +36,14 @@ def due(space, state=None):
     return {run.recipe: run.spec for run in due_runs(RECIPES, draft)}
 
 
-def test_faults_follow_hundreds_of_megabytes_within_a_bound(base):
-    space = search_space(base)
+@pytest.mark.parametrize("recovery_s", [1.0, 7.0])
+def test_faults_follow_hundreds_of_megabytes_within_a_bound(base, recovery_s):
+    space = search_space(replace(base, recovery_s=recovery_s))
     assert growth.RECIPE not in due(space)
     planned = make_plan(due(replace(space, stores_large_values=True))[growth.RECIPE])
     size = planned.spec.options["value_bytes"]
     assert planned.schedule.faults[0].start_ms / 1000 * planned.spec.rate * size > 200 << 20
-    assert planned.workload_options["keys"] * size == 256 << 20
-    assert planned.workload_options["ops_per_key"] == 0
+    assert planned.spec.time_limit * planned.spec.rate * size <= 512 << 20
 
 
 @pytest.mark.parametrize(
