@@ -142,7 +142,7 @@ def of_fault(fault: Fault, found: Findings) -> Event:
     if fault.lost_writes:
         parts.append(f"{prose.listing(list(fault.lost_writes))} lost unsynced data")
     elif fault.crashed and LIFE not in fault.takes and not fault.struck and "restarted" not in clause:
-        parts.append(f"{prose.listing(fault.crashed)} went down")
+        parts.append(f"{prose.listing(fault.crashed)} went down during this fault")
     return at_moment(start, "; ".join(parts), fault=fault.number)
 
 

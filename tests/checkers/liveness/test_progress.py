@@ -199,7 +199,7 @@ def test_the_dead_are_told_with_their_operations() -> None:
 def test_an_end_before_the_bound_is_unknown() -> None:
     result = run(STEADY, end=2500).judge(Progress(), max_recovery_s=1)
     assert result.verdict == "unknown"
-    assert "allowance" in result.why
+    assert "recovery limit" in result.why
 
 
 @pytest.mark.parametrize("value", [-1, "2", True])
