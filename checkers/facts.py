@@ -32,6 +32,7 @@ class Facts(msgspec.Struct, frozen=True):
     key: Any = None
     node: str = ""  # the suspect
     nodes: list[str] = []
+    assumption: str = ""  # the declaration under which it would be no anomaly
     since_ns: int | None = None
     until_ns: int | None = None
 

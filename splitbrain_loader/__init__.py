@@ -39,7 +39,7 @@ BARE_NAMES = frozenset(
 
 SETTINGS = (
     BARE_NAMES
-    | {"summary", "guarantee", "severity", "accepts", "anomalies", "requires", "detects"}
+    | {"summary", "guarantee", "severity", "accepts", "anomalies", "requires", "detects", "topic"}
     | {"max_clusters", "unknown_errors", "groups", "needs", "promises", "may_fail", "recovery_s", "tolerates"}
     | {"workloads", "version", "membership", "maintenance", "compose", "open_once"}
 )

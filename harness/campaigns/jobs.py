@@ -29,7 +29,7 @@ from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.errors import StartError
 from harness.planning.plan import looked_up
-from harness.planning.promises import GENERAL
+from harness.planning.promises import of_correctness
 from harness.planning.spec import RunSpec
 from harness.running.point_tally import tally_file
 from harness.running.resource_use import Meter, mark_of
@@ -186,7 +186,7 @@ def blank(job: Job) -> Entry:
         setting=job.planned.setting,
         recipe=job.planned.recipe,
         nodes=spec.nodes,
-        checkers=[c for c in looked_up(spec).checkers if c not in GENERAL] if job.planned.rows else [],
+        checkers=of_correctness(looked_up(spec).checkers) if job.planned.rows else [],
         rows=job.planned.rows,
         nemesis=spec.disturbances(),
         env=spec.env,

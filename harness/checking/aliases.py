@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from checkers import registry
+from checkers.declarations import Topic
 from checkers.models import MODELS, user_file
 from harness.errors import UsageError, nearest
 
@@ -21,9 +22,6 @@ OTHERS = {
 INSTEAD = {
     "sequential": "use --workload sessions, or --model strong-session-serializable for transactions",
 }
-
-MEASURES = frozenset({"stats", "availability", "fault-effect", "bite"})
-"""Checkers that assess the test run, not the system. ``check`` rejects them as a model or workload."""
 
 
 def named(model: str | None, workload: str | None) -> tuple[str | None, str | None]:
@@ -46,12 +44,13 @@ def named(model: str | None, workload: str | None) -> tuple[str | None, str | No
     from workloads import registry as workloads  # noqa: PLC0415
 
     name = OTHERS.get(name, name)
-    if name in MEASURES and name not in workloads.names():
+    is_checker = name not in workloads.names() and (registry.is_built_in(name) or name in registry.names())
+    if is_checker and registry.describe(name).topic is Topic.RUN:
         raise UsageError(
             f"check: the {name} checker evaluates a test run, not the correctness of a history; see the "
             "run's report for the result"
         )
-    if name in workloads.names() or name in registry.names():
+    if name in workloads.names() or is_checker:
         return None, name
     if is_model:
         return name, None

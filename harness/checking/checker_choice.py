@@ -15,6 +15,7 @@ from checkers import options as of_checkers
 from checkers import registry
 from checkers.attempts import LINEARIZABILITY, attempt, remembering, stated_model
 from checkers.columns import History, columnar
+from checkers.declarations import Topic
 from checkers.formats import Meant
 from checkers.history import MalformedHistoryError, Op
 from checkers.honest_trace import HonestTrace
@@ -26,13 +27,10 @@ from checkers.runs import antithesis
 from checkers.stepwise import Stepwise
 from checkers.unused import Options, flags, merged
 from harness.checking import guesses, inference, run_folder
-from harness.checking.aliases import MEASURES, checker_of_model
+from harness.checking.aliases import checker_of_model
 from harness.checking.histories import opened
 from harness.checking.request import Found, Request
 from harness.errors import UsageError, refused_file
-
-RUN_CHECKERS = MEASURES | {"progress"}
-"""Checkers of a run's quality, not of its responses. They are left out if there is only a history."""
 
 TRACE_FILE = "trace.jsonl"
 _READING = "(?:fields|types|names|keys|initial|prefilled|returns)"
@@ -321,8 +319,13 @@ def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[s
     except ValueError as e:
         raise UsageError(f"check: --workload: {e}") from e
     final = inference.has_final_reads(ops)
-    unfit = RUN_CHECKERS if final else RUN_CHECKERS | {"convergence"}
-    return tuple(name for name in names if name not in unfit and (traced or not is_traced(name)))
+    return tuple(name for name in names if _applies(name, final=final) and (traced or not is_traced(name)))
+
+
+def _applies(name: str, *, final: bool) -> bool:
+    """Return whether a workload's checker applies to a history without its run."""
+    checker = registry.describe(name)
+    return checker.topic is Topic.CORRECTNESS and (final or not checker.requires.final_reads)
 
 
 def is_traced(name: str) -> bool:

@@ -6,14 +6,15 @@ from collections.abc import Iterator, Sequence
 from textwrap import indent
 
 from checkers import exemptions, labels, scope
+from checkers.declarations import Topic
 from checkers.formatting import listing
+from checkers.registry import describe, is_built_in
 from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Verdict
 from splitbrain_io.console import say
 
 EXPLANATIONS_MAX = 5
 SIGNS_MAX = 3
-_ABOUT_FAULTS = frozenset({"availability", "bite"})
-"""checkers whose only remark on a valid run is that it had no faults, which the run's summary already says"""
+
 
 STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unknown": "bold yellow"}
 
@@ -71,7 +72,9 @@ def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]
         yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
     above = "\n".join([*printed, *scope.held(results).values()]).lower()
     for result in results:
-        is_known = result.checker in _ABOUT_FAULTS or result.why.lower() in above
+        # The summary already has the remarks on the run itself, such as that it had no faults.
+        is_about_run = is_built_in(result.checker) and describe(result.checker).topic is Topic.RUN
+        is_known = is_about_run or result.why.lower() in above
         if result.why and result.reason not in (NOT_CHECKED, SHORT_FAULTS) and not is_known:
             yield f"note: {labels.label(result.checker)}: {result.why}"
 

@@ -19,7 +19,6 @@ from harness.diagnosis.first_violation import first_violation, violation_event
 from harness.diagnosis.incidents import Incident, blamed
 from harness.diagnosis.recorded_steps import recorded_facts
 from harness.diagnosis.story import story
-from harness.planning.promises import ASSUMPTION
 
 DETAILS_MAX = 500
 HEADING_MAX = 72
@@ -130,7 +129,7 @@ def headline(case: Case, found: Findings) -> Headline | None:
     broken = [prose.for_summary(text) for text in describe_anomalies(case, [worst, *others], name)]
     told = story(case, found)
     details = prose.cut(prose.for_summary(told.details), DETAILS_MAX)
-    assumption = worst.anomaly.data.get(ASSUMPTION)
+    assumption = worst.facts.assumption
     details = "" if details.rstrip(".").lower() in broken[0].lower() else prose.sentence(details, case.nodes)
     if case.is_run and all(a.trace_indexes and not a.op_indexes for r in blamed(case) for a in r.anomalies):
         details = f"{details} No wrong response to a client was found.".strip()

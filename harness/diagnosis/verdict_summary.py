@@ -9,13 +9,12 @@ import msgspec
 
 from checkers import labels
 from checkers.byzantine.evidence import Guilty
+from checkers.declarations import Topic
 from checkers.result import NOT_CHECKED, Result
-from harness.diagnosis import prose
+from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.run_summary import warned
-
-_RUN_QUALITY_CHECKERS = frozenset({"availability", "bite", "harness", "progress", "startup", "stats"})
 
 
 def heading(case: Case) -> str:
@@ -63,7 +62,8 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     names = [result.checker for result in case.results if result.reason != NOT_CHECKED]
     idle = any(r.checker == "takeover" and r.coverage.get("leaders_hit") == 0 for r in case.results)
     names = [name for name in names if not (idle and name == "takeover")]
-    named_checkers = [name for name in names if name not in _RUN_QUALITY_CHECKERS] or names
+    general = [r.checker for r in case.results if declared.checker_of(r).topic is not Topic.CORRECTNESS]
+    named_checkers = [name for name in names if name not in (*general, "harness")] or names
     checkers = prose.listing([labels.label(name) for name in named_checkers])
     operations_ = prose.count(len(case.operations), "operation")
     head = f"{operations_} ({ok:,} ok) checked by {checkers}; no anomalies found"

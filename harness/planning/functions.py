@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from checkers.registry import describe
 from harness.errors import UsageError, as_usage_error, one_line
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
@@ -163,7 +164,7 @@ def workload_for(spec: RunSpec, workload: Workload) -> Workload:
 
 def without_requests(sut: SystemUnderTest) -> SystemUnderTest:
     """Return ``sut`` without the monitors that need requests, for a run that has checks but no drivers."""
-    return replace(sut, monitors=tuple(name for name in sut.monitors if name not in ("progress", "takeover")))
+    return replace(sut, monitors=tuple(name for name in sut.monitors if not describe(name).requires.requests))
 
 
 def expected_checks(spec: RunSpec) -> list[str]:

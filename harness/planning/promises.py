@@ -5,12 +5,13 @@ from __future__ import annotations
 import sys
 from collections.abc import Collection, Container, Iterable, Mapping
 from functools import cache
+from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from checkers import registry as checkers
-from checkers.declarations import Description
+from checkers.declarations import Description, Topic
 from checkers.result import Result
 from checkers.txn import isolation
 from harness.errors import UsageError, nearest
@@ -27,8 +28,6 @@ LEVELS = {LINEARIZABLE: "strict-serializable", "sequential": "strong-session-ser
 """consistency model -> the isolation level that says the same about transactions"""
 ASSUMPTION = "assumption"
 """the entry of an anomaly's ``data`` that names the declaration under which it would be none"""
-GENERAL = frozenset({"stats", "availability", "progress"})
-"""the checkers of every workload, which do not look at what requests return"""
 
 
 def with_promises(sut: SystemUnderTest, stated: Mapping[str, Any]) -> SystemUnderTest:
@@ -80,9 +79,9 @@ def _problems(skipped: tuple[str, ...], monitors: tuple[str, ...]) -> list[str]:
     return [
         f"{name} never runs on this system, so skipping it has no effect"
         if name in checkers.names() and name not in ("bite", "fault-effect")
-        else f"{name!r} is not a checker that can be skipped{nearest(str(name), sorted(usual))}"
+        else f"{name!r} is not a checker that can be skipped, or the file of one{nearest(str(name), sorted(usual))}"
         for name in skipped
-        if name not in usual
+        if name not in usual and not (str(name).endswith(".py") and Path(name).is_file())
     ]
 
 
@@ -126,8 +125,20 @@ def _described(checker: str) -> Description:
         raise UsageError(f"checkers: {e}") from e
 
 
+def of_correctness(names: Iterable[str]) -> list[str]:
+    """Return those of the checkers that look at what requests return."""
+    return [name for name in names if _described(name).topic is Topic.CORRECTNESS]
+
+
+def _is_listed(checker: str, names: Collection[str]) -> bool:
+    """Return whether ``names`` has a checker, or any path of its file."""
+    if checker.endswith(".py"):
+        return any(Path(name).resolve() == Path(checker).resolve() for name in names)
+    return checker in names
+
+
 def _is_promised(promises: Promises, checker: str) -> bool:
-    if checker in promises.skip:
+    if _is_listed(checker, promises.skip):
         return False
     if promises.consistency is None and promises.isolation is None:
         return True  # without importing the checker
@@ -157,12 +168,14 @@ def is_weak(system: System) -> bool:
 
 def is_claimed(system: System, workload: str) -> bool:
     """Return whether the unclaimed checkers leave this workload to be chosen without being named."""
-    return GENERAL.issuperset(set(system.unpromised).intersection(workloads.get(workload).checkers))
+    chosen = workloads.get(workload).checkers
+    return not of_correctness(name for name in chosen if _is_listed(name, system.unpromised))
 
 
 def applicable(sut: SystemUnderTest, workload: Workload) -> tuple[str, ...]:
     """Return the workload's checkers that apply to the system."""
-    released = GENERAL.intersection(sut.unpromised)
+    unclaimed = {name for name in workload.checkers if _is_listed(name, sut.unpromised)}
+    released = unclaimed.difference(of_correctness(unclaimed))
     return tuple(
         name for name in workload.checkers if name not in released and _is_promised(sut.promises, name)
     )
@@ -173,7 +186,7 @@ def fitting_workloads(sut: SystemUnderTest) -> list[str]:
     return [
         name
         for name in workloads.names()
-        if not GENERAL.issuperset(applicable(sut, workload := workloads.get(name)))
+        if of_correctness(applicable(sut, workload := workloads.get(name)))
         if not sut.workloads or name in sut.workloads
         if not sut.requests or sut.requests >= set(workload.requests) - set(workload.spare)
     ]
@@ -202,12 +215,12 @@ def with_fitting_workload(spec: RunSpec, stated: Container[str], sut: SystemUnde
 
 def check_workload(sut: SystemUnderTest, workload: Workload, chosen: Collection[str]) -> None:
     """Raise UsageError if the promises took from the ``chosen`` checkers all that look at results."""
-    dropped = [name for name in workload.checkers if name not in chosen and name not in GENERAL]
-    if "health" in sut.skipped_monitors and GENERAL.issuperset(chosen):
+    dropped = of_correctness(name for name in workload.checkers if name not in chosen)
+    if "health" in sut.skipped_monitors and not of_correctness(chosen):
         raise UsageError(
             "promises: skip: `health` is the only check of a stack without functions; pass --checks"
         )
-    if dropped and GENERAL.issuperset(chosen):
+    if dropped and not of_correctness(chosen):
         fitting = ", ".join(fitting_workloads(sut)) or "none of the built-in ones"
         raise UsageError(
             f"workload: {workload.name!r} checks only {', '.join(dropped)}, which {sut.name} does not promise; "

@@ -24,11 +24,6 @@ from harness.storage import run_reader
 from harness.storage.redaction import Redactor
 from nemeses.family import HONESTY
 
-EXPLAIN_OMISSIONS = frozenset(
-    {"convergence", "elections", "linearizability", "progress", "raft-invariants", "takeover"}
-)
-"""the checkers whose valid results have a ``why`` only if something was left out, with or without a ``reason``"""
-
 
 class CheckerRow(msgspec.Struct):
     """A checker's result in words. ``verdict`` may also be "not checked" or "partly checked"."""
@@ -124,5 +119,5 @@ def _checker_row(result: Result) -> CheckerRow:
 def _verdict(result: Result) -> str:
     if scope.was_idle(result):
         return "not checked"
-    is_limited = result.reason or (result.why and result.checker in EXPLAIN_OMISSIONS)
+    is_limited = result.reason or (result.why and declared.checker_of(result).explains_omissions)
     return "partly checked" if result.verdict == "valid" and is_limited else result.verdict

@@ -7,7 +7,6 @@ import pytest
 import yaml
 
 from checkers.options import READ
-from harness.checking.aliases import MEASURES
 from harness.storage.provenance import options_entry, recorded_options
 from tests.command_line import refused
 from tests.text import mentions
@@ -30,7 +29,9 @@ def test_each_checker_repeats_its_verdict(call):
     stored = {r["checker"]: r["verdict"] for r in json.loads((RUN / "results.json").read_text())["results"]}
     assert stored["voter-replacement"] == "valid"  # unknown without the system's options
     assert stored["lock"] == "valid"  # invalid if it also sees the operations on tasks
-    for name in stored.keys() - MEASURES - {"membership"}:  # that name selects a workload
+    for name in (
+        stored.keys() - {"stats", "availability", "bite"} - {"membership"}
+    ):  # that name selects a workload
         assert f"verdict: {stored[name]}" in call("check", str(RUN), "--checker", name).out, name
 
 

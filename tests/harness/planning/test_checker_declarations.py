@@ -51,6 +51,19 @@ def test_a_subclass_of_a_built_in_checker_still_applies_under_any_promise(worklo
     assert name in plan(name, consistency="eventual").checkers
 
 
+def test_it_can_be_skipped_by_any_path_of_its_file(workload, tmp_path):
+    name = workload("")
+    assert name not in plan(name, skip=[f"{tmp_path}/./mine.py"]).checkers
+    assert "linearizability" in plan("register", skip=[name]).checkers
+    with pytest.raises(UsageError, match="other"):
+        plan(name, skip=[f"{tmp_path}/other.py"])
+
+
+def test_its_topic_says_whether_it_suffices_for_a_workload(workload):
+    with pytest.raises(UsageError, match="checks only echo"):
+        plan(workload("topic=Topic.SERVICE"), skip=["echo"])
+
+
 def test_it_is_given_the_promised_level(workload):
     name = workload("requires=Requires(transactional=True), accepts=[Option('model', TEXT, '')]")
     assert options_of(plan(name, isolation="read-committed"))["model"] == "read-committed"
