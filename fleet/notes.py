@@ -30,16 +30,15 @@ from fleet.requests import (
     parse,
 )
 from nodes import kernel
-from nodes.description import builder
+from nodes.description import System, builder
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.core import Gossip
 from nodes.gossip.crdt import Data, Key
 from nodes.gossip.log import covers
-from nodes.gossip.messages import Ack, Compare, Ping, Update
+from nodes.gossip.messages import Ack, Compare, GossipMessage, GossipRecord, Ping, Update
 from nodes.gossip.outbox import MS
 from nodes.gossip.overlay import places
 from nodes.gossip.replica import Replica
-from nodes.gossip.system import SYSTEM as GOSSIP
 from nodes.gossip.validation import unstorable
 from nodes.kv import NESTED_MAX
 from nodes.promises import Promises
@@ -227,11 +226,11 @@ class Notes(Gossip):
         return {"type": "list_ok", "keys": listed, "total": total}
 
 
-SYSTEM = msgspec.structs.replace(
-    GOSSIP,
+SYSTEM = System(
     name="notes",
     build=builder("notes", Notes, GossipConfig, {}),
-    bugs={},
+    messages=GossipMessage,
+    records=GossipRecord,
     requests=frozenset({"put", "get", "list", "members", "add", "read"}),
     translate=translate,
     # ``read`` and ``add`` serve neither members nor counters
