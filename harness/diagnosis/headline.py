@@ -96,8 +96,8 @@ class Headline(msgspec.Struct, kw_only=True):
         """Return the labels and texts that follow the events, the most important first."""
         rows = [
             ("Details", self.details),
-            ("Cause", f"{self.byzantine} {self.cause}".strip()),
             ("Assumption", self.assumption),
+            ("Cause", f"{self.byzantine} {self.cause}".strip()),
             ("Log", self.logged),
             ("Also", " ".join(self.also)),
             ("Faults", self.unlisted),
