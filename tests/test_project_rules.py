@@ -61,6 +61,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/running/resource_use.py",
         "harness/campaigns/shrink_failures.py",
         "harness/campaigns/side_by_side.py",
+        "harness/campaigns/starvation.py",
         "harness/systems/user_client.py",
         "harness/cli/hunt.py",
         "harness/cli/shrink.py",

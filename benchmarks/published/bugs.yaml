@@ -35,7 +35,8 @@ sqlite-3.51.2:
   known:
   - defect: commits that follow a failed sync of the log are lost
     fault: disk:failed-sync
-    signs: ["set-full:lost", "linearizability:nonlinearizable", "list-append:incompatible-order", "*:G*-realtime", "*:G*-process"]
+    signs: ["set-full:lost", "linearizability:nonlinearizable", "list-append:incompatible-order", "*:lost-update",
+            "*:G*-realtime", "*:G*-process"]
     errors: ["*malformed*"]
 
 redis-7.4.0:
@@ -175,8 +176,8 @@ deltalake-0.22.3:
   known:
   - defect: files on a local disk are not synced
     fault: "*power-loss*"
-    signs: ["*:G*-realtime", "*:G*-process"]
-    errors: ["*[Nn]ot*[Ff]ound*", "*[Pp]arquet*", "*[Jj][Ss][Oo][Nn]*", "*DeltaError*"]
+    signs: ["bank:nil-balance", "rw-register:lost-update", "*:G*-realtime", "*:G*-process"]
+    errors: ["*RemoteDisconnected*"]  # a transfer from a lost account
 
 # Applications, as Compose stacks.
 

@@ -1,26 +1,20 @@
 """The first pass of a hunt on real clusters, and how the recipes share the time after it."""
 
-import asyncio
 from pathlib import Path
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
 
-from checkers.history import Op
 from harness.campaigns.journal_entry import Bite
 from harness.campaigns.runner import read_state
 from harness.hunting import first_pass, sweeps
 from harness.hunting.real_state import PassRun
 from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
-from harness.planning.spec import SECOND, RunSpec
-from harness.running.nemesis_driver import SERVING_NS, AwaitedWrite, NemesisDriver, Triggers
-from nemeses.fault import Fault
-from nemeses.schedule import Schedule
+from harness.planning.spec import RunSpec
 from tests.harness.campaigns.fakes import install, side_by_side
 from tests.harness.hunting.scripted_hunts import BASE, FAULTS, SPACE, client, hunted  # noqa: F401
-from tests.harness.running.test_nemesis_driver import Application
 from tests.text import mentions
 
 WIDE = replace(
@@ -99,21 +93,3 @@ def test_a_hunt_says_that_its_pass_is_unfinished(call, monkeypatch):
     install(monkeypatch, lambda _: "valid")
     _, out = hunted(call, monkeypatch, "--minutes=0.01", "--clusters=1")
     assert mentions(out.splitlines()[-1], "unfinished", "--minutes")
-
-
-@pytest.mark.parametrize(("recovery_s", "is_stuck"), [(4, False), (40, False), (9999, True)])
-def test_a_fault_follows_as_soon_as_a_write_succeeds(recovery_s, is_stuck):
-    kill = {"family": "kill", "shape": "all", "target": "all", "when_ready": True}
-    faults = [Fault(start_ms=start, stop_ms=start + 300, **kill) for start in (0, 1000)]
-    runtime = Application(recovery_s)
-    runtime.ledger.ops.append(Op(0, 0, 1, "invoke", "write"))
-    port = Mock(observe=AsyncMock(return_value={}))
-    watch = Mock(over=lambda: False, sleep_until=lambda _, time: runtime.sleep_until(time))
-    awaited = AwaitedWrite(frozenset({"read"}), 60 * SECOND)
-    driver = NemesisDriver(
-        Schedule(faults=faults), {}, runtime, port, runtime.ledger, Mock(), Triggers(), watch, awaited=awaited
-    )
-    driver._ended = {0}
-    asyncio.run(driver._await_turn(faults, 1))
-    assert bool(driver._why_stuck) is is_stuck
-    assert is_stuck or driver._origin_ns + SECOND == recovery_s * SECOND + SERVING_NS

@@ -10,7 +10,7 @@ import pytest
 from checkers.history import Op
 from checkers.runs.fault_effect import FaultEffect
 from harness.planning.spec import SECOND
-from harness.running.nemesis_driver import AwaitedCalls, NemesisDriver, Triggers
+from harness.running.nemesis_driver import SERVING_NS, AwaitedCalls, AwaitedWrite, NemesisDriver, Triggers
 from harness.running.self_checks.ledger import Ledger
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule
@@ -55,6 +55,24 @@ def test_a_fault_waits_for_each_driver(recovery_s: int, first_stop_ms: int, begi
     asyncio.run(driver._await_turn(faults, 2))
     assert driver._origin_ns + 3 * SECOND == begins_s * SECOND
     assert bool(driver._why_stuck) is (begins_s > 60)
+
+
+@pytest.mark.parametrize(("recovery_s", "is_stuck"), [(4, False), (40, False), (9999, True)])
+def test_a_fault_follows_as_soon_as_a_write_succeeds(recovery_s, is_stuck):
+    kill = {"family": "kill", "shape": "all", "target": "all", "when_ready": True}
+    faults = [Fault(start_ms=start, stop_ms=start + 300, **kill) for start in (0, 1000)]
+    runtime = Application(recovery_s)
+    runtime.ledger.ops.append(Op(0, 0, 1, "invoke", "write"))
+    port = Mock(observe=AsyncMock(return_value={}))
+    watch = Mock(over=lambda: False, sleep_until=lambda _, time: runtime.sleep_until(time))
+    awaited = AwaitedWrite(frozenset({"read"}), 60 * SECOND)
+    driver = NemesisDriver(
+        Schedule(faults=faults), {}, runtime, port, runtime.ledger, Mock(), Triggers(), watch, awaited=awaited
+    )
+    driver._ended = {0}
+    asyncio.run(driver._await_turn(faults, 1))
+    assert bool(driver._why_stuck) is is_stuck
+    assert is_stuck or driver._origin_ns + SECOND == recovery_s * SECOND + SERVING_NS
 
 
 @pytest.mark.parametrize("any_fault", [False, True])
