@@ -24,7 +24,7 @@ OLDER = (
     "nodes/raft/invariants/steps.py:__call__",
     "nodes/raft/invariants/steps.py:_received",
     "tests/checkers/collections/test_kafka.py:again",
-    "tests/checkers/txn/test_against_oracle.py:scrambled",
+    "tests/checkers/txn/scrambling.py:scrambled",
 )
 """Add nothing here. Remove a function once it is within the limit, and correct its entry if it moves."""
 

@@ -45,7 +45,7 @@ class Invariants:
         self._world = world
         self._holding = list(system.invariants)
         self._stepwise = [make() for make in system.step_invariants]
-        self._watching_syncs = [one for one in self._stepwise if isinstance(one, WatchesSyncs)]
+        self._watching_syncs: list[Any] = [one for one in self._stepwise if isinstance(one, WatchesSyncs)]
         self._counts_steps = not system.invariants
         self._nodes = nodes
         self._byzantine: set[str] = set()
