@@ -45,6 +45,7 @@ class RealHunt:
         self._inquiry = inquiry
         self._bench = bench
         self.runs: list[Run] = []
+        self._weak: list[str] = []
         space = bench.prepared.space
         space = replace(space, base=bench.subject.marked(space.base))
         bounds = Bounds(inquiry.left_s(), clusters=bench.subject.choices.clusters)
@@ -58,6 +59,8 @@ class RealHunt:
         if self._bench.subject.is_runtime:
             for run in self._bench.runs.execute(dict(runtime_runs(self.scheduler.space, self._inquiry.seed))):
                 self._add(run)
+                if run.unknown:
+                    self._weak.append(f"the run {run.directory.name} had no verdict")
         if self._bench.has_new_failure or not self._bench.runs.has_time():
             self._runner.finish()
             return
@@ -95,6 +98,7 @@ class RealHunt:
         )
         if not self._bench.has_new_failure:
             answer.undecided = next(self._doubts(), "")
+        answer.weak += self._weak
         if state.tried and state.tried.first_pass:
             answer.weak.append("the hunt had no time for its first pass over the faults")
         if not verdicts["valid"]:
@@ -125,7 +129,5 @@ def runtime_runs(space: SearchSpace, seed: int) -> Iterator[tuple[str, RunSpec]]
             **plain.options,
             VALUE_BYTES.name: VALUE_BYTES_MAX,
         }  # a `cas` has two, which fill a request
-        slow = replace(
-            plain, workload="register", rate=2.0, concurrency="1n", op_timeout=10.0, recovery_s=5.0
-        )
-        yield "largest-messages", replace(slow, options=options, nemesis=["kill:one"])
+        slow = replace(plain, workload="register", rate=2.0, concurrency=1, op_timeout=10.0, recovery_s=5.0)
+        yield "largest-messages", replace(slow, options=options | {"workload": {"keys": 1}})
