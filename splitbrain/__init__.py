@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from harness.errors import HarnessError, UsageError
+    from harness.sim.stepper import Stepper
     from nodes.description import Bug, Draws, Membership, Roles, System, builder, regressions
     from nodes.kernel import (
         CancelTimer,
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
     from nodes.kv import KeyValue
     from nodes.promises import Group, Promises
     from nodes.sessions import Sessions
-    from nodes.stepper import Stepper
     from splitbrain._api import Outcome, check, hunt, run
 
 __all__ = [
@@ -76,13 +76,13 @@ __all__ = [
 
 _SOURCES = {
     "harness.errors": "HarnessError UsageError",
+    "harness.sim.stepper": "Stepper",
     "nodes.description": "Bug Draws Membership Roles System builder regressions",
     "nodes.kernel": "CancelTimer Effect Event Message Now Persist Receive Record "
     "Reply Request Send SetTimer Start Stored Timer Trace error",
     "nodes.kv": "KeyValue",
     "nodes.promises": "Group Promises",
     "nodes.sessions": "Sessions",
-    "nodes.stepper": "Stepper",
     "splitbrain._api": "Outcome check hunt run",
 }
 _SUBMODULES = ("adapters", "checkers", "faults", "fleet", "strategies", "workloads")

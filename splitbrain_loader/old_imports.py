@@ -38,6 +38,7 @@ MOVED = {
     "nemeses.strict_yaml": "splitbrain_io.strict_yaml",
     "nodes.bft.testimony": "nodes.bft.vote_log",
     "nodes.gossip.youth": "nodes.gossip.initial_sync",
+    "nodes.stepper": "harness.sim.stepper",
     "workloads.own": "workloads.user_file",
 }
 """old module or package -> the one that has it now. The harness adds its own (harness/old_imports.py)"""

@@ -15,6 +15,7 @@ import msgspec
 
 from harness.planning.random_streams import Stream
 from harness.sim.disk import SimFiles
+from harness.sim.log_model import LogModel
 from nodes.kernel import Compaction
 from nodes.wal import Wal, WalCorruptError
 from nodes.wal_files import MORE_AT
@@ -28,10 +29,11 @@ MakeWal = Callable[[SimFiles, Any, str], Wal]
 _encode = msgspec.msgpack.Encoder().encode
 
 
-class LogAudit:
+class LogAudit(LogModel[bytes]):
     """A model of one node's log, kept from its writes and syncs alone. It holds encoded records."""
 
     def __init__(self, draws: Stream) -> None:
+        super().__init__()
         self.make_wal: MakeWal = Wal
         self.records: Any = None
         self._draws = draws
@@ -39,17 +41,6 @@ class LogAudit:
         """whether a fault has changed the files since the last recovery, and whether one ever has"""
         self._reencoded_as: Any = None
         """the type of records with which ``_log`` was rebuilt after damage"""
-        self._log: list[bytes] = []
-        """what recovery returns if only the synced writes survive"""
-        self._summary: list[bytes] = []
-        self._began = 0
-        """the length of ``_log`` when the snapshot in ``_summary`` began"""
-        self._unsynced: deque[tuple[list[bytes], Compaction]] = deque()
-        self._syncing = 0
-
-    @property
-    def has_unsynced(self) -> bool:
-        return bool(self._unsynced)
 
     def open(self, files: SimFiles) -> Wal:
         return self.make_wal(files, self.records, WAL)
@@ -60,13 +51,6 @@ class LogAudit:
 
     def write(self, records: Sequence[Any], compaction: Compaction) -> None:
         self._unsynced.append(([*map(_encode, records)], compaction))
-
-    def begin_sync(self) -> None:
-        self._syncing = len(self._unsynced)
-
-    def finish_sync(self) -> None:
-        for _ in range(self._syncing):
-            self._keep(*self._unsynced.popleft())
 
     def recover(self, wal: Wal, files: SimFiles) -> tuple[Any, ...]:
         """Recover ``wal``, which is on ``files``. Raises WalCorruptError or OSError as the log does.
@@ -89,7 +73,7 @@ class LogAudit:
         else:  # as they were written, which is what the disk holds
             self._log = self._log[len(self._log) - len(found) :]
         self._damaged, self._began = False, 0
-        self._unsynced.clear()
+        self.drop_unsynced()
         if name := next(
             files.volatile(MORE_AT), None
         ):  # a header's marker becomes durable with the next sync
@@ -108,13 +92,6 @@ class LogAudit:
             audit.recover(self.open(files), files)
         except (AssertionError, WalCorruptError) as e:
             raise AssertionError(f"after a {crash} at this moment, recovery would fail: {e}") from None
-
-    def _keep(self, records: list[bytes], compaction: Compaction) -> None:
-        if compaction in ("begins", "whole"):
-            self._summary, self._began = [], len(self._log)
-        (self._summary if compaction in ("goes on", "whole") else self._log).extend(records)
-        if compaction in ("ends", "whole"):
-            self._log[: self._began], self._summary, self._began = self._summary, [], 0
 
     def _holds(self, found: list[bytes]) -> bool:
         """Compare with the model. A log that has lost its snapshots starts where the latest snapshot began."""

@@ -127,9 +127,13 @@ def test_an_old_name_can_be_run():
     assert "--seed" in done.stdout
 
 
+def test_the_old_name_of_stepper_imports_the_harness_itself():
+    subprocess.run([sys.executable, "-c", "from nodes.stepper import Call, Envelope, Stepper"], check=True)
+
+
 @pytest.mark.parametrize("package", ["checkers", "nemeses", "nodes", "workloads"])
 def test_old_names_work_without_the_harness(package):
-    modules = [name for name in MOVED if name.startswith(f"{package}.")]
+    modules = [name for name in MOVED if name.startswith(f"{package}.") and name != "nodes.stepper"]
     program = f"import sys, {', '.join(modules)}; assert 'harness' not in sys.modules"
     subprocess.run([sys.executable, "-c", program], check=True)
 

@@ -1,4 +1,4 @@
-"""Takes over the messages, syncs and timers of simulated nodes, and performs steps on them."""
+"""Queues the messages and syncs of manually driven nodes, and performs the steps of rounds on them."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import Any, NamedTuple, Protocol
 
 from harness.planning.random_streams import Stream, mix
 from harness.sim.event_loop import World
+from harness.sim.manual_nodes import ManualNodes
 from harness.sim.network import ActiveFaults, SimLink
 from harness.sim.node import SimNode
 from harness.sim.step_faults import tag_of
@@ -56,12 +57,12 @@ class Parts(NamedTuple):
     restart: Callable[[str], None]
 
 
-class ManualCluster:
+class ManualCluster(ManualNodes[SimNode]):
     """The nodes while nothing happens by itself. ``on_work`` is called when the empty ``queue`` gets an entry."""
 
     def __init__(self, parts: Parts, on_work: Callable[[], None]) -> None:
+        super().__init__(parts.nodes, parts.network, self._sent, self._syncing)
         self.world = parts.world
-        self.nodes = parts.nodes
         self.queue: deque[Delivery] = deque()
         self.passed: deque[Moment] = deque()
         """the moments of the latest delivery or step, at which another step may follow"""
@@ -98,17 +99,10 @@ class ManualCluster:
             "kill": self._crash,
             "power-loss": self._crash,
         }
-        parts.network.detain = self._sent
-        for node in self.nodes.values():
-            node.timers.set_manual(True)
-            node.storage.detain = self._syncing
 
     def close(self) -> None:
         """Give the nodes back to the simulator. Syncs complete, and the messages that still wait are lost."""
-        self._parts.network.detain = None
-        for node in self.nodes.values():
-            node.timers.set_manual(False)
-            node.storage.detain = None
+        super().close()
         for waiting in (self.queue, *self.held.values(), *self.stalled.values()):
             for kind, name, sender, content in waiting:
                 if kind is SYNC:
@@ -181,7 +175,7 @@ class ManualCluster:
         return self._parts.prompt(step.node, step.do == "read", Stream(mix(step.number)))
 
     def _fire(self, step: Step) -> bool:
-        return self.nodes[step.node].timers.fire(step.name)
+        return self.fire(step.node, step.name)
 
     def _run(self, step: Step) -> bool:
         self.run_until_ns = self.world.time + step.number * US
@@ -232,13 +226,8 @@ class ManualCluster:
         return True
 
     def _crash(self, step: Step) -> bool:
-        node = self.nodes[step.node]
-        if not node.up:
+        if not self.crash(step.node, power_loss=step.do == "power-loss"):
             return False
-        if step.do == "kill":
-            node.kill()
-        else:
-            node.lose_power()
         self.stalled.pop(step.node, None)
         self.roles.pop(step.node, None)
         self._parts.restart(step.node)

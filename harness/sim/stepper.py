@@ -1,22 +1,28 @@
-"""``Stepper``: runs a protocol's cores by hand, for unit tests. Nothing happens unless the test asks for it."""
+"""``Stepper``: drives simulated nodes by hand, for unit tests. Nothing happens unless the test asks for it."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
-from typing import Any
+from copy import deepcopy
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Self
 
+from harness.planning.random_streams import Streams
+from harness.sim.cluster import OutgoingLinks
+from harness.sim.event_loop import World
+from harness.sim.manual_nodes import ManualNodes
+from harness.sim.network import SECOND, ActiveFaults, Latency, SimLink
+from harness.sim.stepper_node import StepperNode
+from nemeses.port import LinkCount
 from nodes import kernel
 from nodes.description import System
 from nodes.host import Draws
-from nodes.kernel import CancelTimer, Core, Event, Persist, Reply, Send, SetTimer
+from nodes.kernel import Core
 from nodes.system_file import system_in
 from nodes.systems import SYSTEMS
 
-SECOND = 1_000_000_000
-WALL_NS = 1_700_000_000 * SECOND
-"""what wall clocks show at the start"""
 STEPS_MAX = 100_000
 """``settle`` and ``run_for`` give up after this many rounds"""
 
@@ -38,17 +44,6 @@ class Call:
     msg_id: int
     body: dict[str, Any]
     reply: dict[str, Any] | None = None
-
-
-@dataclass
-class _Node:
-    log: list[Persist] = field(default_factory=list)
-    synced: int = 0
-    """how many writes of ``log`` survive a power loss"""
-    unconfirmed: list[Persist] = field(default_factory=list)
-    stored: int = 0
-    held: list[Send | Reply] = field(default_factory=list)
-    timers: dict[str, int] = field(default_factory=dict)
 
 
 class Stepper:
@@ -73,15 +68,34 @@ class Stepper:
         """the cores of the running nodes"""
         self.in_flight: list[Envelope] = []
         self.traces: list[tuple[str, kernel.Trace]] = []
-        self.now_ns = 0
         self.skew_ns = dict.fromkeys(self.names, 0)
         """what is added to each node's wall clock"""
         self._build: Callable[[str], Core] = lambda name: found.build(name, self.names, bug, config or {})
-        self._nodes = {name: _Node() for name in self.names}
         self._calls: list[Call] = []
         self._draws = Draws(1)
+        self._create_nodes()
         for name in self.names:
             self.restart(name)
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> Self:
+        copy = memo[id(self)] = object.__new__(type(self))
+        for attribute, value in vars(self).items():
+            if attribute not in ("_world", "_syncs", "_manual"):
+                setattr(copy, attribute, deepcopy(value, memo))
+        copy._create_nodes()
+        copy.now_ns = self.now_ns
+        for name, node in copy._manual.nodes.items():
+            node.copy_from(self._manual.nodes[name], memo)
+        return copy
+
+    @property
+    def now_ns(self) -> int:
+        """What the monotonic clocks show. Setting it fires no timer."""
+        return self._world.time
+
+    @now_ns.setter
+    def now_ns(self, time: int) -> None:
+        self._world.time = time
 
     def request(self, node: str, body: dict[str, Any], client: str | None = None) -> Call:
         """Send a request to a node, from a new client unless one is named."""
@@ -92,7 +106,7 @@ class Stepper:
 
     def retry(self, node: str, call: Call) -> Call:
         """Send an earlier request again, with the same ``msg_id``."""
-        self._handle(node, kernel.Request(call.client, call.msg_id, call.body))
+        self._running(node).request(call.client, call.msg_id, call.body)
         return call
 
     def take(
@@ -121,25 +135,21 @@ class Stepper:
         """Deliver messages that ``take`` or ``deliver`` returned. Those for a node that is down are lost."""
         for one in messages:
             if one.dst in self.cores:
-                self._handle(one.dst, kernel.Receive(one.src, one.message))
+                self._running(one.dst).receive(one.src, one.message)
 
     def sync(self, *nodes: str) -> None:
         """Complete the pending writes of these nodes (default: all), which releases what was held for them."""
         for name in nodes or list(self.cores):
-            if (node := self._running(name)).unconfirmed:
-                if any(write.sync for write in node.unconfirmed):
-                    node.synced = len(node.log)
-                node.stored = node.unconfirmed[-1].token
-                held, node.held, node.unconfirmed = node.held, [], []
-                self._perform(name, held)
-                self._handle(name, kernel.Stored(node.stored))
+            self._running(name)
+            if complete := self._syncs.pop(name, None):
+                complete()
 
     def settle(self, *nodes: str) -> None:
         """Sync these nodes (default: all) and deliver the messages among them, until none is left. No timer fires."""
         among = self._among(nodes)
         for _ in _rounds("settle"):
             ready = [one for one in self.in_flight if one.src in among and one.dst in among]
-            writing = [name for name in among if self._nodes[name].unconfirmed]
+            writing = [name for name in among if name in self._syncs]
             if not ready and not writing:
                 return
             self.in_flight = [one for one in self.in_flight if one not in ready]
@@ -149,11 +159,11 @@ class Stepper:
 
     def fire(self, node: str, timer: str) -> None:
         """Fire a pending timer. The clocks advance to the earliest time at which it can fire."""
-        timers = self._running(node).timers
+        timers = {name: due for due, _, name in self._running(node).timers.pending()}
         if timer not in timers:
             raise ValueError(f"fire: {node} has no timer {timer!r}; pending: {', '.join(timers) or 'none'}")
-        self.now_ns = max(self.now_ns, timers.pop(timer))
-        self._handle(node, kernel.Timer(timer))
+        self.now_ns = max(self.now_ns, timers[timer])
+        self._manual.fire(node, timer)
 
     def run_for(self, seconds: float, *nodes: str) -> None:
         """Let time pass for these nodes (default: all): fire their timers in order, and settle after each."""
@@ -161,7 +171,9 @@ class Stepper:
         for _ in _rounds("run_for"):
             self.settle(*among)
             pending = [
-                (due, name, timer) for name in among for timer, due in self._nodes[name].timers.items()
+                (due, name, timer)
+                for name in among
+                for due, _, timer in self._manual.nodes[name].timers.pending()
             ]
             if not pending or min(pending)[0] > end:
                 break
@@ -170,17 +182,22 @@ class Stepper:
 
     def crash(self, node: str, *, power_loss: bool = False) -> None:
         """Stop a node. Its writes survive, except for the unsynced ones in a power loss."""
-        old = self._running(node)
-        log = old.log[: old.synced] if power_loss else old.log
-        self._nodes[node] = _Node(log, len(log))
+        self._running(node)
+        self._stop_node(node, power_loss=power_loss)
         del self.cores[node]
 
     def restart(self, node: str, *, power_loss: bool = False) -> None:
         """Start a node from its log. If it is running, it crashes first."""
         if self._among([node])[0] in self.cores:
             self.crash(node, power_loss=power_loss)
+        else:
+            self._stop_node(node, power_loss=False)  # a test may have removed its core
         self.cores[node] = self._build(node)
-        self._handle(node, kernel.Start(_recover(self._nodes[node].log), Draws(self._draws.below(1 << 64))))
+        self._manual.nodes[node].start()
+
+    def _stop_node(self, name: str, *, power_loss: bool) -> None:
+        self._manual.crash(name, power_loss=power_loss)
+        self._syncs.pop(name, None)
 
     def _among(self, nodes: Iterable[str]) -> tuple[str, ...]:
         for name in nodes:
@@ -188,37 +205,34 @@ class Stepper:
                 raise ValueError(f"unknown node {name!r}; known: {', '.join(self.names)}")
         return tuple(nodes) or self.names
 
-    def _running(self, name: str) -> _Node:
+    def _running(self, name: str) -> StepperNode:
         if self._among([name])[0] not in self.cores:
             raise ValueError(f"{name} is down; restart it first")
-        return self._nodes[name]
+        return self._manual.nodes[name]
 
-    def _handle(self, name: str, event: Event) -> None:
-        self._running(name)
-        now = kernel.Now(self.now_ns, WALL_NS + self.now_ns + self.skew_ns[name])
-        self._perform(name, self.cores[name].handle(event, now))
+    def _create_nodes(self) -> None:
+        world = self._world = World(Streams(0), None, [])
+        self._syncs: dict[str, Callable[[], None]] = {}
+        """for each node with pending writes, the function that completes them"""
+        network = ActiveFaults()
 
-    def _perform(self, name: str, effects: Iterable[kernel.Effect]) -> None:
-        node = self._nodes[name]
-        for effect in effects:
-            match effect:
-                case Send(after=int(after)) | Reply(after=int(after)) if after > node.stored:
-                    node.held.append(effect)
-                case Send(to, message):
-                    self.in_flight.append(Envelope(name, to, message))
-                case Reply(client, msg_id, body):
-                    for call in self._calls:
-                        if (call.client, call.msg_id, call.reply) == (client, msg_id, None):
-                            call.reply = body
-                case Persist():
-                    node.log.append(effect)
-                    node.unconfirmed.append(effect)
-                case SetTimer(timer, earliest):
-                    node.timers[timer] = self.now_ns + earliest
-                case CancelTimer(timer):
-                    node.timers.pop(timer, None)
-                case kernel.Trace():
-                    self.traces.append((name, effect))
+        def link(src: str, dst: str) -> SimLink:
+            # ``redeliver`` bypasses links, because a test may change or invent the ends of an envelope.
+            return SimLink(world, src, dst, Latency(), lambda *_: None, network, LinkCount(), src)
+
+        nodes = {}
+        for name in self.names:
+            links = OutgoingLinks(partial(link, name))
+            nodes[name] = StepperNode(world, name, links, network, self._on_reply, self, self._draws)
+        self._manual = ManualNodes(nodes, network, self._on_send, self._syncs.__setitem__)
+
+    def _on_send(self, link: SimLink, message: Any) -> None:
+        self.in_flight.append(Envelope(link.src, link.dst, message))
+
+    def _on_reply(self, _node: str, client: str, msg_id: int, body: dict[str, Any]) -> None:
+        for call in self._calls:
+            if (call.client, call.msg_id, call.reply) == (client, msg_id, None):
+                call.reply = body
 
 
 def _find(reference: str) -> System:
@@ -230,20 +244,3 @@ def _find(reference: str) -> System:
 def _rounds(method: str) -> Iterator[int]:
     yield from range(STEPS_MAX)
     raise ValueError(f"{method}: the nodes are still busy after {STEPS_MAX:,} rounds")
-
-
-def _recover(log: list[Persist]) -> tuple[Any, ...]:
-    """Return the last complete summary and the records since it began (``kernel.Compaction``)."""
-    records: list[Any] = []
-    summary: list[Any] = []
-    begun = 0
-    for write in log:
-        if write.compacts in ("begins", "whole"):
-            summary, begun = [], len(records)
-        if write.compacts in ("goes on", "whole"):
-            summary += write.records
-        if write.compacts in ("ends", "whole"):
-            records = summary + records[begun:]
-        if write.compacts in ("", "begins", "ends"):
-            records += write.records
-    return tuple(records)

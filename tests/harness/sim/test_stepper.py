@@ -1,3 +1,5 @@
+from copy import deepcopy
+
 import pytest
 from msgspec import Struct
 
@@ -12,8 +14,10 @@ from splitbrain import (
     SetTimer,
     Start,
     Stepper,
+    Stored,
     System,
     Timer,
+    Trace,
     builder,
     regressions,
 )
@@ -135,7 +139,7 @@ def test_a_restart_recovers_the_last_complete_summary(marks, recovered):
 
 def test_raft_elects_a_leader_and_serves():
     cluster = Stepper("raft")
-    cluster.fire("n1", next(iter(cluster._nodes["n1"].timers)))
+    cluster.fire("n1", "election")
     cluster.run_for(1)
     write = cluster.request("n1", {"type": "write", "key": 1, "value": 2})
     cluster.run_for(1)
@@ -169,3 +173,66 @@ def test_a_regression_affects_only_the_group_whose_class_it_extends():
         build("n0", nodes, None, {})
     with pytest.raises(ValueError, match="early-ack"):
         builder("groups", {Group("witness"): witness}, Config, BUGS)
+
+
+class Scripted:
+    """Performs the effects that a request lists."""
+
+    def __init__(self, *_):
+        self.events = []
+
+    def handle(self, event, now):
+        self.events.append(event)
+        self.now = now
+        return event.body["effects"] if isinstance(event, Request) else []
+
+
+def performed(*effects):
+    cluster = Stepper(System("scripted", Scripted, Copy, int, frozenset({"write"})))
+    return cluster, cluster.request("n0", {"effects": effects}, "client")
+
+
+def test_an_exception_reaches_the_test_and_the_node_runs_on():
+    cluster, call = performed(Persist(1, (1,)), Reply("client", 1, {"type": "ok"}, 1))
+    with pytest.raises(KeyError, match="effects"):
+        cluster.request("n0", {})
+    cluster.sync()
+    assert call.reply == {"type": "ok"}
+
+
+@pytest.mark.parametrize(("sync", "recovered"), [(True, (1, 2)), (False, ())])
+def test_one_sync_confirms_all_pending_writes(sync, recovered):
+    cluster, _ = performed(Persist(1, (1,), sync), Persist(2, (2,), sync=False))
+    cluster.settle()
+    assert cluster.cores["n0"].events[2:] == [Stored(2)]
+    cluster.restart("n0", power_loss=True)
+    assert cluster.cores["n0"].events[0].recovered == recovered
+
+
+def test_values_pass_unchanged_even_if_no_host_could_encode_them():
+    body = {"value": object()}
+    trace = Trace("started", body)
+    cluster, call = performed(Persist(1, (body,)), Send("nobody", body), Reply("client", 1, body), trace)
+    cluster.restart("n0")
+    assert call.reply is cluster.in_flight[0].message is cluster.cores["n0"].events[0].recovered[0] is body
+    assert cluster.traces == [("n0", trace)]
+
+
+def test_a_test_may_replace_cores_and_set_clocks():
+    cluster, _ = performed(SetTimer("tick", 1, 2))
+    began = cluster.cores["n0"].now
+    core = Scripted()
+    cluster.cores = {"n0": core}
+    cluster.now_ns = 50
+    cluster.skew_ns["n0"] = 7
+    cluster.fire("n0", "tick")
+    assert (core.now.monotonic_ns, core.now.wall_ns - began.wall_ns) == (50, 57)
+
+
+def test_a_deep_copy_goes_on_independently():
+    cluster, call = performed(Persist(1, (1,)), Reply("client", 1, {"type": "ok"}, 1), SetTimer("tick", 5, 9))
+    copy, copied_call = deepcopy((cluster, call))
+    cluster.crash("n0", power_loss=True)
+    copy.run_for(1)
+    assert copy.cores["n0"].events[2:] == [Stored(1), Timer("tick")]
+    assert (call.reply, copied_call.reply, cluster.now_ns) == (None, {"type": "ok"}, 0)
