@@ -1,0 +1,47 @@
+"""The search by steps finds planted bugs in the rules for elections, commits, quorums and locks."""
+
+import pytest
+from msgspec.structs import replace
+
+from harness.diagnosis.severity import signs
+from harness.hunting.generate_short_run import usual_short_run
+from harness.hunting.generate_stepped_run import stepped_run
+from harness.hunting.recipe import Draft
+from harness.hunting.space import search_space
+from harness.planning.plan import make_plan
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.running.run import Recording
+from nodes.systems import SYSTEMS
+from tests.sample_size import seeds
+
+
+def generated(space, seed):
+    return stepped_run(Draft(space, Streams(seed), usual_short_run), Streams(seed).stream("test"))
+
+
+def anomalies(spec):
+    recording = Recording(make_plan(spec), None)
+    recording.make(None)
+    return set(signs(recording.results()))
+
+
+@pytest.mark.parametrize(
+    ("system", "bug", "first"),
+    [
+        ("raft", "commits-earlier-terms", 4),
+        ("bft", "short-quorum", 0),
+        # These take many runs whenever a change to the search outdates their first seed.
+        pytest.param("raft", "index-before-term", 71, marks=pytest.mark.nightly),
+        pytest.param("bft", "lock-ignored", 11, marks=pytest.mark.nightly),
+        pytest.param("bft", "unproved-valid-round", 23, marks=pytest.mark.nightly),
+    ],
+)
+def test_the_search_finds_a_run_that_fails_only_with_the_bug(system, bug, first):
+    expected = {f"{checker}:{anomaly}" for checker, anomaly in SYSTEMS[system].bugs[bug].caught_by}
+    expected.add("invariants:invariant-violated")  # it may end the rounds before a checker sees the bug
+    space = search_space(RunSpec(system=system, bug=bug))
+    runs = (generated(space, seed) for seed in seeds(1000, first))
+    failed = next((spec for spec in runs if anomalies(spec) & expected), None)
+    assert failed is not None
+    assert not anomalies(replace(failed, bug=None))
