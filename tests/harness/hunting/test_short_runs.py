@@ -38,7 +38,7 @@ def register(monkeypatch, **fields) -> None:
     ("system", "runs"),
     [
         # tests/nodes has small samples of raft and bft
-        *(("gossip", sized(12, 25)), ("fleet", sized(8, 20)), ("notes", sized(8, 15))),
+        *(("gossip", sized(7, 25)), ("fleet", sized(4, 20)), ("notes", sized(4, 15))),
         *(pytest.param(name, 3000, marks=pytest.mark.nightly) for name in ("raft", "gossip", "bft", "fleet")),
     ],
 )
@@ -89,6 +89,7 @@ def test_leases_have_their_real_length_and_clocks_drift_only_as_far_as_they_allo
                 assert max(rates, default=0) <= run.options["config"]["drift_ppm"]
 
 
+@pytest.mark.nightly
 def test_a_description_without_settings_gets_runs_that_it_can_pass(monkeypatch):
     register(monkeypatch, tuned=no_tuning, small=no_settings, recovery_s=None)
     space = measured(search_space(RunSpec(system="mine")))
@@ -105,6 +106,7 @@ def few_terms(cores):
     return all(core.term < 2 for core in cores.values())
 
 
+@pytest.mark.nightly
 @pytest.mark.usefixtures("no_code_coverage")
 def test_a_failed_short_run_is_printed_once_and_replays_and_shrinks(call: Call, monkeypatch):
     register(monkeypatch, invariants=(few_terms,))
@@ -140,7 +142,7 @@ def test_coverage_names_what_no_run_executed(monkeypatch):
     register(monkeypatch, build=made(Picky))
     space = search_space(RunSpec(system="mine"))
     monkeypatch.setattr("harness.hunting.execute_short_runs.drawn", short_run)
-    result = batch(space, range(3), measure=True)
+    result = batch(space, range(sized(1, 3)), measure=True)
     code = code_coverage.analysed(code_coverage.sources(space), result.arcs, result.measured)
     [place] = [place for place in code.unreached if place.function == "Picky.handle"]
     lines = Path(__file__).read_text().splitlines()

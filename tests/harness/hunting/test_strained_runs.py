@@ -7,7 +7,7 @@ import pytest
 from checkers.liveness.quorums import allowance_s
 from harness.diagnosis.severity import signs
 from harness.hunting.generate_short_run import usual_short_run
-from harness.hunting.recipe import Draft, generate
+from harness.hunting.recipe import Draft, Recipe, generate
 from harness.hunting.short_recipes import RECIPES
 from harness.hunting.space import never_generated, search_space, tried
 from harness.planning.plan import make_plan
@@ -18,10 +18,14 @@ from harness.shrinking.inspection import activities
 from nodes.bft.transfers import LARGE_BYTES, SLOWDOWN_MAX, Transfers
 from tests.sample_size import sized
 
+STRAINED = [recipe for recipe in RECIPES if recipe.name in ("large-values", "drift")]
+OTHER = Recipe("other", lambda draft, _: draft.space.base)
+"""takes the remaining seeds without the cost of generating their runs"""
+
 
 def strained_run(space, seed):
-    run = generate(RECIPES, Draft(space, Streams(seed), usual_short_run))
-    return run.spec if run.recipe in ("large-values", "drift") else None
+    run = generate([*STRAINED, OTHER], Draft(space, Streams(seed), usual_short_run))
+    return None if run.recipe == OTHER.name else run.spec
 
 
 def strained(system, is_wanted, count):
@@ -59,8 +63,11 @@ def test_the_allowance_outlasts_tendermints_wait_for_a_large_batch_that_never_co
 
 
 def test_no_link_is_slower_than_tendermints_timeouts_allow_for():
-    slowest = strained_run(search_space(RunSpec(system="bft")), 4278905890)
-    for spec in (slowest, *strained("bft", is_heavy, 300)):
+    space = search_space(RunSpec(system="bft"))
+    always = [recipe._replace(share_ppm=1_000_000) for recipe in RECIPES if recipe.name == "large-values"]
+    slowest = 4278905890
+    for seed in (slowest, *range(300)):
+        spec = generate(always, Draft(space, Streams(seed), usual_short_run)).spec
         size, bytes_s = spec.options["value_bytes"], spec.options["link_bytes_s"]
         allowed_ms = size // LARGE_BYTES * SLOWDOWN_MAX * spec.options["config"]["status_ms"]
         assert 1000 * size / bytes_s < allowed_ms, spec.seed
