@@ -29,6 +29,7 @@ from harness.sim.narrow_link import NarrowLink
 from harness.sim.network import ActiveFaults, Latency, SimLink
 from harness.sim.node import PANIC, Program, SimNode
 from harness.sim.node_log import DiskLatency
+from harness.sim.outgoing_links import OutgoingLinks
 from harness.sim.rounds.manual_cluster import ManualCluster, Parts
 from harness.sim.rounds.player import CLIENT_DELAY_NS, Player, Script
 from harness.sim.rounds.search import Branch, Search, Setting
@@ -103,18 +104,6 @@ def link_maker(spec: RunSpec) -> Callable[..., SimLink]:
 def _as_set(links: Iterable[Link]) -> Container[Link]:
     """Return the links in a container with fast membership tests."""
     return links if isinstance(links, Links) else frozenset(links)
-
-
-class OutgoingLinks(dict[str, SimLink]):
-    """One node's links by destination (KeyError if unknown). Made lazily: a thousand nodes would need a million."""
-
-    def __init__(self, make: Callable[[str], SimLink]) -> None:
-        super().__init__()
-        self._make = make
-
-    def __missing__(self, dst: str) -> SimLink:
-        link = self[dst] = self._make(dst)
-        return link
 
 
 class SimCluster:

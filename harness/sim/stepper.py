@@ -10,10 +10,10 @@ from functools import partial
 from typing import Any, Self
 
 from harness.planning.random_streams import Streams
-from harness.sim.cluster import OutgoingLinks
 from harness.sim.event_loop import World
 from harness.sim.manual_nodes import ManualNodes
 from harness.sim.network import SECOND, ActiveFaults, Latency, SimLink
+from harness.sim.outgoing_links import OutgoingLinks
 from harness.sim.stepper_node import StepperNode
 from nemeses.port import LinkCount
 from nodes import kernel
