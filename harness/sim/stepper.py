@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator
-from copy import deepcopy
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Self
+from typing import Any
 
 from harness.planning.random_streams import Streams
 from harness.sim.event_loop import World
 from harness.sim.manual_nodes import ManualNodes
 from harness.sim.network import SECOND, ActiveFaults, Latency, SimLink
 from harness.sim.outgoing_links import OutgoingLinks
-from harness.sim.stepper_node import StepperNode
+from harness.sim.stepper_node import SavedNode, StepperNode
 from nemeses.port import LinkCount
 from nodes import kernel
 from nodes.description import System
@@ -77,16 +76,19 @@ class Stepper:
         for name in self.names:
             self.restart(name)
 
-    def __deepcopy__(self, memo: dict[int, Any]) -> Self:
-        copy = memo[id(self)] = object.__new__(type(self))
-        for attribute, value in vars(self).items():
-            if attribute not in ("_world", "_syncs", "_manual"):
-                setattr(copy, attribute, deepcopy(value, memo))
-        copy._create_nodes()
-        copy.now_ns = self.now_ns
-        for name, node in copy._manual.nodes.items():
-            node.copy_from(self._manual.nodes[name], memo)
-        return copy
+    def __getstate__(self) -> tuple[dict[str, Any], int, dict[str, SavedNode]]:
+        """Return the state as plain values, because ``deepcopy`` cannot copy the simulator's compiled classes."""
+        rebuilt = ("_world", "_syncs", "_manual")
+        attributes = {name: value for name, value in vars(self).items() if name not in rebuilt}
+        return attributes, self.now_ns, {name: node.save() for name, node in self._manual.nodes.items()}
+
+    def __setstate__(self, state: tuple[dict[str, Any], int, dict[str, SavedNode]]) -> None:
+        attributes, now_ns, nodes = state
+        vars(self).update(attributes)
+        self._create_nodes()
+        self.now_ns = now_ns
+        for name, saved in nodes.items():
+            self._manual.nodes[name].restore(saved)
 
     @property
     def now_ns(self) -> int:

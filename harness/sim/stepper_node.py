@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable, Mapping
-from copy import deepcopy
-from typing import Any, Protocol, cast
+from typing import Any, NamedTuple, Protocol, cast
 
 import msgspec
 
@@ -31,6 +30,16 @@ class Attributes(Protocol):
     cores: dict[str, Any]
     skew_ns: dict[str, int]
     traces: list[tuple[str, kernel.Trace]]
+
+
+class SavedNode(NamedTuple):
+    """A node's state, for copying."""
+
+    core: kernel.Core | None
+    held: list[Send | Reply]
+    durable_token: int
+    timers: list[tuple[int, int, str]]
+    storage: tuple[LogModel[Any], list[Persist]]
 
 
 class ExactStorage(Storage):
@@ -60,9 +69,12 @@ class ExactStorage(Storage):
         self._pending.append(write)
         self._begin_sync()
 
-    def copy_from(self, other: ExactStorage, memo: dict[int, Any]) -> None:
-        self._model = deepcopy(other._model, memo)
-        self._pending = deepcopy(other._pending, memo)
+    def save(self) -> tuple[LogModel[Any], list[Persist]]:
+        return self._model, self._pending
+
+    def restore(self, model: LogModel[Any], pending: list[Persist]) -> None:
+        self._model = model
+        self._pending = pending
         if self._pending:
             self._begin_sync()
 
@@ -108,13 +120,17 @@ class StepperNode(SimNode):
         self._test = test
         self._seeds = seeds
 
-    def copy_from(self, other: StepperNode, memo: dict[int, Any]) -> None:
-        """Become a deep copy of ``other``. ``deepcopy`` itself cannot copy compiled classes."""
-        self._core = deepcopy(other._core, memo)
-        self._held = deepcopy(other._held, memo)
-        self._durable_token = other._durable_token
-        self._storage.copy_from(other._storage, memo)
-        for earliest, spread, name in other.timers.pending():
+    def save(self) -> SavedNode:
+        return SavedNode(
+            self._core, self._held, self._durable_token, self.timers.pending(), self._storage.save()
+        )
+
+    def restore(self, saved: SavedNode) -> None:
+        self._core = saved.core
+        self._held = saved.held
+        self._durable_token = saved.durable_token
+        self._storage.restore(*saved.storage)
+        for earliest, spread, name in saved.timers:
             delay = earliest - self._world.time
             self.timers.set(SetTimer(name, delay, delay + spread))
 
