@@ -235,7 +235,7 @@ class Recording:
         raise_on(self._guard.discrepancy(results))
         if planned.spec.checks_from is not None:
             results = with_other_version(planned.spec, results, input_of)
-        if planned.sut.adapter is not None:
+        if planned.sut.is_probed:
             results = [with_client_activity(result, ops, planned.spec) for result in results]
             results = [with_durability_assumptions(result, input_of(result.checker)) for result in results]
         if self._folder is not None:

@@ -66,7 +66,7 @@ def test_faults_on_the_leader_of_a_real_cluster_outlast_its_failover(recovery_s:
     base = RunSpec(env="process", recovery_s=recovery_s)
     space = SearchSpace(base, ["register"], {"kill": ["kill:leader"]})
     for seed in range(10):
-        spec = drawn(replace(space, stated={"recovery_s"}), seed)
+        spec = drawn(replace(space, stated={"recovery_s"}, nemesis=["kill:leader"]), seed)
         first = make_plan(spec).schedule.faults[0]
         assert first.stop_ms - first.start_ms >= 1000 * min(2 * recovery_s, recovery_s + 20)
         assert 200 * recovery_s <= first.start_ms < first.stop_ms <= 1000 * spec.time_limit

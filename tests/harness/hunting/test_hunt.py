@@ -142,7 +142,7 @@ def test_an_interrupted_hunt_says_so(call: Call, monkeypatch: pytest.MonkeyPatch
 
     install(monkeypatch, lambda _: "valid")
     monkeypatch.setattr("harness.hunting.simulated_scheduler.SimulatedScheduler.new_work", interrupt)
-    called = call("hunt", "--seed", "1", "--jobs", "1")
+    called = call("hunt", "--seed", "1", "--jobs", "1", "--runs", "5")
     assert mentions(called.out, "interrupted", "1 run", "no failures")
     state = read_state(newest("hunt-raft"))
     assert state is not None

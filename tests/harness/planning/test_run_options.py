@@ -36,6 +36,7 @@ VALUES = {
     "check_timeout_s": 2,
     "init_timeout_s": 60,
     "write_back_s": 30,
+    "count_syncs": True,
     "base_image": "debian",
     "image": "redis",
     "links": "gateway",
@@ -67,7 +68,7 @@ def test_an_option_accepts_only_its_type(name: str) -> None:
         ({}, SIMULATED),
         ({"env": "process"}, {"init_timeout_s", "reply_pattern"}),
         ({"env": "docker"}, {"init_timeout_s", "reply_pattern", "base_image", "links", "link_faults"}),
-        ({"env": "process", "system": "redis"}, {*THIRD_PARTY, "write_back_s"}),
+        ({"env": "process", "system": "redis"}, {*THIRD_PARTY, "write_back_s", "count_syncs"}),
         (
             {"env": "docker", "system": "redis", "always": ["checks.py:sound"]},
             {*THIRD_PARTY, "base_image", "image", "eventually_s", "settling_s", "check_timeout_s"},
