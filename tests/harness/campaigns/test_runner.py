@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from checkers.result import Verdict
-from harness.campaigns.runner import read_journal, read_state
+from harness.campaigns.campaign import Planned
+from harness.campaigns.runner import _lanes, read_journal, read_state
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from tests.command_line import Call
@@ -56,6 +57,13 @@ def test_a_python_without_optimisation_is_told_of_once(
     monkeypatch.setattr("sysconfig.get_scheme_names", tuple)
     code, out = run(call)
     assert (code, out.count("--enable-optimizations")) == (0, told)
+
+
+@pytest.mark.parametrize(("env", "order"), [("process", [-1, 0, 3, 1, 4, 2]), ("sim", [-1, 0, 1, 2, 3, 4])])
+def test_cells_take_turns_on_real_clusters(env, order):
+    cells = enumerate([0, 0, 0, 0, 1, 1], -1)
+    [lane] = _lanes(Planned(number, cell, "", "valid", RunSpec(env=env)) for number, cell in cells)
+    assert [one.number for one in lane.waiting] == order
 
 
 def test_the_baseline_can_be_left_out(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
