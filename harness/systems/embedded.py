@@ -8,13 +8,14 @@ are JSON lines.
 from __future__ import annotations
 
 import faulthandler
+import os
 import signal
 import socket
 import socketserver
 import sys
 import threading
 import traceback
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, ClassVar
@@ -107,8 +108,10 @@ def client_file(path: Path, namespace: Mapping[str, Any]) -> dict[str, Any]:
             )
 
     def command(place: Place) -> list[str]:
-        first = [str(ROOT), *filter(None, [place.old_version])]
-        start = f"import sys; sys.path[:0] = {first!r}; from {__name__} import main; main()"
+        old = [place.old_version] if place.old_version else []
+        start = (
+            f"import sys; sys.path[:0] = {[str(ROOT), *old]!r}; from {__name__} import main; main({old!r})"
+        )
         return [sys.executable, "-c", start, str(path), place.address, str(place.folder)]
 
     return {**namespace, "port": PORT, "command": command, "Client": Remote}
@@ -185,11 +188,14 @@ class Session:
                 self._client.close()
 
 
-def main() -> None:
+def main(versions: Sequence[str] = ()) -> None:
     """Run a node. The arguments are the client file, the address to listen on and the data directory.
 
     After SIGTERM, each client finishes its request and is closed, and then the library is.
+
+    The directories ``versions`` and PYTHONPATH precede ``ROOT``, where a copy of the library may be installed.
     """
+    sys.path[:0] = [*versions, *filter(None, os.environ.get("PYTHONPATH", "").split(os.pathsep))]
     file, address, directory = sys.argv[1:]
     declared = load(file).settings
     settings = {**declared, "Client": maintenance.client_of(declared)}

@@ -1,13 +1,14 @@
 """Builds a version in a copy of its files, so that the working tree stays as it is.
 
-A build is cached by the content of its sources and by its command. It is made in its final place, because programs
-record their paths, and it is complete once it has ``BUILD_FILE``.
+A build is cached by its sources, its command and the variables that steer it. It is made in its final place, because
+programs record their paths, and it is complete once it has ``BUILD_FILE``.
 """
 
 from __future__ import annotations
 
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator, Mapping
@@ -28,6 +29,12 @@ from splitbrain_io.platforms import require_linux
 IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
 """tells the build command how to tag an image"""
 LOG_LINES = 3
+TOOL_VARIABLE = re.compile(
+    r"\w*FLAGS|PATH|CC|CXX|JAVA_HOME|GOTOOLCHAIN|RUSTUP_TOOLCHAIN|(CGO|CMAKE|CARGO)_\w+"
+)
+"""environment variables that choose a compiler or its options"""
+LOADED = (".so", ".jar", ".class", ".dll", ".js", ".mjs", ".pyz", ".wasm")
+"""code that runs without being executable"""
 
 Sources = Mapping[str, Path]
 """the path of each file in the repository -> where it is now"""
@@ -38,6 +45,17 @@ class Build(NamedTuple):
     """its directory or image"""
     products: dict[str, str]
     """a digest of each file that the command has made or changed, or of the image"""
+
+    def programs(self) -> list[str]:
+        """Return the paths in the repository of the products that can be run or loaded."""
+        files = files_below(Path(self.version))
+        made = (name for name in files if ascii(name) in self.products and not files[name].is_symlink())
+        return sorted(name for name in made if is_program(files[name]))
+
+
+def is_program(file: Path) -> bool:
+    is_file = os.path.isfile(file)  # noqa: PTH113 (never raises)
+    return is_file and (file.suffix in LOADED or os.access(file, os.X_OK))
 
 
 def files_below(directory: Path) -> dict[str, Path]:
@@ -68,9 +86,8 @@ class Builder:
         inside = Path.cwd().relative_to(self.root)
         try:
             digests = {path: digest(file) for path, file in sorted(sources.items())}
-            inputs = ascii(
-                (self.root, self.command, self.makes_image, inside, digests, sorted(edited.items()))
-            )
+            recipe = (self.root, self.command, self._variables(), self.makes_image, inside)
+            inputs = ascii((recipe, digests, sorted(edited.items())))
             tree = cache_directory() / "builds" / hashlib.sha256(inputs.encode()).hexdigest()[:20]
             record = tree.with_suffix(".json")
             with _locked(tree):
@@ -82,6 +99,14 @@ class Builder:
         except OSError as e:
             raise UsageError(one_line(f"gate: cannot build {name}: {e}")) from e
         return Build(_tag(tree) if self.makes_image else str(tree), products)
+
+    def _variables(self) -> dict[str, str]:
+        """Return the environment variables that the command names, and those of compilers."""
+        if self.command is None:
+            return {}
+        named = re.findall(r"\$\{?(\w+)", self.command)
+        names = (name for name in sorted(os.environ) if name in named or TOOL_VARIABLE.fullmatch(name))
+        return {name: os.environ[name] for name in names}
 
     def _products(self, name: str, tree: Path, inside: Path, sources: Mapping[str, str]) -> dict[str, str]:
         (tree / inside).mkdir(parents=True, exist_ok=True)

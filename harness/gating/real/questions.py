@@ -22,12 +22,14 @@ from harness.gating.real.bench import Bench
 from harness.gating.real.correctness import RealHunt
 from harness.gating.real.deployment import Deployments
 from harness.gating.real.runs import Run, Runs
+from harness.gating.real.shared_programs import reject_shared
 from harness.gating.real.subject import Subject
 from harness.hunting.preparation import Prepared, prepare
 from harness.planning.run_options import COUNT_SYNCS
 from harness.planning.upgrades import is_upgrade
 from harness.planning.versions import is_stack
 from harness.running.unused_versions import unused_versions
+from harness.storage.launch import read_launches
 from harness.storage.store import RESULTS_FILE
 
 COSTS_SHARE, HUNT_SHARE = 0.2, 0.5
@@ -130,7 +132,7 @@ class RealQuestions:
             if run.entry is not None:
                 bench.counts_syncs = counts_syncs
                 bench.attribution.saw_on_base(run)
-                _check_version(run)
+                _check_version(self.subject, run)
                 return
         raise UsageError(one_line(f"gate: the base does not run: {run.why}"))
 
@@ -146,8 +148,10 @@ class RealQuestions:
         self.note(f"  {text}")
 
 
-def _check_version(run: Run) -> None:
+def _check_version(subject: Subject, run: Run) -> None:
     """Raise UsageError if the base's nodes ran the same as the change's would."""
+    for launch in read_launches(run.directory).values():
+        reject_shared(subject, launch.command, run.directory)
     world = msgspec.json.decode((run.directory / RESULTS_FILE).read_bytes())["summary"]["world"]
     for result in unused_versions(world.get("unused_versions", ())):
         raise UsageError(f"gate: {result.why}; a program that git ignores needs --build")

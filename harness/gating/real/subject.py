@@ -42,6 +42,8 @@ class Subject:
     """the changed files in which executed lines are not measured"""
     is_runtime: bool = False
     """whether the change is to Splitbrain's own host for protocols"""
+    programs: Sequence[str] = ()
+    """the paths in the repository of the programs that the base's build has made"""
 
     @property
     def seconds(self) -> float:

@@ -49,7 +49,7 @@ def _of_lines(subject: Subject, directory: Path, *, required: bool) -> Answer:
 
 def of_edited_tests(files: Sequence[Path]) -> Answer:
     """List the changed files of the client and the checks."""
-    text = "This file of the test has changed, and both versions use its new content. Review it."
+    text = "This file of the test is new or has changed, and both versions use its new content. Review it."
     return Answer(
         summary="The client and the checks come from the working tree.",
         findings=[Finding(text=text, level="warning", places=[Place(str(file), 1, 1)]) for file in files],

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 from collections.abc import Callable, Collection, Iterable
@@ -15,10 +16,9 @@ from harness.errors import UsageError
 from harness.gating import acceptance
 from harness.gating.change import HOST, PROSE, Change
 from harness.gating.edits import Edit, edits
-from harness.gating.real.builds import IMAGE_VARIABLE, Builder, digest, files_below, id_of_image
+from harness.gating.real.builds import IMAGE_VARIABLE, Build, Builder, digest, files_below, id_of_image
 from harness.gating.real.marks import Marks
 from harness.gating.real.subject import Choices, Subject
-from harness.live.third_party.versions import Version
 from harness.planning import compose_upgrades, versions
 from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
@@ -27,11 +27,13 @@ from harness.storage.provenance import own_files, program_files
 from harness.systems.embedded import Embedded
 from splitbrain_loader import load
 
-COMPILED = (".c", ".h", ".cc", ".cpp", ".hpp", ".go", ".rs", ".java", ".kt", ".scala", ".cs", ".zig")
+COMPILED = (".c", ".h", ".cc", ".cpp", ".cxx", ".hpp", ".go", ".rs", ".java", ".kt", ".scala", ".cs", ".zig")
 """files that affect a node only through what a build makes of them"""
 NEVER_RUN = (acceptance.FILE, ".github/", ".gitlab-ci.yml", ".gitignore")
 UNIT_TEST = re.compile(r"(^|/)(tests?/|test_[^/]*$|conftest\.py$)|_test\.py$")
 RUNTIME = "runtime"
+NO_BUILD = "true"
+"""the build command of a system whose nodes compile their sources themselves, or do not use them"""
 
 
 class TwoVersions:
@@ -44,7 +46,7 @@ class TwoVersions:
         self._commit = commit
         self._note = note
         self._old = files_below(change.tree)
-        self._new = _working_files(change.root, outputs)
+        self._new = _working_files(change.root, [*outputs, versions.cache_directory()])
         names = sorted(self._old.keys() | self._new.keys())
         relevant = (name for name in names if not (name.endswith(PROSE) or name.startswith(NEVER_RUN)))
         self._changed = list(filter(self._differs, relevant))
@@ -60,16 +62,21 @@ class TwoVersions:
         builder = Builder(self._change.root, command, self._note, makes_image=spec.env == "docker")
         old = builder.build("the base", self._old | self._lent(spec))
         new = builder.build("the change", self._new)
-        tests = self.edited_tests(spec)
-        is_all_built = builder.makes_image or all(name.endswith(COMPILED) for name in self._changed)
-        if new.products and new.products == old.products and is_all_built and not tests:
+        compiled = [name for name in self._changed if name.endswith(COMPILED)]
+        if compiled:
+            _check_products(new, command)
+        programs = old.programs()
+        is_all_built = builder.makes_image or (programs and compiled == self._changed)
+        if is_all_built and new.products == old.products:
             return None
         own = self._names(_named_tests(spec))
         code = [name for name in self._changed if name not in own and not UNIT_TEST.search(name)]
         marks = Marks([edit for name in code for edit in self._edits(name) or ()])
         unmeasured = [name for name in code if self._edits(name) is None]
         spec = replace(spec, version=new.version)
-        return Subject(spec, old.version, choices, marks, self._marked(builder, marks), unmeasured)
+        return Subject(
+            spec, old.version, choices, marks, self._marked(builder, marks), unmeasured, programs=programs
+        )
 
     def runtime(self, spec: RunSpec, choices: Choices) -> Subject:
         """Return a built-in protocol as real nodes. Both versions are copies, so neither has compiled modules."""
@@ -80,9 +87,14 @@ class TwoVersions:
         return Subject(real, self._commit, choices, marks, self._marked(builder, marks), is_runtime=True)
 
     def edited_tests(self, spec: RunSpec) -> list[Path]:
-        """Return the changed files of the client and the checks, with the modules beside them that they import."""
+        """Return the changed files of the client and the checks, with the modules beside them that they import.
+
+        Also return the new files that the base borrows, because a mistake in one looks like a failure of the base.
+        """
         names = self._names([*_named_tests(spec), *own_files(spec)])
-        return [self._change.root / name for name in names if name in self._changed and name in self._old]
+        edited = [name for name in names if name in self._old]
+        borrowed = [name for name, file in self._lent(spec).items() if file == self._new[name]]
+        return [self._change.root / name for name in self._changed if name in edited or name in borrowed]
 
     def _stack(self, spec: RunSpec, command: str | None, choices: Choices) -> Subject | None:
         """Compose builds its images itself, so the versions are copied only for a command that must run first."""
@@ -93,7 +105,9 @@ class TwoVersions:
         if command is not None:
             builder = Builder(self._change.root, command, self._note)
             old = Path(builder.build("the base", self._old).version, names[0])
-            new = Path(builder.build("the change", self._new).version, names[0])
+            built = builder.build("the change", self._new)
+            _check_products(built, command)
+            new = Path(built.version, names[0])
             if (variables := Path(spec.system).absolute().with_name(".env")).is_file():
                 with suppress(FileExistsError):
                     new.with_name(".env").symlink_to(variables)
@@ -108,17 +122,26 @@ class TwoVersions:
         for name in self._changed:
             if name.endswith(COMPILED):
                 raise UsageError(
-                    f"gate: --build: expected a command that compiles the changed {name}, or `true` to skip that"
+                    f"gate: --build: expected a command that compiles the changed {name}, or `{NO_BUILD}` for none"
                 )
 
     def _lent(self, spec: RunSpec) -> dict[str, Path]:
-        """Return the files that the base gets from the working tree: a new test's, and a client that nodes run."""
+        """Return the files that the base gets from the working tree: a new test's, and a client that nodes run.
+
+        For a module that the change has renamed, the base gets its own under the new name.
+        """
         of_test = self._names([*own_files(spec), *program_files(spec), *spec.args])
-        lent = [name for name in of_test if name not in self._old]
+        lent = {name: self._before_renaming(name) for name in of_test if name not in self._old}
         if spec.bin is None and spec.system.endswith(".py"):
             client = load(spec.system).settings.get("Client")
-            lent += self._names([spec.system]) if Embedded in getattr(client, "__mro__", ()) else []
-        return {name: self._new[name] for name in lent}
+            if Embedded in getattr(client, "__mro__", ()):
+                lent |= {name: self._new[name] for name in self._names([spec.system])}
+        return lent
+
+    def _before_renaming(self, name: str) -> Path:
+        file = self._new[name]
+        former = versions.former_file(self._change.root, self._change.tree, file)
+        return former if former.is_file() else file
 
     def _marked(self, builder: Builder, marks: Marks) -> str | None:
         root = self._change.root
@@ -133,7 +156,10 @@ class TwoVersions:
     def _differs(self, name: str) -> bool:
         if name not in self._old or name not in self._new:
             return True
-        return digest(self._old[name]) != digest(self._new[name]) and self._edits(name) != []
+        old, new = self._old[name], self._new[name]
+        if digest(old) == digest(new):
+            return False
+        return self._edits(name) != [] or _interpreter(old) != _interpreter(new)
 
     def _edits(self, name: str) -> list[Edit] | None:
         """Return the edits to a Python file; None for any other."""
@@ -144,24 +170,47 @@ class TwoVersions:
         return None
 
 
+def _interpreter(script: Path) -> bytes:
+    """Return the ``#!`` line of an executable script, which is more than a comment."""
+    first = script.read_bytes().partition(b"\n")[0] if os.access(script, os.X_OK) else b""
+    return first if first.startswith(b"#!") else b""
+
+
+def _check_products(build: Build, command: str | None) -> None:
+    """Raise UsageError for a command such as ``go install``, whose second result replaces the first."""
+    if not build.products and command != NO_BUILD:
+        raise UsageError(
+            f"gate: --build: {command!r} made no file in {build.version}, so both versions would run the same; "
+            "expected it to write its results there"
+        )
+
+
 def with_ready_base(spec: RunSpec, base: str, choices: Choices) -> Subject | None:
     """Compare what a run would use anyway with a directory or an image; None if both are the same."""
     return None if _is_same(spec, base) else Subject(spec, base, choices)
 
 
 def _is_same(spec: RunSpec, base: str) -> bool:
-    project, _, _ = sources(spec)
+    project, programs, _ = sources(spec)
     if project is not None:
         return not compose_upgrades.differences(project, base).changes
     if spec.env == "docker":
         image = IMAGE.of(spec) or str(getattr(adapter(spec), "image", ""))
+        if image == base:
+            raise UsageError(f"gate: --base: {base} is the image under test; expected an earlier one")
         return bool(image) and id_of_image(image) == id_of_image(base)
-    old = files_below(Path(base))
-    if spec.bin is not None and len(old) == 1:
-        old = {spec.bin: Path(Version(base).program(spec.bin))}
-    new = {name: Path(name if Path(name).exists() else shutil.which(Path(name).name) or name) for name in old}
-    is_other_file = all(new[name].is_file() and new[name].resolve() != old[name].resolve() for name in old)
-    return bool(old) and is_other_file and all(digest(old[name]) == digest(new[name]) for name in old)
+    return _has_same_files(Path(base), programs if spec.bin is None else [spec.bin])
+
+
+def _has_same_files(base: Path, programs: Iterable[str]) -> bool:
+    """Compare a directory with the ``programs`` under test, and its other files with the project's."""
+    tested = {Path(program).name: shutil.which(program) or program for program in programs}
+    files = files_below(base).items()
+    pairs = [(old.resolve(), Path(tested.get(old.name, name)).resolve()) for name, old in files]
+    comparable = [(old, new) for old, new in pairs if old.is_file() and new.is_file()]
+    if base == Path.cwd() or (comparable and all(old == new for old, new in comparable)):
+        raise UsageError(f"gate: --base: {base} has the version under test; expected an earlier one")
+    return bool(pairs) and comparable == pairs and all(digest(old) == digest(new) for old, new in pairs)
 
 
 def _named_tests(spec: RunSpec) -> list[str]:

@@ -3,18 +3,23 @@
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import yaml
 
 from harness.cli.init_gate import FILE
+from harness.errors import UsageError
 from harness.gating.edits import edits
 from harness.gating.real.marks import Marks
+from harness.gating.real.shared_programs import reject_shared
 from harness.gating.real.subject import Choices
 from harness.gating.scope import scope_of
 from harness.live.processes.process import Binary
 from harness.live.third_party.versioned_program import unused_sources
+from harness.live.third_party.versions import Version
 from harness.planning.spec import RunSpec
+from harness.systems import embedded
 from tests.command_line import refused
 from tests.harness.gating import projects
 from tests.harness.gating.projects import git
@@ -79,6 +84,118 @@ def test_a_directory_of_programs_as_the_base(project):
     assert not subjects("target/kv", base="old")
     Path("target/kv").write_text("#!/bin/sh\necho 2\n")
     assert outputs(*subjects("target/kv", base="old")) == ["1", "2"]
+
+
+def script(path, output=1):
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    Path(path).write_text(f"#!/bin/sh\necho {output}\n")
+    Path(path).chmod(0o755)
+
+
+@pytest.fixture
+def installed(tmp_path_factory, monkeypatch):
+    directory = tmp_path_factory.mktemp("bin")
+    script(directory / "kv")
+    monkeypatch.setenv("PATH", str(directory), prepend=":")
+
+
+@pytest.mark.usefixtures("project", "installed")
+def test_a_base_directory_is_compared_with_the_program_under_test():
+    for name in ("old/kv", "old/kv.conf", "kv.conf"):
+        script(name)
+    script("target/kv", 2)
+    assert subjects("target/kv", base="old")
+    assert not subjects("kv", base="old")
+    for base in (".", "target"):
+        with pytest.raises(UsageError, match="under test"):
+            subjects("target/kv", base=base)
+
+
+@pytest.mark.usefixtures("installed")
+def test_a_program_of_neither_build_is_refused(project):
+    script("kv.c")
+    project.commit("", **{".gitignore": "out\nvenv\nstore", "kv.conf": ""})
+    for name in ("kv.c", "out/kv", "out/stale", "venv/bin/tool", "venv/pyvenv.cfg", "store/start"):
+        script(name, 2)
+    [subject] = subjects("out/kv", build="mkdir out; cp kv.c out/kv")
+
+    def check(*words):
+        reject_shared(subject, Version(subject.base).command([*words, "kv.conf"]), Path("store"))
+
+    for program in ("out/kv", "venv/bin/tool", "store/start", "sh"):
+        check(program)
+    for words in (["kv"], ["out/stale"], ["sh", "out/stale"]):
+        with pytest.raises(UsageError, match=words[-1]):
+            check(*words)
+
+
+@pytest.mark.usefixtures("project")
+def test_a_build_that_makes_no_program_proves_nothing():
+    Path("kv.go").write_text("package main")
+    assert subjects("go", "run", ".", build="touch go.sum")
+    assert subjects("go", "run", ".", build="true")
+    with pytest.raises(UsageError, match="--build"):
+        subjects("kv", build="cp kv.go /dev/null || :")
+
+
+def test_other_variables_make_another_build(project, monkeypatch):
+    project.edit("")
+    bases = []
+    for name in ("CFLAGS", "UNRELATED", "MODE", "CXX"):
+        monkeypatch.setenv(name, "other")
+        bases += [one.base for one in subjects("./kv", build="echo $MODE > kv")]
+    assert bases[0] == bases[1]
+    assert len(set(bases)) == 3
+
+
+def test_a_cache_in_the_working_tree_is_no_change(project, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(project.root / ".cache"))
+    assert not subjects("./kv")
+
+
+def test_the_base_runs_its_own_version_of_a_renamed_script(project):
+    project.commit("import os\nimport sys\nprint(1)\n")
+    Path("protocol.py").rename("server.py").write_text("import os\nimport sys\nprint(2)\n")
+    assert outputs(*subjects(sys.executable, "-S", "server.py")) == ["1", "2"]
+
+
+def test_a_new_program_that_the_base_borrows_is_listed(project):
+    script("kv")
+    scope = scope_of("main", [RunSpec(name="kv", bin="./kv", env="process")], None, Choices(), [], str)
+    assert scope.edited_tests == {"kv": [project.root / "kv"]}
+
+
+def test_the_interpreter_and_mode_of_a_script_count(project):
+    Path("protocol.py").chmod(0o755)
+    project.commit("#!/bin/python\n")
+    project.edit("#!/bin/python -O\n")
+    assert subjects("./protocol.py")
+    project.edit("#!/bin/python\n# a comment\n")
+    assert not subjects("./protocol.py")
+    Path("protocol.py").chmod(0o644)
+    assert subjects("./protocol.py")
+
+
+def test_variables_lead_into_the_build(project, monkeypatch):
+    project.edit("")
+    [subject] = subjects("./kv", build="mkdir lib")
+    monkeypatch.setenv("LD_LIBRARY_PATH", f"/opt:{project.root}/lib")
+    found = Version(subject.base).variables({"PYTHONPATH": f"{project.root}/lib", "PATH": "/opt", "A": ""})
+    assert found["LD_LIBRARY_PATH"] == f"/opt:{subject.base}/lib"
+    assert found["PYTHONPATH"].endswith(f"{subject.base}/lib")
+    assert found["PATH"].endswith(":/opt")
+    assert not found["A"]
+
+
+def test_an_embedded_node_prefers_its_version_to_an_installed_copy(tmp_path, monkeypatch):
+    for name in ("installed", "build"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "library.py").write_text(f"import os; print({name!r}, flush=True); os._exit(0)")
+    (client := tmp_path / "client.py").write_text("import library")
+    monkeypatch.setattr(embedded, "ROOT", tmp_path / "installed")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path / "build"), prepend=":")
+    command = embedded.client_file(client, {})["command"](Mock(old_version="", address="127.0.0.1"))
+    assert subprocess.check_output(command, text=True).split() == ["build"]
 
 
 def test_a_version_that_no_command_uses_is_noticed(project):
