@@ -76,9 +76,10 @@ class RealQuestions:
             unmixed = [run for run in bench.runs.ended if not any(map(is_upgrade, run.spec.disturbances()))]
             answers[DEPLOYABLE] = deployments.answer([*unmixed, *hunt.runs])
         answers[SLOWER] = slower
-        of_change = [run for run in (*hunt.runs, *bench.runs.ended) if run.spec.upgrade_from is None]
+        runs = [*hunt.runs, *bench.runs.ended]
+        of_change = [run for run in runs if run.spec.upgrade_from is None]
         tried = hunt.scheduler.coverage([run.entry for run in of_change if run.entry], is_final=True)
-        answers[TESTED] = tested.answer(subject, tried, self.directory, required=require_tested)
+        answers[TESTED] = tested.answer(subject, tried, runs, self.directory, required=require_tested)
         name = subject.spec.name
         return [Section(name, asked, one, self._seconds.get(asked, 0.0)) for asked, one in answers.items()]
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from harness.campaigns.hunt_coverage import Tried
 from harness.gating import untested
 from harness.gating.answers import Answer, Finding, Place
+from harness.gating.real.runs import Run
 from harness.gating.real.subject import Subject
 from harness.planning.upgrades import is_upgrade
 from nemeses.phrases import listing
@@ -15,9 +16,12 @@ from nemeses.phrases import listing
 FILES_MAX = 3
 
 
-def answer(subject: Subject, tried: Tried, directory: Path, *, required: bool) -> Answer:
-    """``directory`` has all runs. If the changed lines are ``required``, one that never ran fails the change."""
-    found = _of_lines(subject, directory, required=required)
+def answer(subject: Subject, tried: Tried, runs: Sequence[Run], directory: Path, *, required: bool) -> Answer:
+    """``directory`` has the ``runs``. If the changed lines are ``required``, one that never ran fails the change."""
+    if subject.marked_version and all(run.spec.version != subject.marked_version for run in runs):
+        found = Answer(summary="The gate ended before it measured which changed lines ran.")
+    else:
+        found = _of_lines(subject, directory, required=required)
     workloads = ", ".join(name for name, runs in tried.workloads.items() if runs) or "none"
     effective = [name for name, faults in tried.shapes.items() if faults]
     types = ", ".join(dict.fromkeys(name.partition(":")[0] for name in effective)) or "none"

@@ -11,7 +11,9 @@ import yaml
 from harness.cli.init_gate import FILE
 from harness.errors import UsageError
 from harness.gating.edits import edits
+from harness.gating.real import tested
 from harness.gating.real.marks import Marks
+from harness.gating.real.runs import Run
 from harness.gating.real.shared_programs import reject_shared
 from harness.gating.real.subject import Choices
 from harness.gating.scope import scope_of
@@ -211,6 +213,15 @@ def test_mistakes_get_one_line(project, call):
     refused(call("gate", "--base=.", "--bin=./kv", "--build=make"), "--build", "commit")
     refused(project.gate("--build=make"), "--build")
     refused(project.gate("--bin=./kv"), "--bin")
+
+
+def test_only_runs_with_marks_show_that_a_line_never_ran(project):
+    project.edit(projects.REFACTORED)
+    [subject] = subjects(sys.executable, "protocol.py")
+    tried = Mock(workloads={}, shapes={}, skipped={}, dropped={}, unreached=[])
+    for spec, findings in ((subject.spec, 0), (subject.marked(subject.spec), 1)):
+        answer = tested.answer(subject, tried, [Run(spec)], project.root, required=True)
+        assert len(answer.findings) == findings
 
 
 MARKED = """\
