@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from harness.campaigns.time_left import left_text
 from harness.errors import UsageError
 from harness.gating import (
     acceptance,
@@ -123,6 +124,8 @@ class Gate:
         self._sections: list[Section] = []
         self._executed: set[Statement] = set()
         self._mutations = Mutations()
+        self._until = 0.0
+        """when the budgets of all protocols end"""
 
     def run(self, protocols: Sequence[Affected], subjects: Sequence[Subject] = ()) -> list[Section]:
         """Return the answers about protocols and real systems. Raises UsageError if the base does not load."""
@@ -130,7 +133,8 @@ class Gate:
             if not protocol.is_new:
                 base = under_test(msgspec.structs.replace(protocol.spec, version=self._base_of(protocol)))
                 isolation.reject_shared(self.change, base)
-        for protocol in protocols:
+        for done, protocol in enumerate(protocols):
+            self._until = time.monotonic() + self.seconds * (len(protocols) - done)
             first = len(self._sections)
             self._ask_about(protocol)
             self._sections[first:] = sorted(
@@ -266,7 +270,10 @@ class Gate:
         )
 
     def _inquiry(self, protocol: Affected, question: str, seconds: float) -> Inquiry:
-        self.note(f"{protocol.name}: {question} (up to {seconds:.0f} s)")
+        left_s = max(seconds, self._until - time.monotonic())
+        self.note(
+            f"{protocol.name}: {question} (up to {seconds:.0f} s; about {left_text(left_s)} in simulation)"
+        )
         directory = self.directory / protocol.name / question.rstrip("?").rpartition(" ")[2]
         until = time.monotonic() + seconds
         return Inquiry(

@@ -70,6 +70,7 @@ def test_a_bug_is_stopped_explained_and_retried(project, monkeypatch):
     fixed = project.gate("--minutes=30")
     assert fixed.code == 0, fixed
     assert "1 known failure" in fixed.out
+    assert re.search(r"\d+ min left", fixed.out)
 
 
 @pytest.mark.nightly
