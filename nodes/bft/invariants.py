@@ -141,10 +141,10 @@ class _Process:
             elif type(record) is Decided:
                 decided, top = record.certificate, top + 1
                 assert decided.height == top, (
-                    f"the node's compacted log was missing the decision for height {top}"
+                    f"the node's compacted log had the decision for height {decided.height}; expected height {top}"
                 )
                 assert value_of(*content_of(decided)) == decided.value, (
-                    f"the node's compacted log was missing the batch for height {top}"
+                    f"the node's compacted log had no batch that matches the decision for height {top}"
                 )
             elif type(record) in (Spoke, Locked):
                 said = record.statement if type(record) is Spoke else record.certificate
@@ -160,15 +160,21 @@ class _Process:
 
     def _certified(self, proof: Certificate, kind: str) -> None:
         signers = self.at(proof.height).heard.get(_claim(proof), set()).intersection(proof.signatures)
-        assert proof.kind == kind and len(signers) >= self.quorum, (
-            f"the node acted as if it had a quorum of {kind}s, but it had received only {len(signers)} "
-            f"votes ({_name(proof)})"
+        assert proof.kind == kind, (
+            f"the node used a certificate of {proof.kind}s where it needed {kind}s ({_name(proof)})"
+        )
+        assert len(signers) >= self.quorum, (
+            f"the node acted as if it had a quorum of {self.quorum}, but had received that vote from {len(signers)} "
+            f"of the {len(proof.signatures)} nodes in its certificate ({_name(proof)}, valid round "
+            f"{proof.valid_round})"
         )
 
     def _speak(self, said: Statement) -> None:
         """A node signs its statements in order, one for each step, and each by its rule in the paper."""
         at, place = self.at(said.height), (said.round, ORDER[said.kind])
-        assert place > at.last, f"the node signed a {_name(said)} although it was already past that step"
+        assert place > at.last, (
+            f"the node signed a {_name(said)} although it had already signed for that step or a later one"
+        )
         at.last, at.logged[_claim(said)] = place, UNSYNCED
         self.unsynced.append((at, _claim(said)))
         if said.round:
@@ -186,7 +192,9 @@ class _Process:
             proposer = self.members[(said.height + said.round) % len(self.members)]
             proposed = at.heard.get((PROPOSAL, said.round, said.value, said.valid_round), ())
             assert said.by == proposer if said.kind == PROPOSAL else proposer in proposed, (
-                f"the node signed a {_name(said)}, although proposer {proposer} had not proposed that value"
+                f"the node signed a {_name(said)} with valid round {said.valid_round}, but "
+                + ("was not" if said.kind == PROPOSAL else "had no such proposal from")
+                + f" that round's proposer, {proposer}"
             )
             assert said.valid_round >= at.locked_round, (
                 f"the node signed a {_name(said)} with valid round {said.valid_round}, although it was "
@@ -213,7 +221,8 @@ class _Process:
         assert any(claim[1] >= round_ and not token for claim, token in at.logged.items()) or self._passed(
             at, round_ - 1
         ), (
-            f"the node entered round {round_} of height {height} before a quorum had finished the previous round"
+            f"the node entered round {round_} of height {height}, but had received neither a quorum of "
+            "precommits of the previous round nor statements of f+1 nodes from beyond it"
         )
 
     def send(self, effect: Send) -> None:
@@ -228,7 +237,7 @@ class _Process:
         elif type(message) is Proposal and message.statement.by != self.core.id:
             assert (
                 message.statement.height < self.core.height or message.statement.value in self.core.values
-            ), f"the node forwarded an invalid {_name(message.statement)}"
+            ), f"the node forwarded a {_name(message.statement)}, which it did not hold as valid"
         said = message.statement if type(message) is Proposal else message
         if type(said) is Statement and said.by == self.core.id:
             token = self.at(said.height).logged.get(_claim(said), UNSYNCED)
@@ -238,7 +247,7 @@ class _Process:
         elif type(message) is Certificate and message is not self.sent:
             self.sent = message
             assert len(message.signatures) >= self.quorum, (
-                f"the node sent a {_name(message)} without a quorum"
+                f"the node sent a certificate without a quorum of signatures ({_name(message)})"
             )
             assert message.bare or value_of(*content_of(message)) == message.value, (
                 f"the node sent the {_name(message)} with a batch that did not match the signed hash"
@@ -254,17 +263,20 @@ class _Process:
             f"recorded round {at.locked_round}"
         )
         assert (core.round, ORDER.get(core.step, 0)) >= at.last, (
-            f"the node returned to an earlier step after voting in round {at.last[0]}"
+            f"the node was at step {core.step} of round {core.round}, which precedes a statement that it had "
+            f"signed in round {at.last[0]}"
         )
         for (round_, kind), said in core.tally.agreed.items():
             assert said.value not in core.values or (kind == PREVOTE and round_ <= state[3]), (
-                f"the node received a {_name(said)} from a quorum, but did not act on it"
+                f"the node's tally showed a quorum ({_name(said)}), but the node was still at that height, "
+                f"with valid round {state[3]}"
             )
         if valid is not None and len(ended := core.tally.said(core.round, PRECOMMIT)) >= self.quorum:
             to = self.members[(core.height + core.round + 1) % len(self.members)]  # Lemma 6
             knows = to == core.id or any((said.by, said.value) == (to, valid.value) for said in ended)
             assert knows or (to, valid.round) in at.shared, (
-                f"the node ended round {core.round} without sending its certificate to the next proposer "
+                f"the node counted a quorum of precommits in round {core.round}, but had not sent its "
+                f"certificate to the next proposer, {to} "
                 f"({_name(valid)})"
             )
         if state == before:
@@ -440,12 +452,12 @@ class Execution:
             self._states.pop(height - REMEMBERED, None)
         theirs, their_snapshot = self._states.get(height, (None, snapshot))
         assert checksum == theirs or None in (checksum, theirs), (
-            f"the node's state at height {height} differed from that of the other honest nodes"
+            f"the node's state at height {height} differed from the first one that an honest node had there"
         )
         # A node that has loaded a snapshot knows that it will be certified.
         if not ledger.certified or ledger.certified[-1].proof.height <= height:
             assert snapshot == their_snapshot, (
-                f"the node's snapshot at height {height} differed from that of the other nodes"
+                f"the node's snapshot at height {height} differed from the first one that an honest node had there"
             )
 
     def _answer(self, reply: Reply) -> None:
@@ -459,7 +471,7 @@ class Execution:
         )
         if code in (kernel.TEMPORARILY_UNAVAILABLE, kernel.ABORT):
             assert request not in self._answers, (
-                f"the node wrongly reported that request {name} had not been executed"
+                f"the node responded to request {name} with error {code}, although a decided batch had accepted it"
             )
         elif request in self._answers:
             data = data_of(reply.body) | {"signature": None}
@@ -469,7 +481,7 @@ class Execution:
             )
         else:
             assert len(self._answers) >= REMEMBERED, (
-                f"the node returned a result for request {name}, although the request had not been executed"
+                f"the node returned a result for request {name}, although no decided batch had accepted it"
             )
 
 
@@ -547,7 +559,8 @@ class CatchUp:
                     lag.owing[effect.to] = m.number
         if type(event) is Receive and type(m := event.message) is Status and m.height > core.height:
             assert event.src in lag.asked or len(lag.asked) > f, (
-                "the node was behind, but asked too few peers for the missing decisions"
+                f"{event.src} reported a later height, but the node had sent its status neither to it nor to "
+                "f+1 peers in this tick"
             )
         elif type(event) is Receive and type(m) is ChunkRequest and event.src not in lag.served:
             held = filter(None, (*core.ledger.certified, core.ledger.pending))
@@ -564,7 +577,9 @@ class CatchUp:
                 "stalled the download"
             )
         if lag.decided:
-            assert core.height not in lag.decided, f"the node ignored the decision for height {core.height}"
+            assert core.height not in lag.decided, (
+                f"the node had received the decision for height {core.height}, but was still at that height"
+            )
             lag.decided = {height for height in lag.decided if height > core.height}
         lag.height, lag.values = core.height, tuple(core.values)
 
@@ -662,6 +677,6 @@ class Timeouts:
         if delay_ns is not None and core.step == PROPOSE and max(sizes) < LARGE_BYTES:
             grown = (delay_ns // MS - config.propose_ms) // config.growth_ms - core.round
             assert wait.must_grow <= grown <= len(wait.expired), (
-                f"the node increased its timeout {grown} times before height {core.height}; expected "
+                f"the node's timeout at height {core.height} amounted to {grown} increases; expected "
                 f"{wait.must_grow:d} to {len(wait.expired)} increases (at most one per timed-out round)"
             )

@@ -205,7 +205,7 @@ class _Node:
                 _require((record.origin, 1) not in made.updates, "the node reused a writer ID")
                 _require(
                     record.syncing or len(self._core.members.names) == 1,
-                    "the node started empty but did not wait for its initial sync",
+                    "the node started empty, but did not log that its initial sync was pending",
                 )
             self._add(record)
         if new:
@@ -282,13 +282,15 @@ class _Node:
             "the node's in-memory state and its log disagreed on whether the initial sync was pending",
         )
         if not self._touched and self._standing not in (-1, log.standing):
-            raise AssertionError("the node changed its data without logging the change")
+            raise AssertionError(
+                "the checksum of the node's live updates changed in a step that logged no update"
+            )
         for at, update in self._touched.items():
             held = {rival.dot for rival in replica.data.rivals(update)}
             if wrong := sorted(held ^ logged.slot(at).keys()):
                 raise AssertionError(
-                    f"the node held update {text(wrong[0])} in memory, but that update was missing from the "
-                    "log or had been overwritten"
+                    f"the node held update {text(wrong[0])} in memory, but by its log that update was "
+                    "not a current value"
                     if wrong[0] in held
                     else f"update {text(wrong[0])} was logged and never overwritten, but was missing from "
                     "the node's memory"
@@ -358,7 +360,7 @@ class _Node:
     def _check_reply(self, request: dict[str, Any], reply: Reply, *, updated: bool) -> None:
         kind, key, logged = request["type"], request.get("key"), self._logged
         if reply.body["type"] == "error" and reply.body["code"] != KEY_DOES_NOT_EXIST:
-            _require(not updated, "the node rejected a request that it had executed")
+            _require(not updated, "the node rejected a request, but wrote to its log in the same step")
             return
         _require(
             not (logged.syncing and kind in NEED_DATA), f"the node served `{kind}` before its initial sync"
@@ -370,7 +372,7 @@ class _Node:
         elif kind == "remove":
             _require(
                 not logged.slot(("or-set", key, canonical(request["element"]))),
-                "the node acknowledged `remove`, but the element was still in the set",
+                "the node acknowledged `remove`, but by its log the element was still in the set",
             )
         else:
             _require(updated, f"the node acknowledged `{kind}` without logging it")
@@ -382,7 +384,10 @@ class _Node:
             _require_logged("the broadcast messages", reply["messages"], logged.read("messages", None))
         crdt = crdt or next((kind for kind in READ_FIRST if logged.holds(kind, key)), "lww-register")
         if crdt == "lww-register" and not logged.holds(crdt, key):
-            _require("value" not in reply, "a read returned a value for a key that did not exist")
+            _require(
+                "value" not in reply,
+                "a read returned a value for a register that the node's log does not have",
+            )
         else:
             _require_logged(f"the {crdt} at key {key!r}", reply.get("value"), logged.read(crdt, key))
 
@@ -395,7 +400,7 @@ class _Node:
                 holds = self._cluster.made.may_be_absent(dot, report.have)
                 _require(
                     holds,
-                    "the node reported update {} as overwritten, but lacked the update that overwrote it",
+                    "the node reported update {} as overwritten, but its version vector covered no successor",
                     dot,
                 )
 
@@ -423,7 +428,7 @@ class _Node:
         is_whole = len(reports) >= WAITING_MAX or named == sum(logged.have.values()) - len(logged.live)
         _require(
             is_whole,
-            "the node gave a peer the wrong count of overwritten updates",
+            "the node's reports in this step named a wrong count of overwritten updates",
         )
 
     def _check_departed(self, event: Any, reports: list[Missing]) -> None:
@@ -549,7 +554,7 @@ class _InitialSync:
                 is_spare = not members.is_founder(name) and members.of(name) == (0, "left")
                 if is_spare and name in silent and name not in self._asked:
                     raise AssertionError(
-                        f"the node started a new cluster without asking whether {name} already belonged to one"
+                        f"the node ended its initial sync empty, without asking whether {name} belonged to a cluster"
                     )
 
     def check_pending(self) -> None:
@@ -557,7 +562,7 @@ class _InitialSync:
             is_new = self._are_most(self._empty(self._said_ms))
             _require(
                 not is_new,
-                "the node kept waiting for its initial sync, although a majority of nodes had no data",
+                "the node kept waiting for its initial sync, although a majority had reported having no data",
             )
 
 
@@ -587,7 +592,7 @@ class _Time:
             is_own = abs(update.stamp - max(now.wall_ns, seen_ns)) <= slack_ns
             _require(
                 is_own,
-                "the node was the only member, but did not use its own clock to timestamp update {}",
+                "the node was the only member, but the timestamp of update {} was far from its own clock",
                 update.dot,
             )
         elif self._is_known and self._earliest_ns is not None:
@@ -645,7 +650,9 @@ class _View:
         incarnation, state = self._core.members.of(claim.member)
         if (incarnation, RANK[state]) <= (claim.incarnation, RANK[claim.state]):
             raise AssertionError(
-                f"the node did not refute an outdated or false `{claim.state}` claim about itself"
+                f"the node did not refute a conflicting `{claim.state}` claim about its incarnation "
+                f"{claim.incarnation}: "
+                f"it held itself {state} in incarnation {incarnation}"
             )
         for effect in effects if owed else ():
             if type(effect) is Send and effect.to == src and isinstance(effect.message, WITH_CLAIMS):
@@ -698,13 +705,16 @@ class _View:
         elif claim["state"] == "suspect":
             _require(
                 member in self.unanswered.values(),
-                f"the node suspected {member}, although no probe of {member} had gone unanswered",
+                f"the node suspected {member}, although its last probe was answered or went to another node",
             )
         else:
             config = self._core.config
             due = now.monotonic_ns - config.suspicion_mult * config.probe_interval_ms * MS
             is_due = before is not None and before[:2] == (incarnation, "suspect") and before[2] <= due
-            _require(is_due, f"the node declared {member} dead before the suspicion timeout had expired")
+            _require(
+                is_due,
+                f"the node declared {member} dead without having suspected that incarnation for a whole timeout",
+            )
 
     def check_period(self, timer: str, effects: Sequence[Effect]) -> None:
         """Check that a periodic task does its work and is scheduled again."""

@@ -80,8 +80,8 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
         key in node.started or (origin and copies and _has_effect(core, copies[0][0]))
     ):
         why = (
-            f"{core.id} reported that request {client}:{msg_id} had failed, although a copy of the "
-            "request could still take effect"
+            f"{core.id} reported that request {client}:{msg_id} had failed, although the request had "
+            "been appended or forwarded"
         )
         raise ViolationError("RefusalIsFinal", why)
     node.started.discard(key)
@@ -104,7 +104,7 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
             is_recorded = session[0] > msg_id or (session[0] == msg_id and session[1] == reply)
         if not is_recorded:
             why = (
-                f"{core.id} responded to request {client}:{msg_id} without recording the response in the "
+                f"{core.id} responded to request {client}:{msg_id} without having that response in the "
                 "client's session"
             )
             raise ViolationError("SessionKept", why)
@@ -123,7 +123,7 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
         reign.confirm(core, node.members)
     if reign.confirmed <= last_round and core.now_ns >= reign.lease_end_ns(core):
         why = (
-            f"{core.id} served the read {client}:{msg_id} without a lease, although no majority had "
+            f"{core.id} served the read {client}:{msg_id} without a valid lease, although no majority had "
             "confirmed its leadership since the read arrived"
         )
         raise ViolationError("ReadConfirmed", why)

@@ -55,21 +55,23 @@ def asked(node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequen
     if free and worthy and not granted:
         raise ViolationError(
             "VoteDeserved",
-            f"{core.id} denied {what}, although the candidate was eligible and the vote would not have "
+            f"{core.id} did not grant {what}, although the candidate was eligible and the vote would not have "
             "disrupted an active leader",
         )
     if core.lacks_state and core.role is CANDIDATE and is_alone(core, core.members):
         return  # it campaigns in the same step, to share its log
     if free and m.term <= node.term and (answer is None or answer.term != core.term):
-        raise ViolationError("StaleRejected", f"{core.id} denied {what} without reporting its own term")
+        raise ViolationError(
+            "StaleRejected", f"{core.id} did not grant {what}, and did not report its own term"
+        )
     if free and kind is Vote and m.term > core.term:
         raise ViolationError(
             "TermAdopted",
-            f"{core.id} denied {what}, but stayed in term {core.term} instead of adopting the higher term",
+            f"{core.id} did not grant {what}, but stayed in term {core.term} instead of adopting the higher term",
         )
     resets = any(type(e) is SetTimer and e.name == "election" for e in effects)
     if resets and not (granted and kind is Vote) and node.role is not LEADER and not core.lacks_state:
-        raise ViolationError("TimerRuns", f"{core.id} postponed its own election when asked to grant {what}")
+        raise ViolationError("TimerRuns", f"{core.id} reset its election timer when asked to grant {what}")
     if kind is PreVote and (core.term, core.vote) != (node.term, node.vote):
         raise ViolationError("VoteKept", f"{core.id} changed its term or vote when asked to grant {what}")
 
@@ -101,7 +103,7 @@ def sent_request_vote(node: Node, send: Send, events: Sequence[Any]) -> None:
         if not any(type(e) is Receive and e.message == TakeOver(m.term - 1) for e in events):
             why = (
                 f"{core.id} started an election in term {m.term} as part of a leadership transfer, but the "
-                "previous term's leader had not requested a transfer"
+                "step handled no such request from the previous term"
             )
             raise ViolationError("LeaseRespected", why)
         return
@@ -122,7 +124,7 @@ def counted_votes(cluster: Cluster, core: Raft) -> None:
         if counted and (wrong := counted - _given(cluster, core, kind, term)):
             why = (
                 f"{core.id} counted a {kind.__name__} from {min(wrong)} for term {term}, but {min(wrong)} "
-                "never granted it"
+                "had not granted it"
             )
             raise ViolationError("VotesGiven", why)
 

@@ -40,7 +40,7 @@ def sent_heartbeat_reply(node: Node, send: Send, events: Sequence[Any]) -> None:
     else:
         why = (
             f"{core.id} acknowledged heartbeat round {m.round} of term {m.term}, but had not received "
-            "that heartbeat"
+            "that heartbeat in this step"
         )
         raise ViolationError("ReadConfirmed", why)
     if send.after is None and core.version >= 1 and len(events) == 1:
@@ -54,7 +54,7 @@ def bound(node: Node) -> None:
     if not _at(core, node.bound_ns - 1, core._hears_a_leader):
         raise ViolationError(
             "LeaseRespected",
-            f"{core.id} was ready to vote for another node before the leader's lease had expired",
+            f"{core.id} would count its leader as silent within one election timeout of responding to a heartbeat",
         )
 
 
@@ -79,7 +79,7 @@ def confirmed(node: Node, reign: Reign) -> None:
         why = (
             f"{core.id} kept its read lease after asking another node to take over as leader"
             if reign.handed_over
-            else f"{core.id} held a read lease that had not been granted by a majority"
+            else f"{core.id} would hold its read lease at a time that no majority's heartbeat responses cover"
         )
         raise ViolationError("LeaseGranted", why)
 

@@ -21,8 +21,8 @@ def reconfigured(node: Node, alone: bool) -> None:
         uncommitted = sum(entry.members is not None for entry in core.log.slice(core.commit + 1))
         if len({*before} ^ {*after}) > 1 or uncommitted > 1:
             why = (
-                f"{core.id} changed the voters from {before} to {after}, but only one voter may change at "
-                f"a time (uncommitted configurations: {uncommitted})"
+                f"{core.id} changed the voters from {before} to {after}, with {uncommitted} uncommitted "
+                "configurations; at most one voter may change, and at most one configuration be uncommitted"
             )
             raise ViolationError("OneChange", why)
         healthy = [name for name in after if reign.is_healthy(core, name)]

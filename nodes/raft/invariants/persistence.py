@@ -62,8 +62,8 @@ def promised(node: Node, send: Send, vote: tuple[int, str] | None) -> None:
         or node.hard_token > (send.after or node.stored)
     ):
         why = (
-            f"{node.core.id} sent a message ({type(m).__name__}, term {m.term}) before its term and vote "
-            "were durable"
+            f"{node.core.id} sent a message ({type(m).__name__}, term {m.term}) without waiting for a "
+            f"durable record of that term{' and vote' if vote else ''}; it last wrote (term, vote) = {node.hard}"
         )
         raise ViolationError("DurableFirst", why)
 

@@ -24,7 +24,8 @@ def sent_appended(node: Node, send: Send, _: Sequence[Any]) -> None:
     for token, first, _last, _term in node.log_writes:
         if token > durable and first <= index:
             raise ViolationError(
-                "DurableFirst", f"{core.id} acknowledged entry {index} before it was durable"
+                "DurableFirst",
+                f"{core.id} acknowledged entry {index} without waiting until its log was durable up to there",
             )
     persistence.promised(node, send, None)
     leader = node.cluster.leaders.get(m.term)
@@ -53,7 +54,10 @@ def repairs(core: Raft, peer: str, m: Appended, effects: Sequence[Any]) -> None:
     if progress.repair_round is not None and not sent:
         resumes = min(resumes, progress.repair_prev)  # large entries are on their way from there
     if m.rejected > progress.match and resumes > latest:
-        why = f"{core.id} resumed replication after entry {resumes}, although {peer} had rejected entry {m.rejected}"
+        why = (
+            f"{peer} had rejected an append after entry {m.rejected}, but after handling that, {core.id} had "
+            f"entry {resumes + 1} as the next one for {peer}; expected at most entry {latest + 1}"
+        )
         raise ViolationError("RepairAdvances", why)
 
 
@@ -69,7 +73,7 @@ def counted_copies(core: Raft, reign: Reign) -> None:
     if core._own_match() > reign.stored:
         why = (
             f"{core.id} counted itself as a replica of entry {core._own_match()}, although it had not "
-            "stored that entry"
+            "seen a write of that entry complete"
         )
         raise ViolationError("MatchIsTrue", f"{why} in term {core.term}")
 
@@ -83,7 +87,7 @@ def committed(node: Node, events: Sequence[Any]) -> None:
         and commit > max(node.commit, node.cluster.matched.get((core.id, core.term), 0))
         and (len(events) == 1 or core.term == node.term)
     ):
-        why = f"{core.id} committed entry {commit} without having matched it against its leader's log"
+        why = f"{core.id} committed entry {commit} without having acknowledged it to the leader of term {core.term}"
         raise ViolationError("CommitIsMatched", why)
     node.cluster.commit = max(node.cluster.commit, commit)
     if core.machine is not node.machine:
@@ -103,6 +107,6 @@ def committed(node: Node, events: Sequence[Any]) -> None:
     if remember(node.cluster.summaries, commit, summary) != summary:
         raise ViolationError(
             "SameState",
-            f"{core.id}'s state at index {commit} differed from the state that another node had at that index",
+            f"{core.id}'s state at index {commit} differed from the first state that any node had there",
         )
     node.commit, node.machine = commit, core.machine

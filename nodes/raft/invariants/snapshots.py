@@ -59,12 +59,12 @@ def same_state(cluster: Cluster, core: Raft) -> None:
     live = [item for item in sessions.items() if sessions.has_seen(item[0], item[1][0])]
     state = crc32(_encode((core.machine.figures, core.machine.tables, sessions.now, live)))
     if remember(cluster.states, at, state) != state:
-        why = f"{core.id}'s data or sessions at index {at} differed from an earlier snapshot taken at the same index"
+        why = f"{core.id}'s data or sessions at index {at} differed from those seen earlier at that index"
         raise ViolationError("SameState", why)
     members = names(core.configurations.at(at)[1])
     if members[0] and (known := remember(cluster.configurations, at, members)) != members:
         why = (
-            f"{core.id} had the configuration (voters, learners) = {members} at index {at}, but another "
-            f"node had {known} at that index"
+            f"{core.id} had the configuration (voters, learners) = {members} at index {at}, but "
+            f"{known} was seen earlier at that index"
         )
         raise ViolationError("LatestMembers", why)

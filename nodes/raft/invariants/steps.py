@@ -111,15 +111,13 @@ class RaftState(WatchesSyncs):
         elif "heartbeat" not in node.timers:
             raise ViolationError("TimerRuns", f"{name} was the leader, but had no heartbeat timer")
         elif core.pre_votes is not None:
-            raise ViolationError(
-                "VotesGiven", f"{name} was still collecting pre-votes after becoming the leader"
-            )
+            raise ViolationError("VotesGiven", f"{name} was the leader, but still had a set of pre-votes")
         elif core.successor != reign.successor:
             reign.successor = core.successor
             if alone and core.successor and not reign.is_healthy(core, core.successor):
                 why = (
-                    f"{name} transferred leadership to {core.successor}, which was unresponsive or had "
-                    "damaged snapshots"
+                    f"{name} chose the successor {core.successor}, which had not responded recently or had "
+                    "reported damaged snapshots"
                 )
                 raise ViolationError("QuorumKept", why)
         node.role, node.last_index, node.version = core.role, core.log.last_index, core.version

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
+from nodes.bft import rules
 from nodes.bft.allowance import Allowance
 from nodes.bft.config import BftConfig
 from nodes.bft.core import RECEIVERS, Tendermint
@@ -73,6 +74,7 @@ def unsynced(self, message, _after=None, broadcast=Rules._broadcast):
     [
         (Rules, "_broadcast", unsynced, "before logging it durably"),
         (Rules, "_quorum", lambda _: 2, "had a quorum"),
+        (rules, "PRECOMMIT", "prevote", "needed precommits"),
         (
             Ledger,
             "_execute",
@@ -249,8 +251,8 @@ def carrying(rounds, time=Rules._time):
 @pytest.mark.parametrize(
     ("steps", "target", "broken", "why"),
     [
-        (reordered_decisions, "core.Tendermint._ask", ask_one, "asked too few peers"),
-        (reordered_decisions, "core.Tendermint._reset", drop_early, "ignored the decision"),
+        (reordered_decisions, "core.Tendermint._ask", ask_one, "reported a later height"),
+        (reordered_decisions, "core.Tendermint._reset", drop_early, "had received the decision"),
         (download, "ledger.Ledger.chunk", lambda *_: None, "requested chunk"),
         (stalled_download, "state_sync.StateSync._request", ask_first, "have stalled"),
         (download_with_chunks, "state_sync.StateSync._request", ask_once, "have stalled"),
@@ -258,9 +260,9 @@ def carrying(rounds, time=Rules._time):
         (early_offer, "core.Tendermint._offer", offer_at_once, "before logging it durably"),
         (split_lock, "core.RULES", [rule for rule in RULES if rule is not Rules._shares], "next proposer"),
         (malformed_proposal, "pool.is_admissible", lambda _: True, "malformed request"),
-        (malformed_proposal, "core.RECEIVERS", {**RECEIVERS, Status: relay}, "forwarded an invalid"),
-        (unheard_request, "rules.Rules._time", carrying(0), "its timeout 0 times"),
-        (unheard_request, "rules.Rules._time", carrying(2), "its timeout 2 times"),
+        (malformed_proposal, "core.RECEIVERS", {**RECEIVERS, Status: relay}, "hold as valid"),
+        (unheard_request, "rules.Rules._time", carrying(0), "amounted to 0"),
+        (unheard_request, "rules.Rules._time", carrying(2), "amounted to 2"),
         (unheard_request, "pool.BACKOFF_MAX", 1000, "forward any pending"),
     ],
 )
@@ -303,7 +305,7 @@ def test_a_node_may_not_ignore_a_decision_whose_content_it_has(monkeypatch, behi
 
     assert height_after_decision() == 2
     monkeypatch.setitem(RECEIVERS, Certificate, lambda *_: False)
-    with pytest.raises(AssertionError, match="ignored the decision"):
+    with pytest.raises(AssertionError, match="had received the decision"):
         height_after_decision()
 
 
