@@ -43,7 +43,7 @@ def parse(identity: str) -> tuple[int, int] | None:
 def named(identity: str) -> str:
     """Describe a log entry id for a message, such as ``request c4:12``."""
     if not identity:
-        return "an empty entry"
+        return "no client request"
     return f"request {identity}" if parse(identity) else identity
 
 

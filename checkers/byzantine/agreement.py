@@ -50,18 +50,15 @@ class _Known(msgspec.Struct, gc=False):
 class BftAgreement(HonestChecker):
     name = "bft-agreement"
     summary = "Do honest nodes decide the same chain of client-signed requests?"
-    guarantee = (
-        "No matter what Byzantine nodes send, honest nodes agree on one chain and decide only with a quorum "
-        "of votes."
-    )
+    guarantee = "Honest nodes agree on one chain, and decide a value only with a quorum of precommits for it."
     accepts = (shared.BYZANTINE,)
     anomalies = Anomalies(
         AnomalyType("fork", "two honest nodes decided different values at the same height", title="fork"),
         AnomalyType("redecided", "an honest node decided two values at one height"),
         AnomalyType("gap", "a node decided a height without having decided the one before"),
-        AnomalyType("uncertified", "a node decided a value without a quorum of votes"),
+        AnomalyType("uncertified", "a node decided a value without a quorum of precommits for it"),
         AnomalyType("unproposed", "no honest node received a proposal of the decided value"),
-        AnomalyType("unasked", "the nodes decided a value that no client had requested"),
+        AnomalyType("unasked", "a decided batch did not match its hash or its clients' signatures"),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
@@ -170,8 +167,9 @@ class BftAgreement(HonestChecker):
                 "uncertified",
                 [],
                 [event.index],
-                f"{event.node} decided {short(decision.id)} at height {decision.height} with precommits from "
-                f"{plural(len(votes), 'node')}, but only {signed} had a valid signature; a quorum is "
+                f"{event.node} decided {short(decision.id)} at height {decision.height} with signatures from "
+                f"{plural(len(votes), 'node')}, of which {signed} matched a precommit for that value in "
+                f"round {decision.round}; a quorum is "
                 f"{self.chain.quorum} of {len(self.chain.keys)}",
                 node=event.node,
                 height=decision.height,
@@ -209,9 +207,7 @@ class BftAgreement(HonestChecker):
         assert self.chain is not None
         for client, msg_id, body, signature in decision.batch:
             if not self.chain.is_signed_request(client, msg_id, body, signature.removeprefix(REFUSAL)):
-                return (
-                    f"decided request {client}:{msg_id} ({canonical(body).decode()}), but no client signed it"
-                )
+                return f"decided request {client}:{msg_id} ({canonical(body).decode()}) without a valid signature"
         return ""
 
     # --- computing the result -----------------------------------------------------------------------------

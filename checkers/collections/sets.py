@@ -171,7 +171,7 @@ class _SetAnalysis:
         totals = {**self.counts, "visible_after_ms": quantiles_ms(self._latencies)}
         result = conclude(SetFull.name, SetFull.anomalies, self._found, totals, unknown)
         if not self._linearizable:
-            what = "an element was missing from a read that began after it was known"
+            what = "an element was missing from a read that began after it was acknowledged or read"
             result = tolerating(result, shared.stale_reads(self.counts["stale"], what))
         if not self._converge_all:
             undurable = replace(

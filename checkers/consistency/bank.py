@@ -83,7 +83,7 @@ class Bank(Running):
         ),
         AnomalyType(
             "divergence",
-            "replicas did not agree after every fault was healed",
+            "replicas did not agree at the end of the run",
             Severity.MINOR,
             evidence=Evidence.DIVERGENCE,
         ),

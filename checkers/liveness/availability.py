@@ -56,7 +56,7 @@ class _Run(msgspec.Struct):
 class Availability:
     name = "availability"
     summary = "How available was the system, during faults and after them?"
-    guarantee = "The system serves requests, and recovers after a fault is healed."
+    guarantee = "None: this checker only measures service until the clients stop for the final reads."
     topic = Topic.RUN
     accepts = ()
     anomalies = Anomalies()

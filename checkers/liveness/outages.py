@@ -50,12 +50,14 @@ class Outage(NamedTuple):
     def facts(self) -> dict[str, Any]:
         """Return the ``data`` of an anomaly."""
         failed = self.failed
+        # Other requests may have been served while the first of these waited.
+        served = self.streak.failures[0].ended if self.streak.is_narrow else self.streak.since
         return {
             "requests": self.streak.kind,
             "failed": len(failed),
             "quorum": sorted(self.quorum.voters),
             "healthy_since_ns": self.healthy,
-            "since_ns": min(failure.sent for failure in failed),
+            "since_ns": max(served, min(failure.sent for failure in failed)),
             "until_ns": max(failure.ended for failure in failed),
             "allowance_ns": self.overdue[0].sent - self.healthy,
             "error": error_text(self.overdue[-1].error),
@@ -254,7 +256,8 @@ class Rule:
             f"{subject} from {seconds(facts['since_ns'])} to {seconds(facts['until_ns'])} "
             f"({plural(facts['failed'], 'request')} failed), although "
             f"{healthy if any(facts['quorum']) else 'no fault had been active'} since at least "
-            f"{seconds(outage.healthy)}{but}. The allowance of {seconds(facts['allowance_ns'])} ended at "
+            f"{seconds(outage.healthy)}{but}. A request still failed that was sent "
+            f"{seconds(facts['allowance_ns'])} later, at "
             f"{seconds(outage.overdue[0].sent)}{'; last error: ' if facts['error'] else ''}{facts['error']}"
         )
         return ". ".join([text, *self._hints(outage)])

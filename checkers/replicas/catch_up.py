@@ -214,7 +214,7 @@ class CatchUp(FaultAware):
                 healthy = f"{listing(sorted(group))} were up, connected and fault-free"
                 text = (
                     f"{node} {SCALES[kind][1]} {stall.at}, while {other} had reached {further}. {node} made no "
-                    f"progress from {seconds(since)} to {until}, although "
+                    f"progress from at least {seconds(since)} to {until}, although "
                     f"{healthy if disturbed else 'no fault was active'}"
                 )
                 data = {

@@ -115,7 +115,7 @@ class Convergence(Running):
     anomalies = Anomalies(
         AnomalyType(
             "divergence",
-            "replicas did not agree after every fault was healed",
+            "replicas did not agree at the end of the run",
             Severity.MINOR,
             kinds={UNACKNOWLEDGED: "replicas did not agree on writes that were never acknowledged"},
             timing=True,
@@ -323,10 +323,7 @@ class Convergence(Running):
             coverage["keys_with_unacknowledged_divergence"] = keys
         late = self.found.anomalies(self.anomalies) + self._late(set(compared))
         if diverged:
-            why = (
-                f"the nodes still disagreed on {len(diverged)} of {plural(len(compared), 'key')} after the "
-                "last fault was healed"
-            )
+            why = f"the nodes disagreed on {len(diverged)} of {plural(len(compared), 'key')} at the end of the run"
             return Result("invalid", self.name, [*diverged, *late], why, coverage)
         if late:
             return Result("invalid", self.name, late, late[0].explanation, coverage)

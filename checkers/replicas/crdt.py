@@ -61,7 +61,7 @@ class _Key(msgspec.Struct):
 class Crdt(Running):
     name = "crdt"
     summary = "Do replicas end up with the merge of all acknowledged updates?"
-    guarantee = "Every node eventually merges all acknowledged updates."
+    guarantee = "Reads eventually reflect all acknowledged updates, by the rules of their data type."
     severity = Severity.CAUSE
     checked_results = True
     accepts = (

@@ -19,7 +19,7 @@ from checkers.stepwise import Stepwise, integer
 class Invariants(Stepwise):
     name = "invariants"
     summary = "Do a protocol's own invariants hold after every step?"
-    guarantee = "The protocol's own invariants hold after every step."
+    guarantee = "The invariants that the protocol's own code declares hold after every step."
     accepts = ()
     anomalies = Anomalies(
         AnomalyType(

@@ -6,7 +6,7 @@ starts and stops. The first three anomalies apply at the end of the run, after `
 | anomaly | what was seen |
 |---|---|
 | live-seen-dead | a running member is considered dead |
-| dead-seen-alive | a stopped member is considered alive |
+| dead-seen-alive | a stopped member is considered alive or only suspect |
 | wrong-member-list | a final read omits a running member or has one as gone, or a read has a stranger as alive |
 | back-from-the-dead | a stale message made a dead member appear alive again |
 | older-incarnation | a member's view of a peer went back to a lower incarnation number |
@@ -159,11 +159,13 @@ class Membership(FaultAware):
     )
     anomalies = Anomalies(
         AnomalyType(
-            "live-seen-dead", "a member was running, but other members considered it dead", timing=True
+            "live-seen-dead",
+            "a member was running, but another member considered it dead or departed",
+            timing=True,
         ),
         AnomalyType(
             "dead-seen-alive",
-            "a member had stopped, but other members considered it alive",
+            "a member had stopped, but not every other member considered it dead",
             timing=True,
             evidence=Evidence.OMISSION,
         ),
@@ -334,7 +336,7 @@ class Membership(FaultAware):
 
     def _returned(self, observer: str, member: str, view: _View, process: _Process) -> None:
         dead_event, dead_at = view.declared_dead
-        details = {observer: "", "": "", member: " because of a delayed message from that node"}.get(
+        details = {observer: "", "": "", member: " based on a message from that node"}.get(
             view.source, f" based on a report from {view.source}"
         )
         self._report(
@@ -571,7 +573,7 @@ class Membership(FaultAware):
         details = []
         for observer, view in wrong.items():
             if view is None:
-                details.append(f"{observer} never learned of the change")
+                details.append(f"{observer} reported no view of it")
             else:
                 source = f", reported by {view.source}" if view.source not in ("", observer) else ""
                 claim = f"incarnation {view.incarnation}{source}"
@@ -580,10 +582,10 @@ class Membership(FaultAware):
                 )
         text = (
             f"{member} had been running since {seconds(process.time)}, but at the end of the run "
-            f"({seconds(end)}), {who} considered it dead: {listing(details, 4)}"
+            f"({seconds(end)}), {who} considered it dead or departed: {listing(details, 4)}"
             if process.up
             else f"{member} {process.how} and had been down since {seconds(process.time)}, but at the end of "
-            f"the run ({seconds(end)}), {who} still considered it alive: {listing(details, 4)}"
+            f"the run ({seconds(end)}), {who} did not consider it dead: {listing(details, 4)}"
         )
         if process.up and member in self._announced:
             incarnation, time = self._announced[member]

@@ -77,7 +77,9 @@ class RaftInvariants(ElectionRules):
         ),
         _invariant("LeaderCampaigned", "a leader started an election without stepping down first"),
         _invariant("LeaderCompleteness", "a new leader's log lacked an entry that had been committed"),
-        _invariant("LogMatching", "two logs contained the same entry but differed in earlier entries"),
+        _invariant(
+            "LogMatching", "two logs had an entry of the same index and term, but differed up to there"
+        ),
         _invariant("LeaderAppendOnly", "a leader overwrote or removed entries of its own log"),
         _invariant(
             "CommittedIsDurable", "a committed entry was not, or no longer, durably stored on a majority"
@@ -85,13 +87,18 @@ class RaftInvariants(ElectionRules):
         _invariant("MonotonicCommit", "a node's commit index went backwards", Severity.INTERNAL),
         _invariant(
             "CurrentTermCommit",
-            "a leader committed an entry from an earlier term by counting replicas",
+            "a leader committed an entry from an earlier term before one of its own",
             Severity.INTERNAL,
         ),
-        _invariant("StateMachineSafety", "two nodes applied different entries at the same log index"),
+        _invariant(
+            "StateMachineSafety",
+            "a node committed an entry that it lacked, or that differed from one committed before",
+        ),
         AnomalyType("ExecutedOnce", "a request was executed twice", title="duplicate execution"),
         _invariant(
-            "LatestConfiguration", "a node used an outdated membership configuration", Severity.INTERNAL
+            "LatestConfiguration",
+            "a node did not use the last membership configuration in its log",
+            Severity.INTERNAL,
         ),
         _invariant(
             "CurrentTermChange",
@@ -202,11 +209,18 @@ class RaftInvariants(ElectionRules):
     ) -> None:
         key = term << INDEX_BITS | at
         known, known_prev = self._ids[key], self._prevs.setdefault(key, prev)
+        holders = (
+            other.name
+            for other in self._nodes.values()
+            if list(other.terms[at - 2 : at]) == [known_prev, term]
+        )
+        holder = next(holders, "") if known_prev != prev else ""
+        log = f"the log of {holder}" if holder else "an earlier append"
         self._note(
             "LogMatching",
             [index],
             f"{n.name} appended entry {at} of term {term} ({named(entry_id)}) at {seconds(time)}, after an "
-            f"entry of term {prev}. In another log, the entry with the same index and term ({named(known)}) "
+            f"entry of term {prev}. In {log}, the entry with the same index and term ({named(known)}) "
             f"followed an entry of term {known_prev}",
             node=n.name,
             index=at,
@@ -321,7 +335,7 @@ class RaftInvariants(ElectionRules):
                 "CurrentTermCommit",
                 [index],
                 f"{n.name}, leader of term {term}, committed {self._entries.name(at, terms[at - 1])} at "
-                f"{seconds(time)} by counting replicas. That entry was not from the current term, so a "
+                f"{seconds(time)}. That entry was not from the current term, so a "
                 "later leader could still overwrite it (Figure 8 of the Raft paper)",
                 node=n.name,
                 term=term,

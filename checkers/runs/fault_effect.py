@@ -163,7 +163,7 @@ def _complaints(
         rest = ", ".join(f"{row[k]} {_WORDS[k]}" for k in OUTCOMES[1:] if row[k])
         rest = (
             rest
-            or "none was injected; increase `time_limit` or decrease `interval` so that a fault fits into the run"
+            or "none was injected; unless the run failed first, increase `time_limit` or decrease `interval`"
         )
         return [f"no {family} fault took effect ({rest}){idle and f': {idle}'}{remedy}"]
     if row[MISSED] - (expected if row[EFFECTIVE] else 0) > row[EFFECTIVE]:

@@ -203,7 +203,9 @@ ANOMALIES = Anomalies(
     ),
     AnomalyType("garbage-read", "a read returned a value that was never written"),
     AnomalyType(
-        "incompatible-order", "two reads saw the same list in incompatible orders", title="divergence"
+        "incompatible-order",
+        "the reads of a list fit no single sequence of appends",
+        title="incompatible reads",
     ),
     AnomalyType("internal", "a transaction contradicted its own earlier reads or writes"),
     AnomalyType("future-read", "a transaction read its own write before making that write"),

@@ -382,8 +382,9 @@ class NonCycleAnomalies:
         longest = self._list(top)
         at = next((i for i, (a, b) in enumerate(zip(elements, longest, strict=False)) if a != b), 0)
         sentence = (
-            f"T1 read {named(key)} as {shown(elements[: at + 1])} and T2 read it as "
-            f"{shown(longest[: at + 1])}, but in an append-only list the shorter read must be a prefix of the "
+            f"T1 read {named(key)} as {shown(elements, *elements[at : at + 1])} and T2 read it as "
+            f"{shown(longest, *longest[at : at + 1])}, but in an append-only list the shorter read must "
+            "be a prefix of the "
             "longer one."
         )
         self.out.report("incompatible-order", [self._txn(m), self._txn(top)], sentence, key)

@@ -12,6 +12,7 @@ from checkers.columns import NIL, History
 from checkers.result import Result, merge
 from harness.diagnosis import prose, untimed
 from harness.diagnosis.operations import Operations, last_time
+from harness.diagnosis.step_list import count_faults
 from harness.storage import run_reader
 from harness.storage.experiments import Experiments, read_experiments
 from harness.storage.provenance import CHECKER_OPTIONS, recorded_system
@@ -72,18 +73,13 @@ class Case(msgspec.Struct, kw_only=True):
     @property
     def size(self) -> str:
         """Return the run's size, as in ``3 operations, 2 nodes and no faults``."""
-        faults = prose.count(len(self.schedule), "fault") if self.schedule else "no faults"
-        if steps := sum(len(fault.get("steps") or ()) for fault in self.schedule):
-            others = len(self.schedule) - 1
-            faults = prose.count(steps, "step") + (
-                f" beside {prose.count(others, 'fault')}" if others else ""
-            )
-        spares = f" (plus {prose.count(self.spares, 'spare')})" if self.spares else ""
+        faults = sum(map(count_faults, self.schedule))
+        spares = f" (plus {self.spares} that may join)" if self.spares else ""
         return prose.listing(
             [
                 prose.count(len(self.operations), "operation"),
                 prose.count(len(self.nodes), "node") + spares,
-                faults,
+                prose.count(faults, "fault") if faults else "no faults",
             ]
         )
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.faults import STEPPED, Fault
+from harness.diagnosis.faults import STEPPED, Fault, without_scripts
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.nearby_faults import period, preceding
@@ -23,11 +23,17 @@ def cause(case: Case, found: Findings) -> str:
         return malformed
     if not any(fault.start is not None for fault in found.faults):
         return "No fault was injected." if case.is_run else ""
-    if case.experiments is not None:
-        return _replayed(case.experiments)
+    if case.experiments is not None and (replayed := _replayed(case.experiments)):
+        return replayed
+    if all(fault.start is None for fault in without_scripts(found.faults)):
+        return "No fault was injected, but a script controlled the timers and the delivery of messages."
+    return _without_replays(case, found) if case.experiments is None else ""
+
+
+def _without_replays(case: Case, found: Findings) -> str:
     if any(fault.type == STEPPED for fault in found.faults):
         return ""  # its steps also fire the timers and send the requests, so of course they matter
-    if not preceding(found.faults, worst):
+    if not preceding(found.faults, found.incidents[0]):
         return "No fault had taken effect by the time of these events."
     if case.is_smallest:
         which = "any one of its faults" if len(case.schedule) > 1 else "its fault"
@@ -85,7 +91,7 @@ def _other_seed(experiments: Experiments) -> str:
 
 
 def _types(names: Sequence[str]) -> str:
-    plain = {"byzantine": "Byzantine", STEPPED: "stepwise"}
+    plain = {"byzantine": "Byzantine", STEPPED: "scripted"}
     return f"{prose.listing([plain.get(name, name) for name in names], 8)} faults"
 
 
@@ -95,7 +101,10 @@ def _inventory(before: Sequence[Fault], worst: Incident, listed: int) -> str:
     if len(before) == 1:
         return f"Only one fault preceded {anomaly}."
     types = list(dict.fromkeys(fault.type for fault in before))
-    counted = f"{len(before):,} {'faults' if STEPPED in types else _types(types)} preceded {anomaly}"
+    faults = "faults" if STEPPED in types else _types(types)
+    counted = f"{len(before):,} {faults} preceded {anomaly}"
+    if any(fault.struck and fault.type != STEPPED for fault in before):  # one such fault acts many times
+        counted = f"The {faults} acted {len(before):,} times before {anomaly}"
     during = sum(fault.active(*period(worst)) for fault in before)
     if worst.damage.loss is not None and during:
         share = {len(before): "all", 1: "only one"}.get(during, f"{during:,}")

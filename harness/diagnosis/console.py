@@ -63,10 +63,10 @@ def _missed_targets(faults: Sequence[Fault]) -> list[str]:
     missed: dict[str, list[str]] = {}
     for fault in faults:
         if isinstance(why := fault.detail.get("fallback"), str):
-            missed.setdefault(why.split(":", 1)[0], []).append(str(fault.number))
+            missed.setdefault(why, []).append(str(fault.number))
     return [
         f"warning: {'fault' if len(group) == 1 else 'faults'} {prose.listing(group, 12)} "
-        f"{were(group)} aimed at the leader but hit a random node instead: {why}"
+        f"{were(group)} aimed by role, but a random node stood in for the leader: {why}"
         for why, group in missed.items()
     ]
 

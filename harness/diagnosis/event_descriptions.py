@@ -100,7 +100,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     "vote": lambda d: f"voted for {d['for']} in term {d['term']}",
     "append": _appended,
     "truncate": lambda d: f"removed the entries after {d['after']} from its log",
-    "snapshot": lambda d: f"took a snapshot that replaces its log up to entry {d['last_index']}",
+    "snapshot": lambda d: f"replaced its log up to entry {d['last_index']} with a snapshot",
     "commit": lambda d: f"committed up to entry {d['index']} (of term {d['entry_term']}) in term {d['term']}",
     "apply": lambda d: f"applied its log up to entry {d['index']}",
     "started": _started,

@@ -18,6 +18,7 @@ from harness.diagnosis.faults import STEPPED, Fault
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.operations import Operation, contacted_node, error_of, responding_node
 from harness.diagnosis.roles import Roles
+from nemeses.types.request import RETRY
 
 STEPS_MAX = 4
 """how many reads and writes of a transaction are shown"""
@@ -91,7 +92,9 @@ def transaction_words(name: str, operation: Operation, keys: Collection[str]) ->
     if not steps:
         return f"{name}: {operation_words(operation)}"
     did = list(dict.fromkeys(_step_words(step, is_committed=is_committed) for step in steps))
-    listed = prose.listing(did, STEPS_MAX)
+    listed = prose.listing(did)
+    if len(did) > STEPS_MAX:
+        listed = f"{prose.listing(did[: STEPS_MAX - 1])}, among other things"
     if is_committed:
         return f"{name} committed{on_node(operation)}: it {listed}"
     outcome = "began, with an unknown outcome," if operation.stop is None else "failed"
@@ -137,7 +140,7 @@ def of_fault(fault: Fault, found: Findings) -> Event:
     clause = msgspec.structs.replace(fault.phrase, subject=subject, brief=brief).clause
     start = fault.start or 0
     parts = [f"{clause} ({fault.type}, {prose.span(start, fault.stop, 3)})"]
-    if fault.type == STEPPED:  # the clause says what kind of step it was
+    if fault.type in (STEPPED, f"request:{RETRY}"):  # the clause says what kind of fault it was
         parts = [clause if fault.stop == start else f"{clause} ({prose.span(start, fault.stop, 3)})"]
     if fault.lost_writes:
         parts.append(f"{prose.listing(list(fault.lost_writes))} lost unsynced data")

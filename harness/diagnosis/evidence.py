@@ -188,6 +188,8 @@ def _of_trace(worst: Incident) -> Proof:
     cited = worst.events[:1] if worst.is_exception else worst.events
     essential = cited if len(cited) < ESSENTIAL_MAX else [cited[0], *cited[-2:]]
     requests = [at_operation(one, operation_words(one)) for one in worst.operations[:2]]
+    if worst.facts.entries is not None:  # a later response to the entry's client is no part of the violation
+        requests = [one for one in requests if one.time <= cited[-1].time]
     details = worst.quote
     if worst.is_exception and worst.facts.traceback:
         details = f"It was raised at {worst.facts.traceback[-1]}"
@@ -235,7 +237,7 @@ def _of_outage(case: Case, found: Findings) -> Proof:
     beginning = [] if worst.silence is None else _beginning(worst.silence)
     stopped = list(_stopped_nodes(found))
     failed = [one for one in worst.operations if not is_ok(one)]
-    last = [_failure(one, "still ") for one in failed[-1:] if _link(one) not in _links(beginning)]
+    last = [_failure(one, "later ") for one in failed[-1:] if _link(one) not in _links(beginning)]
     essential = [*beginning[:1], *(stopped[:1] or beginning[1:] or last)]
     details = ""
     if case.is_uncalibrated and found.blamed and not stopped and not worst.facts.absent:
@@ -263,7 +265,7 @@ def _beginning(silence: Silence) -> list[Event]:
     return [at_moment(silence.last, f"the last successful {silence.request}{until} completed"), symptom]
 
 
-def _failure(operation: Operation, still: str) -> Event:
+def _failure(operation: Operation, which: str) -> Event:
     """Return an event at the invocation of a request that did not succeed."""
     invoke = operation.invoke
     node = contacted_node(operation)
@@ -274,7 +276,7 @@ def _failure(operation: Operation, still: str) -> Event:
     to = f" to {node}" if node else ""
     return Event(
         invoke.time,
-        f"client {invoke.process}'s {invoke.f} request was sent{to}, and {still}{outcome}",
+        f"client {invoke.process}'s {which}{invoke.f} request was sent{to}, and {outcome}",
         _link(operation),
         node,
     )

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from checkers.declarations import Evidence, Extent
+from checkers.stepwise import KEPT_MAX
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.event_descriptions import with_plain_ids
 from harness.diagnosis.incidents import Incident, count_of_type, is_assertion
-from nemeses.phrases import were
 
 KINDS_MAX = 3
 """The maximum number of anomaly types listed in the summary."""
@@ -65,7 +65,9 @@ def _with_count(incident: Incident, lead: str, count: int) -> str:
         if len({a.facts.kind for a in incident.result.anomalies if a.type == incident.type}) == 1:
             return f"on {of_keys}, {lead}"
         return f"on key {incident.key}, {lead}; in all, {of_keys} are not linearizable"
-    return f"{lead[:-1]}; {count:,} cases)" if lead.endswith(")") else f"{lead} ({count:,} cases)"
+    is_total = count < KEPT_MAX or incident.result.coverage.keys() & {"by_type", "anomalies"}
+    cases = f"{count:,} cases" if is_total else f"at least {count:,} cases"
+    return f"{lead[:-1]}; {cases})" if lead.endswith(")") else f"{lead} ({cases})"
 
 
 def _describe_loss(case: Case, incident: Incident) -> str:
@@ -76,7 +78,7 @@ def _describe_loss(case: Case, incident: Incident) -> str:
     # ``had`` lists the nodes that still hold a lost element. A node without a final read may hold it too.
     partly = [bool(a.facts.had) for a in incident.result.anomalies if a.type == incident.type]
     is_lost = not any(partly) and incident.damage.lacking.keys() >= set(case.nodes)
-    fate = "missing on some nodes" if all(partly) else "lost" if is_lost else "missing from final reads"
+    fate = "lost" if is_lost else "missing from at least one node's final read"
     return f"{lost:,} of {prose.count(lost + stable, 'element')} {'is' if lost == 1 else 'are'} {fate}"
 
 
@@ -84,7 +86,7 @@ def _describe_outage(_: Case, incident: Incident) -> str:
     asked = incident.result.coverage.get("invoked_since_heal")
     if not isinstance(asked, int) or asked < 2 or incident.result.coverage.get("answered_since_heal"):
         return ""
-    return f"none of the last {asked:,} operations succeeded, although every fault had been healed"
+    return f"none of the last {asked:,} operations succeeded, although no fault was active"
 
 
 def _describe_unavailability(_: Case, incident: Incident) -> str:
@@ -94,17 +96,18 @@ def _describe_unavailability(_: Case, incident: Incident) -> str:
         return ""
     since, until = facts.since_ns, facts.until_ns
     if incident.silence is not None:  # the events show the whole outage, of which the checker may cite a part
-        since, until = min(since, incident.silence.start), incident.silence.again or until
+        since, until = incident.silence.start, incident.silence.again or until
     need = f" that need {prose.listing(facts.groups)}" if facts.groups else ""
-    state = "was up and" if len(facts.quorum) == 1 else "were up, connected and"
-    state = were(facts.quorum) if facts.down else state
+    state = "up and " if len(facts.quorum) == 1 else "up, connected and "
+    state = "" if facts.down else state
     healthy = facts.since_ns if facts.healthy_since_ns is None else facts.healthy_since_ns
     others = {a.facts.node for a in incident.result.anomalies if a.type == incident.type} - {facts.node}
     too = f"; {prose.listing(sorted(others))} had an outage too" if others else ""
     return (
         f"{facts.node or 'the cluster'} served no {facts.requests}{need} in "
-        f"{prose.span(since, until, 3)}, although {prose.listing(facts.quorum)} {state} "
-        f"free of faults in {prose.span(healthy, healthy + facts.allowance_ns, 3)}{too}"
+        f"{prose.span(since, until, 3)}, although by {prose.seconds(healthy + facts.allowance_ns)} s, "
+        f"{prose.listing(facts.quorum) or 'it'} had been {state}free of faults for at least "
+        f"{prose.seconds(facts.allowance_ns, 2)} s{too}"
     )
 
 

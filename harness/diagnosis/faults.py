@@ -7,6 +7,7 @@ started are read from the schedule.
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import zip_longest
@@ -22,7 +23,7 @@ from checkers.result import Result
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.operations import of_nemesis
-from harness.diagnosis.step_list import CRASHES, PARTITIONS, fault_steps
+from harness.diagnosis.step_list import CRASHES, PARTITIONS, count_faults, fault_steps
 from nemeses import registry
 from nemeses.crash import died
 from nemeses.family import Words
@@ -34,6 +35,8 @@ from nemeses.types.step import SHUTDOWN
 from nodes.wal_files import marker
 
 STEPPED = f"step:{ROUNDS}"
+PAUSE_MIN_NS = 500_000_000
+"""if clients pause this long after a fault, the next response does not show when the system recovered"""
 _OUTCOMES = {
     "bit": "took effect",
     "did not bite": "no effect",
@@ -79,6 +82,10 @@ class Fault(msgspec.Struct):
     """A step or request fault that fired several times, narrowed to each of them."""
     steps: list[Step] = []
     """The steps of ``step:rounds``."""
+    is_script: bool = False
+    """True for ``step:rounds`` if its steps are known. It is then no fault itself; only its strikes are."""
+    cut_links: list[tuple[str, str]] = []
+    """The (sender, receiver) of each link that a step of a script cut."""
     is_idle: bool = False
     """True if the fault's evidence says that it had no effect."""
 
@@ -131,6 +138,11 @@ def type_name(family: str, shape: str) -> str:
 def is_follow_up(family: str, shape: str) -> bool:
     """Return whether a scheduled fault only sends a request that observes the system."""
     return family == "request" and shape in FOLLOW_UPS
+
+
+def without_scripts(faults: Sequence[Fault]) -> list[Fault]:
+    """Replace each script by the faults that its steps injected."""
+    return [one for fault in faults for one in (fault.strikes if fault.is_script else [fault])]
 
 
 def disturbances(faults: Sequence[Fault]) -> list[Fault]:
@@ -199,13 +211,13 @@ def _fault(
         targets=fault.targets,
         start=start,
         stop=fault.stop.time if fault.stop else None,
-        detail=fault.detail,
+        detail=_shown_detail(fault.detail),
         bite=bite,
         phrase=_phrase(wording, fault, case.nodes)
         if fault.start
         else _planned_phrase(fault.family, _planned(fault, case)),
         seen=seen,
-        after=_describe_availability(measured),
+        after=_describe_availability(measured, _pause_after(fault, case)),
         indexes=[op.index for op in (fault.start, fault.stop, fault.kept, fault.unfired) if op is not None],
         takes=fault.takes,
         rank=wording.rank,
@@ -236,6 +248,22 @@ def _fault(
             pairs = zip_longest(strikes, strikes[1:])
             found.strikes = [_at_strike(found, *two, wording, losses) for two in pairs]
     return found.strikes[0] if len(found.strikes) == 1 else found
+
+
+def _shown_detail(detail: dict[str, Any]) -> dict[str, Any]:
+    """Keep only the reason of a ``fallback``. Its node stood in for the leader, and may be no target."""
+    fallback = detail.get("fallback")
+    return detail | {"fallback": fallback.partition(":")[0]} if isinstance(fallback, str) else detail
+
+
+def _pause_after(fault: checkers.faults.Fault, case: Case) -> int:
+    """Return the time in ns from the end of a fault to the next request; 0 if there is no such end or request."""
+    if fault.stop is None:
+        return 0
+    times = case.history.time
+    begin = case.operations.begin
+    following = bisect_left(begin, fault.stop.time, key=times.item)
+    return int(times[begin[following]]) - fault.stop.time if following < len(begin) else 0
 
 
 def _is_graceful(fault: checkers.faults.Fault, case: Case) -> bool:
@@ -271,16 +299,20 @@ def _with_steps(fault: Fault, evidence: dict[str, Any], losses: dict[tuple[str, 
             start=start,
             stop=fault.stop if one.stop_us is None else origin + one.stop_us * 1_000,
             phrase=one.phrase,
+            bite="injected",
+            seen="",
+            after="",
+            cut_links=one.cut_links,
             takes=(LIFE,) if crashed else (MESSAGES,) if one.step.do in PARTITIONS else (),
             lost_writes={node: losses[node, start] for node in crashed if (node, start) in losses},
             crashed=crashed,
             struck=(one.step.peer, one.step.name) if one.step.name else None,
         )
         strikes.append(strike)
-    seen = f"{prose.count(len(steps), 'step')}, of which {len(strikes):,} injected a fault"
+    seen = f"{prose.count(len(steps), 'scripted action')}, of which {len(strikes):,} injected a fault"
     if skipped := evidence.get("steps_skipped"):
         seen += f"; skipped {prose.count(skipped, 'written step')} as impossible or too late"
-    return msgspec.structs.replace(fault, steps=steps, strikes=strikes, seen=seen)
+    return msgspec.structs.replace(fault, steps=steps, strikes=strikes, seen=seen, is_script=True)
 
 
 def _at_strike(
@@ -295,7 +327,7 @@ def _at_strike(
     assert wording.phrase is not None
     step = {"message": kind, "to": "itself" if to == node else to} if message else {}
     crashed = [node] if str(detail.get("shape")).startswith("crash") else []
-    retry = Phrase(node, "", "was sent a timed-out request again")
+    retry = Phrase(node, "", "was sent a retry of a timed-out request")
     return msgspec.structs.replace(
         fault,
         targets=[node],
@@ -315,12 +347,14 @@ def _availability_by_fault(results: Sequence[Result]) -> dict[int, dict[str, Any
     return {row["fault"]: row for row in rows if isinstance(row, dict) and isinstance(row.get("fault"), int)}
 
 
-def _describe_availability(row: dict[str, Any]) -> str:
+def _describe_availability(row: dict[str, Any], pause_ns: int) -> str:
     parts = []
     before, during = row.get("rate_before_milli"), row.get("rate_during_milli")
     if isinstance(before, int) and isinstance(during, int):
         parts.append(f"{before // 1000:,} responses/s before, {during // 1000:,} during")
-    if "first_ok_ms" in row:
+    if row.get("first_ok_ms") is not None and pause_ns >= PAUSE_MIN_NS:
+        parts.append(f"clients sent no new request for {prose.duration(pause_ns)} after the fault healed")
+    elif "first_ok_ms" in row:
         first = row["first_ok_ms"]
         parts.append(
             "no successful response afterwards"
@@ -344,7 +378,17 @@ def _unfired(number: int, planned: dict[str, Any]) -> Fault:
     detail = mapping(planned.get("parameters"))
     seen = "the recording ended before this planned fault started"
     return Fault(
-        number, family, [], None, None, detail, "unfired", phrase, seen, rank=family_words(family).rank
+        number,
+        family,
+        [],
+        None,
+        None,
+        detail,
+        "unfired",
+        phrase,
+        seen,
+        rank=family_words(family).rank,
+        is_script=not count_faults(planned),
     )
 
 

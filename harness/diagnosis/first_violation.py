@@ -13,15 +13,13 @@ from harness.diagnosis.story import input_of_step
 
 def first_violation(incidents: Sequence[Incident]) -> Incident | None:
     """Return the earliest violation of safety in the trace, unless that is the worst anomaly, which comes first."""
-    first = min(filter(_is_of_one_step, incidents), key=lambda one: one.stop, default=None)
+    first = min((one for one in incidents if one.is_of_one_step), key=_order, default=None)
     return None if first is incidents[0] else first
 
 
-def _is_of_one_step(incident: Incident) -> bool:
-    """Return whether a step of a node violated safety. Other anomalies cite steps only as their background."""
-    if not incident.events or incident.declaration.is_timing or incident.is_exception:
-        return False
-    return incident.stop == incident.events[-1].time
+def _order(incident: Incident) -> tuple[int, int, bool]:
+    """Order by time. Within a step, the protocol's own invariant comes first, because it sees the node's state."""
+    return incident.stop, incident.events[-1].step, not incident.facts.invariant
 
 
 def violation_event(case: Case, incident: Incident) -> Event:
@@ -30,9 +28,9 @@ def violation_event(case: Case, incident: Incident) -> Event:
     when = f"at {prose.seconds(step.time)} s"
     if name := incident.facts.invariant:
         why = prose.cut(str(step.data.get("why") or ""), prose.QUOTE_MAX)
-        sentences = [f"{name}, after a step of {step.node} {when}", why]
+        sentences = [why, f"The check named {name} failed after a step of {step.node} {when}"]
     else:
         sentences = [f"{incident.type}, {when}", incident.quote or incident.meaning]
-    sentences += [f"{when}, {event.text}" for event in input_of_step(case, step)]
+    sentences += [f"in that step, {event.text}" for event in input_of_step(case, step)]
     text = " ".join(prose.sentence(one, case.nodes) for one in sentences if one)
     return at_moment(step.time, prose.for_summary(text), step.node, event=step.index)

@@ -6,6 +6,8 @@ the minimized run.
 
 from __future__ import annotations
 
+import re
+
 import msgspec
 
 from harness.diagnosis import declared, prose
@@ -74,7 +76,12 @@ class Headline(msgspec.Struct, kw_only=True):
     @property
     def lead(self) -> str:
         is_heading = not self.name and len(self.broken[0]) <= HEADING_MAX
-        return "" if is_heading else prose.sentence(self.broken[0], self.nodes)
+        if is_heading:
+            return ""
+        before, repeated, after = self.broken[0].partition(self.subject)
+        if repeated and not self.name and re.fullmatch(r"on [^;]+, | \([^()]+\)", before + after):
+            return prose.sentence((before + after).strip(" ,()"))  # the key, or the number of cases
+        return prose.sentence(self.broken[0], self.nodes)
 
     @property
     def also(self) -> list[str]:
@@ -82,6 +89,8 @@ class Headline(msgspec.Struct, kw_only=True):
         return [prose.sentence(other, self.nodes) for other in self.broken[1:]]
 
     def when(self, event: Event) -> str:
+        if self.is_timed and 0 < self.events[-1].time < prose.SECOND // 1000:
+            return f"{event.time // 1000} \u00b5s"
         return f"{prose.seconds(event.time)} s" if self.is_timed else ""
 
     def event_lines(self) -> list[str]:

@@ -116,7 +116,15 @@ class Incident(msgspec.Struct):
     @property
     def is_lasting(self) -> bool:
         """Return whether the checker says that the violation went on after the last trace event that it cites."""
-        return self.facts.until_ns == self.stop and all(e.time < self.stop for e in self.events)
+        lasts = self.facts.until_ns == self.stop or self.declaration.evidence is Evidence.OMISSION
+        return lasts and all(e.time < self.stop for e in self.events)
+
+    @property
+    def is_of_one_step(self) -> bool:
+        """Return whether a step of a node violated safety. Other anomalies cite steps only as their background."""
+        if not self.events or self.declaration.is_timing or self.is_exception:
+            return False
+        return self.stop == self.events[-1].time
 
     @property
     def ops(self) -> list[int]:
@@ -235,7 +243,7 @@ def _locate(
         kind=facts.kind,
         key=_key(facts, evidence, ordered),
         start=start,
-        stop=stop,
+        stop=max(stop, case.end) if evidence is Evidence.OMISSION else stop,
         seen=seen,
         damage=damage,
         operations=ordered,

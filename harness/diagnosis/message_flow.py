@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from harness.diagnosis.case import Case
+from harness.diagnosis.faults import without_scripts
 from harness.diagnosis.findings import Findings
 from harness.errors import one_line
 from harness.storage.messages_file import ARROWS, DELIVERED, MESSAGE, STATE, TIMER, TRACE, WRITE, Activity
@@ -37,7 +38,7 @@ def with_faults(activities: Sequence[Activity], found: Findings) -> list[Activit
     """Insert the beginning and the end of each fault."""
     marks = [
         Activity(time_ns=time, kind=FAULT, src="", type=f"{word}: {fault.what}")
-        for fault in found.faults
+        for fault in without_scripts(found.faults)
         for word, time in (("fault begins", fault.start), ("fault ends", fault.stop))
         if fault.start is not None and time is not None
     ]

@@ -74,6 +74,7 @@ def listed(
         if fault.type in (implicated or ()):
             firsts.setdefault(fault.type, fault)
     others = [fault for fault in before if fault is not firsts.get(fault.type)]
+    others.sort(key=lambda fault: fault.family == "request")  # a second retry says less than a crash does
     return [*firsts.values(), *(fault for fault in others if is_minimized or fault.bears_on(since, until))]
 
 

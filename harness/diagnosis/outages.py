@@ -34,6 +34,10 @@ class Silence(NamedTuple):
 def silence(operations: Operations, facts: Facts, cited: Sequence[Operation], since: int) -> Silence | None:
     """Extend an outage from ``since`` to the nearest successes. Return None if the history cannot delimit it."""
     times = operations.history.time
+    if (
+        facts.healthy_since_ns is not None
+    ):  # others may have been served while the first failed request waited
+        since = max(since, facts.healthy_since_ns + facts.allowance_ns)
     kind, node, key = facts.requests, facts.node, facts.key
     noun = {"reads": "read", "writes": "write"}.get(kind, kind[:-1] if kind.startswith("`") else "request")
     reads = {*READS, *(o.invoke.f for o in cited if noun == "read" and o.invoke.f != "txn")}

@@ -184,7 +184,10 @@ def figure(v: Any) -> str:
     if isinstance(v, list) and any(isinstance(item, dict) for item in v):
         return count(len(v), "entry", "entries")
     if isinstance(v, dict):
-        parts = [str(k) if isinstance(item, dict) else f"{k} {figure(item)}" for k, item in v.items()]
+        parts = [
+            str(k) if isinstance(item, dict) else f"{k}{':' * str(k).isdigit()} {figure(item)}"
+            for k, item in v.items()
+        ]
         return listing(parts, 12) or "none"
     return "none" if v == [] else shorten(value("", v), 160)
 

@@ -98,8 +98,12 @@ def _changed_by_restart(node: str, crash: Fault, activities: Sequence[Activity])
     for path, *pair in sorted(pairs, key=lambda one: (one[2] is not None, str(one[1]).isdigit())):
         old, new = (value if value is None else prose.cut(str(value), 50) for value in pair)
         if old not in (None, new):
-            change = f"{path} = {old} was gone" if new is None else f"{path} was {new} instead of {old}"
+            change = f"{path} = {old} was gone" if new is None else f"{path} went from {old} to {new}"
             first.setdefault(path.partition("[")[0], change)
     told = list(first.values())[: ATTRIBUTES_MAX if len(crash.crashed) < 3 else ATTRIBUTES_MAX // 2]
     changes = "; ".join([*told, "and more"] if 0 < len(told) < len(pairs) else told)
-    return changes and f"When {state.src} restarted at {prose.seconds(state.time_ns)} s, {changes}."
+    return (
+        changes
+        and f"The restart of {state.src} at {prose.seconds(state.time_ns)} s changed its state, perhaps "
+        f"by design: {changes}."
+    )

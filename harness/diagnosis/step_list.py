@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import product
+from typing import Any, NamedTuple
 
-from nemeses.phrases import Phrase, listing, were
+from nemeses.phrases import Phrase, listing, mapping, were
 from nemeses.steps import Step
 
 CRASHES = ("kill", "power-loss")
@@ -22,6 +23,22 @@ class FaultStep(NamedTuple):
     @property
     def nodes(self) -> list[str]:
         return self.step.node.split()
+
+    @property
+    def cut_links(self) -> list[tuple[str, str]]:
+        """Return the (sender, receiver) of each link that the step cut."""
+        peers = self.step.peer.split()
+        outward = product(self.nodes, peers) if self.step.do in PARTITIONS else ()
+        inward = product(peers, self.nodes) if self.step.do == "cut" else ()
+        return [*outward, *inward]
+
+
+def count_faults(planned: Mapping[str, Any]) -> int:
+    """Return how many faults an entry of a schedule stands for. Most written steps only send a request or wait."""
+    steps = planned.get("steps")
+    if not isinstance(steps, list):
+        return 1
+    return sum(_phrase(Step(at_us=0, do=mapping(step).get("do", "run"))) is not None for step in steps)
 
 
 def fault_steps(steps: Sequence[Step]) -> Iterator[FaultStep]:

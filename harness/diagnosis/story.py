@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice, takewhile
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -69,7 +69,7 @@ def story(case: Case, found: Findings) -> Story:
     logged = [exception] if exception is not None and is_near else []
     elections = _elections(case, found, min([since, *(fault.time for fault in faults[:1])]), essential)
     ranked = [*essential, *faults[:1], *logged, *faults[1:leading], *elections, *further, *faults[leading:]]
-    chosen = list(dict.fromkeys(ranked))[:EVENTS_MAX]
+    chosen = _without_repeated_crashes(list(dict.fromkeys(ranked))[:EVENTS_MAX], found)
     if worst.events and len(chosen) < EVENTS_MAX:
         chosen += input_of_step(case, worst.events[0 if worst.is_exception else -1])
     context = list(islice(_context(case, worst, chosen), max(0, EVENTS_MIN - len(chosen))))
@@ -85,6 +85,18 @@ def story(case: Case, found: Findings) -> Story:
         details,
         unlisted,
     )
+
+
+def _without_repeated_crashes(chosen: Sequence[Event], found: Findings) -> list[Event]:
+    """Leave out a node's own record of a crash if the fault that crashed it is among the events."""
+    listed = [fault for fault in found.blamed if of_fault(fault, found) in chosen]
+    crashes = {(fault.start, node) for fault in listed for node in fault.crashed}
+    repeated = [
+        of_trace(event)
+        for event in found.incidents[0].events
+        if event.kind in ("killed", "power_lost") and (event.time, event.node) in crashes
+    ]
+    return [event for event in chosen if event not in repeated]
 
 
 def _elections(case: Case, found: Findings, since: int, essential: Sequence[Event]) -> list[Event]:
@@ -157,15 +169,21 @@ def _earlier_steps(case: Case, step: TraceEvent) -> Iterator[Event]:
         yield from map(of_trace, reversed(deque(steps, EVENTS_MIN)))
 
 
+def _variant(body: Mapping[str, Any]) -> str:
+    """Quote the fields without which a message's type may mislead: its ``kind``, and flags such as ``granted``."""
+    fields = [f"{name}={prose.plain(v)}" for name, v in body.items() if name == "kind" or isinstance(v, bool)]
+    return f" ({prose.cut(', '.join(fields), prose.VALUE_MAX)})" if fields else ""
+
+
 def input_of_step(case: Case, step: TraceEvent) -> Iterator[Event]:
     """Yield the message, request or timer that a node handled at the time of the violation, if that was recorded."""
     inputs = []
     for one in read_messages(case.directory) if case.directory else ():
-        if one.time_ns != step.time:
+        if one.time_ns != step.time or (one.step and step.step and one.step != step.step):
             continue
         if one.kind in (MESSAGE, REQUEST) and one.dst == step.node and one.fate == DELIVERED:
             sender = client_words(one.src) if one.kind == REQUEST else one.src
-            inputs.append(f"{step.node} received the {one.kind} {one.type} from {sender}")
+            inputs.append(f"{step.node} received the {one.kind} {one.type} from {sender}{_variant(one.body)}")
         elif one.kind == TIMER and one.src == step.node:
             inputs.append(f"the timer {one.type} fired on {step.node}")
     if len(inputs) == 1:

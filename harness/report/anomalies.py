@@ -12,6 +12,7 @@ from checkers.facts import Part
 from checkers.registry import BUILT_IN
 from checkers.result import Anomaly
 from harness.diagnosis import prose
+from harness.diagnosis.event_descriptions import with_plain_ids
 from harness.diagnosis.incidents import Incident, count_of_type
 from harness.report.cycle import Transaction, cycle_of, transactions
 from harness.report.evidence_rows import VALUE_CHARS, Row, event_row, fault_row, operation_row
@@ -55,6 +56,8 @@ def card(incident: Incident, history_file: Path | None = None) -> Card:
     shown = [name for name, value in (("traceback", frames), ("cycle", cycle)) if value]
     shown += ["kind"] if incident.kind in incident.declaration.kinds else []  # as the card's meaning
     lines = _with_short_times(anomaly.explanation).splitlines()
+    if incident.events and not incident.is_exception:
+        lines = list(map(with_plain_ids, lines))
     return Card(
         incident=incident,
         explanation=[prose.sentence(line, incident.nodes) for line in lines if line],

@@ -105,7 +105,7 @@ def event_row(event: TraceEvent) -> Row:
     if event.kind == "apply" and "state" in event.data:
         text += f" (state checksum: {event.data['state']})"
     return Row(
-        index=f"trace {event.index}",
+        index=f"trace event {event.index}",
         start=event.time,
         when=f"{prose.seconds(event.time)} s",
         process="",

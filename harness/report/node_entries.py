@@ -59,14 +59,20 @@ def entries(
 ) -> Entries:
     """Choose the entries around ``moments``, which are those of the failure; none if the run has not failed."""
     stretches, is_whole = _steps(case, moments)
+    end = case.end
     timed = [line for line in lines if line.time is not None]
     logged = [] if redactor is None else _log_entries(timed, moments or [case.end], redactor)
-    steps = [entry for stretch in stretches for entry in stretch]
+    steps = [entry for stretch in stretches for entry in stretch if not _is_teardown(entry, end)]
     return Entries(
         sorted([*steps, *logged], key=attrgetter("time")),
         None if is_whole else [(stretch[0].time, stretch[-1].time) for stretch in stretches],
         len(timed) - len(logged),
     )
+
+
+def _is_teardown(entry: Entry, end: int) -> bool:
+    """Return whether a node was killed after the history's end, which is how Splitbrain stops a cluster."""
+    return (entry.look, entry.text) == ("event", "killed") and entry.time > end
 
 
 def _steps(case: Case, moments: Sequence[int]) -> tuple[list[list[Entry]], bool]:

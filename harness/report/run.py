@@ -100,7 +100,9 @@ def _location(folder: Path) -> str:
     for number, part in enumerate(parts):
         if found := _STAMP.match(part):
             year, month, day, hour, minute = found.groups()
-            return f"{'/'.join(parts[number - 1 :])}, {year}-{month}-{day} {hour}:{minute} UTC"
+            # The name of a campaign's run lists the faults that were planned, not those that mattered.
+            path = re.sub(r"/runs/0*(\d+)-[^/]+", r"/run \1", "/".join(parts[number - 1 :]))
+            return f"{path}, {year}-{month}-{day} {hour}:{minute} UTC"
     return folder.resolve().name
 
 

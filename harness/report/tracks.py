@@ -11,7 +11,7 @@ from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.damage import ADDS, Damage
 from harness.diagnosis.event_descriptions import trace_words
-from harness.diagnosis.faults import Fault
+from harness.diagnosis.faults import Fault, without_scripts
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import Incident, is_assertion
 from harness.diagnosis.operations import Operation, responding_node, steps_on
@@ -134,13 +134,13 @@ def _period(incident: Incident) -> tuple[int, int]:
 
 
 def _strikes(fault: Fault) -> list[Fault]:
-    return [one for one in fault.strikes or [fault] if one.start is not None]
+    return [one for one in fault.strikes or without_scripts([fault]) if one.start is not None]
 
 
 def _bar(fault: Fault, strike: Fault) -> FaultBar:
     return FaultBar(
         number=fault.number,
-        family=fault.family,
+        family="faults" if fault.is_script else fault.family,
         start=strike.start or 0,
         stop=strike.stop,
         what=strike.what,

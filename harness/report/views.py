@@ -11,7 +11,7 @@ from checkers import exemptions, scope
 from checkers.result import MOSTLY_EXCUSED, NOT_CHECKED, Result
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.faults import Fault
+from harness.diagnosis.faults import Fault, without_scripts
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import blamed, witnesses
 from harness.report import anomalies, compact_history, usage
@@ -23,6 +23,14 @@ from harness.report.tracks import tracks
 from harness.storage import run_reader
 from harness.storage.redaction import Redactor
 from nemeses.family import HONESTY
+
+_LABELS = {
+    ("stats", "ok_ppm"): "answered_ppm",
+    ("availability", "longest_gap_ms"): "longest_gap_in_the_main_phase_ms",
+    ("availability", "outage_ppm"): "outage_in_the_main_phase_ppm",
+    ("progress", "first_ok_ms"): "ms_to_the_first_success_after_fault",
+}
+"""clearer names for the statistics whose stored names would mislead"""
 
 
 class CheckerRow(msgspec.Struct):
@@ -45,6 +53,7 @@ class View(msgspec.Struct):
     notes: list[str]
     kinds: list[tuple[list[anomalies.Card], int]]
     faults: list[Fault]
+    scripts: list[Fault]
     lies: Lies | None
     logs: Excerpts | None
     checkers: list[CheckerRow]
@@ -95,7 +104,8 @@ def view(
             )
             for alike in anomalies.kinds(incidents)
         ],
-        faults=found.faults,
+        faults=without_scripts(found.faults),
+        scripts=[fault for fault in found.faults if fault.is_script and fault.start is not None],
         lies=lies(case.results),
         logs=excerpts(folder, found, lines, redactor) if folder and redactor and has_failed else None,
         checkers=list(map(_checker_row, case.results)),
@@ -112,8 +122,19 @@ def _checker_row(result: Result) -> CheckerRow:
         guarantee=declared.guarantee(result),
         why=result.why.removeprefix("not checked: ") if result.reason == NOT_CHECKED else result.why,
         excused=[] if result.reason == MOSTLY_EXCUSED else list(map(str, excused)),
-        coverage=[prose.measure(str(name), v) for name, v in coverage.items()],
+        coverage=[
+            prose.measure(_LABELS.get((result.checker, name), str(name)), v)
+            for name, v in coverage.items()
+            if _is_figure(v)
+        ],
     )
+
+
+def _is_figure(value: object) -> bool:
+    """Return whether a statistic was measured and fits on a line, which a table of tables does not."""
+    if isinstance(value, dict):
+        return not any(isinstance(item, dict) for item in value.values())
+    return value is not None
 
 
 def _verdict(result: Result) -> str:

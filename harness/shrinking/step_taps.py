@@ -96,7 +96,7 @@ def _recorded(step: Step, call: Handler, event: object, now: kernel.Now) -> list
 
 def _in_words(effect: object) -> str:
     after = getattr(effect, "after", None)
-    waiting = f", once write #{after} is durable" if after else ""
+    waiting = f", set to wait for write #{after}" if after else ""
     match effect:
         case kernel.Send(to, message):
             return f"send {tag_of(type(message))} to {to}{waiting}"

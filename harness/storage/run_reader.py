@@ -189,6 +189,7 @@ class _Line(msgspec.Struct, gc=False):
     node: str
     kind: str
     data: msgspec.Raw = msgspec.Raw(b"{}")
+    step: int = 0
 
 
 def trace(
@@ -207,7 +208,7 @@ def trace(
                 event = decoder.decode(line)
                 if kinds is None or event.kind in kinds or event.index in indexes:
                     data = msgspec.json.decode(event.data)
-                    yield TraceEvent(event.index, event.time, event.node, event.kind, data)
+                    yield TraceEvent(event.index, event.time, event.node, event.kind, data, event.step)
             except msgspec.MsgspecError:
                 notes.append(f"{path.name} is truncated or corrupt at line {number:,}.")
                 return

@@ -91,7 +91,7 @@ async def _restore_size(port: MembershipPort, stream: Draws, patience_ns: int) -
 def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     come, go = ([str(n) for n in detail.get(way) or ()] for way in ("come", "go"))
     if come and go:
-        return Phrase(listing(go), were(go), f"to be replaced by {listing(come)}")
+        return Phrase(listing(go), were(go), f"asked to leave the cluster, and {listing(come)} to join it")
     if come:
         return Phrase(listing(come), were(come), "asked to join the cluster")
     return Phrase(listing(go or targets), were(go or targets), "asked to leave the cluster")

@@ -44,19 +44,27 @@ def is_about_period(worst: Incident) -> bool:
 
 def anchors(graph: Graph, found: Findings) -> list[Anchor]:
     worst = found.incidents[0]
+    wrong = worst.events[-1:] if worst.is_of_one_step else []
     marked = [
-        Anchor(step, f"{event.node}: {trace_words(event)}", event.kind in VIOLATIONS)
+        Anchor(step, f"{event.node}: {trace_words(event)}", event.kind in VIOLATIONS or event in wrong)
         for event in _events(found)
-        if (step := graph.find(event.step or -1, event.node) or graph.latest(event.node, event.time))
+        if (step := _step_of(graph, event))
     ]
     for operation in _operations(worst):
         marked += _of_operation(graph, operation, is_wrong=operation.invoke.index == worst.wrong)
     if is_about_period(worst):
-        for time, edge in {worst.damaged: "begins", worst.stop: "ends"}.items():
+        begin = worst.start if worst.is_lasting and not worst.is_outage else worst.damaged
+        for time, edge in {begin: "begins", worst.stop: "ends"}.items():
             before = [step for step in graph.steps if step.time_ns <= time]
-            text = f"Last step before the evidence {edge} at {prose.seconds(time)} s"
+            text = f"Last recorded step before the evidence {edge} at {prose.seconds(time)} s"
             marked += [Anchor(step, text) for step in before[-1:]]
     return marked
+
+
+def _step_of(graph: Graph, event: TraceEvent) -> Vertex | None:
+    """Return the step in which an event was traced. Only a simulation numbers its steps."""
+    exact = graph.find(event.step, event.node) if graph.is_simulated and event.step else None
+    return exact or graph.latest(event.node, event.time)
 
 
 def _ends(items: Sequence[Item]) -> list[Item]:

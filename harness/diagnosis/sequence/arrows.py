@@ -11,7 +11,7 @@ from harness.diagnosis import prose
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.message_flow import SERIALS
 from harness.diagnosis.sequence.graph import Graph, Vertex, has_receiving_step
-from harness.storage.messages_file import MESSAGE, Activity
+from harness.storage.messages_file import DROPPED, MESSAGE, PARTITIONED, Activity
 from harness.storage.steps_file import Arrow, Conflict
 from nemeses.family import HONESTY
 
@@ -28,6 +28,7 @@ class Arrows:
     def __init__(self, graph: Graph, faults: Sequence[Fault]) -> None:
         self.conflicts: list[Conflict] = []
         self._byzantine = [fault for fault in faults if HONESTY in fault.takes]
+        self._cuts = [strike for fault in faults for strike in fault.strikes if strike.cut_links]
         delivered = [one for step in graph.steps for one in step.received if one.kind == MESSAGE]
         self._slow_ns = max(SLOW_MIN_NS, SLOW_FACTOR * median_low(list(map(_delay_ns, delivered)) or [0]))
         self._overtaken = {_delivery(one) for one in _overtaken(delivered)}
@@ -63,7 +64,7 @@ class Arrows:
             dst=one.dst,
             type=one.type,
             fields=_shortened(_fields(one.body)),
-            fate=one.fate,
+            fate=PARTITIONED if one.fate == DROPPED and self._is_cut(one) else one.fate,
             sent=one.sent_step,
             arrived=one.step if has_receiving_step(one) else 0,
             late_ns=_delay_ns(one) if self.is_late(one) else 0,
@@ -72,6 +73,11 @@ class Arrows:
             unsynced=one.unsynced,
             conflict=None if conflict is None else self.conflicts.index(conflict),
         )
+
+    def _is_cut(self, one: Activity) -> bool:
+        """Return whether a message was sent into a script's partition, which holds it and drops it only later."""
+        sent = one.time_ns - _delay_ns(one)
+        return any((one.src, one.dst) in cut.cut_links and cut.active(sent, sent) for cut in self._cuts)
 
     def _is_byzantine(self, one: Activity) -> bool:
         sent = one.time_ns - _delay_ns(one)

@@ -9,6 +9,7 @@ from operator import attrgetter
 from checkers.record import TraceEvent
 from harness.diagnosis import message_flow, prose
 from harness.diagnosis.event_descriptions import trace_words
+from harness.diagnosis.faults import without_scripts
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.sequence.anchors import anchors, is_about_period
 from harness.diagnosis.sequence.arrows import Arrows
@@ -140,7 +141,7 @@ def _in_words(one: Activity) -> str:
 
 def _faults(found: Findings) -> list[tuple[int, str]]:
     """Return the beginnings and ends of the faults. At the same time, an end comes first."""
-    strikes = [one for fault in found.faults for one in fault.strikes or ([] if fault.steps else [fault])]
+    strikes = [one for fault in without_scripts(found.faults) for one in fault.strikes or [fault]]
     begun = [(one.start, one) for one in strikes if one.start is not None]
     edges = [(one.stop, f"Fault ends: {one.what}") for start, one in begun if one.stop and one.stop > start]
     edges += [(start, f"Fault: {one.what}") for start, one in begun]

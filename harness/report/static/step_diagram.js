@@ -36,7 +36,7 @@ function gistOf(message) {
 function messageLine(message, count = 1) {
   const [from, to] = [sourceOf(message), targetOf(message)].map(laneOf);
   const client = { request: message.src, reply: message.dst }[message.kind];
-  const label = element("span", "label", count > 1 && `${count} × `, client && `${client} `, element("b", "", nameOf(message)), count > 1 ? " " : ` ${gistOf(message)} `, ...flagElements(message));
+  const label = element("span", "label", count > 1 && `${count} × `, client && `${partyName(client)} `, element("b", "", nameOf(message)), count > 1 ? " " : ` ${gistOf(message)} `, ...flagElements(message));
   const shaft = styled(element("i", `shaft ${to > from ? "right" : "left"}`), { x: Math.min(from, to), length: Math.abs(to - from) });
   const line = element("div", `wire ${flagsOf(message)[0]?.[0] ?? (client ? "client" : "")}`, lineAt((from + to) / 2, label), shaft);
   line.title = `${message.src} → ${message.dst}`;

@@ -1,6 +1,9 @@
 // The steps of a run (storage/steps_file.py), which of them are shown, and the nodes' states at any of them.
 const STEP_PAYLOADS = new Map([...document.querySelectorAll("script[data-steps]")].map((one) => [one.dataset.steps, one]));
 const CLIENTS = "clients";
+// Splitbrain prepares a cluster with requests from this client (checkers/requests.py). They are not in the history.
+const SETUP_CLIENT = "c1000000000";
+const partyName = (name) => (name === SETUP_CLIENT ? "setup" : name);
 // A longer causal past opens with only its key steps.
 const PAST_SHOWN_MAX = 120;
 const SCOPES = {
@@ -59,7 +62,7 @@ function statesAfter(last) {
   return new Map([...states].sort(([a], [b]) => byName(a, b)));
 }
 
-const FATES = new Map([["dropped", "lost"], ["partitioned", "lost: partition"], ["node down", "lost: node down"], ["in flight", "never arrived"]]);
+const FATES = new Map([["dropped", "lost"], ["partitioned", "lost: partition"], ["node down", "lost: node down on arrival"], ["in flight", "never arrived"]]);
 const isLost = (message) => message.fate !== "delivered";
 
 // What is unusual about a message, as [look, text].

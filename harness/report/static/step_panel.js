@@ -16,7 +16,7 @@ function messageCard(message, isReceived) {
   return element(
     "div",
     "message-card",
-    element("p", "", element("b", "", message.type), isReceived ? ` from ${message.src} ` : ` to ${message.dst} `, ...flagElements(message), " ", other),
+    element("p", "", element("b", "", message.type), isReceived ? ` from ${partyName(message.src)} ` : ` to ${partyName(message.dst)} `, ...flagElements(message), " ", other),
     element("code", "", ...content),
     message.unsynced && element("p", "note", `left before write #${message.unsynced} was synced`),
   );

@@ -311,7 +311,7 @@ def test_an_excused_rejection_still_shows_that_a_node_is_alive() -> None:
 def test_the_explanation_says_when_the_grace_period_ended() -> None:
     (outage,) = check(failing(fs="write")).anomalies
     assert (outage.data["healthy_since_ns"], outage.data["allowance_ns"]) == (1010 * MS, 1000 * MS)
-    assert mentions(outage.explanation, "1.010000 s", "1.000000 s", "ended at 2.010000 s")
+    assert mentions(outage.explanation, "1.010000 s", "1.000000 s", "at 2.010000 s")
 
 
 @pytest.mark.parametrize("crashed", [[], ["n1"]])

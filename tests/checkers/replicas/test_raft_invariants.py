@@ -371,7 +371,7 @@ LOST: dict[str, tuple[list[Event], str, list[int]]] = {
     ("identity", "words"),
     [
         ("c4:12", "request c4:12"),
-        ("", "an empty entry"),
+        ("", "no client request"),
         ("x:1", "x:1"),
         ("c4", "c4"),
         ("c4:x", "c4:x"),
@@ -444,7 +444,7 @@ def test_several_lost_entries_are_told_by_the_first_that_a_client_asked_for() ->
     assert anomaly.data["entries"] == ["c1:1", "c1:2"]
     events = [*BASE, append("n0", 1, empty), append("n1", 1, empty), commit("n0", 1, 1, 1)]
     (nameless,) = judge(*events, lead("n2", 2)).result().anomalies
-    assert mentions(nameless.explanation, "entry 1", "empty", "n0")
+    assert mentions(nameless.explanation, "entry 1", "no client", "n0")
 
 
 @pytest.mark.parametrize("name", PAIRS)

@@ -431,3 +431,8 @@ def test_appends_of_a_transaction_keep_their_order() -> None:
     assert anomaly.type == "incompatible-order"
     assert mentions(anomaly.explanation, "T1", "1 and then 2", "key x", "[2 1 3]")
     assert judge(concurrent("ax1 ax2", "ax3", "rx[1 2 3]"), "read-committed").verdict == "valid"
+
+
+def test_incompatible_reads_are_quoted_beyond_their_first_difference():
+    result = judge(concurrent("ax1", "ax2", "ax3", "ax4", "rx[1 2]", "rx[3 4]"), "read-committed")
+    assert any(mentions(anomaly.explanation, "[1 2]", "[3 4]") for anomaly in result.anomalies)

@@ -13,7 +13,8 @@ from harness.diagnosis.headline import HEADING_MAX
 MS = 1_000_000
 TIME = re.compile(r"\b\d+\.\d{3}\b")
 NAME_OR_NUMBER = re.compile(r"\bn?\d+\b")
-JARGON = re.compile(r"\b(spreading|growth|bite|allowance|step:rounds|c\d+:\d+)\b|\d\.\d{4}")
+JARGON = re.compile(r"\b(spreading|growth|bite|allowance|step:rounds|request:retry|c\d+:\d+)\b|\d\.\d{4}")
+KINDS = {"read": "read", "get": "read"} | dict.fromkeys(("write", "put", "delete", "cas", "add"), "write")
 STEP_WORDS = {
     "cut": "cut off",
     "cut-one-way": "blocked",
@@ -60,6 +61,25 @@ class Audit:
         wrong += [event.text for event in told.events if not self._has(event)]
         return wrong + [claim for claim, holds in self._claims(told) if not holds]
 
+    def unsupported_size(self, size: str) -> list[str]:
+        """Check the size of a minimized run, whose planned faults all began."""
+        operations = sum(op["type"] == "invoke" for op in self.history)
+        stated = re.fullmatch(
+            r"(\d+) operations? .* (\d+) faults?", size.replace(",", "").replace("no f", "0 f")
+        )
+        return [] if (int(stated[1]), int(stated[2])) == (operations, self._injected()) else [size]
+
+    def misplaced(self, steps) -> list[str]:
+        """Return the marks of invariants in a diagram that are not on the step in which the trace has them."""
+        failed = {(line["node"], line["step"]) for line in self.trace if line["kind"] == "invariant"}
+        others = (step for step in steps if (step.node, step.number) not in failed)
+        return [mark for step in others for mark in step.marks if ": invariant " in mark]
+
+    def _injected(self) -> int:
+        begun = [ops for ops in self.faults.values() if ops[0]["value"]["phase"] == "start"]
+        scripts = [ops[-1]["value"].get("evidence", {}).get("steps") for ops in begun]
+        return sum(1 if steps is None else sum(one["do"] in STEP_WORDS for one in steps) for steps in scripts)
+
     def _times(self) -> set[int]:
         times = [line["time"] for line in (*self.history, *self.trace)]
         times += [line.get(name) or 0 for line in self.messages for name in ("time_ns", "sent_ns")]
@@ -81,6 +101,8 @@ class Audit:
             yield since + step["at_us"] * 1000, [STEP_WORDS.get(step["do"], "no fault"), *named]
         for strike in evidence.get("strikes", ()):
             yield strike["time_ns"], [strike["node"]]
+        if "steps" in evidence:
+            return  # a script is no fault by itself
         yield since, [ops[0]["f"]]
         yield from ((e["time"], [ops[0]["f"]]) for e in self.trace if since <= e["time"] <= ops[0]["time"])
 
@@ -149,7 +171,10 @@ class Audit:
         if told.invariant:
             yield told.invariant.text, max(times_in(told.invariant.text)) == told.invariant.time // MS
         if "No fault was injected" in told.cause:
-            yield told.cause, all(ops[0]["value"]["phase"] != "start" for ops in self.faults.values())
+            yield told.cause, not self._injected()
+        if "healed" in " ".join(told.lines()):
+            yield "a fault was healed", bool(self._injected())
+        yield "the heading is not repeated", bool(told.name) or told.heading not in told.lead
         if "No wrong response" in told.details:
             yield told.details, not any(anomaly.get("op_indexes") for anomaly in self.anomalies)
         if said := re.search(r"events show (\d+)", told.unlisted):
@@ -173,6 +198,7 @@ class Audit:
             yield (
                 told.title,
                 not any(
-                    said[1] in ("cluster", op["node"]) and said[2] in ("request", op["f"]) for op in during
+                    said[1] in ("cluster", op["node"]) and said[2] in ("request", KINDS.get(op["f"]))
+                    for op in during
                 ),
             )

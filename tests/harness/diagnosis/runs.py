@@ -59,7 +59,7 @@ class Run:
     def write(self, folder: Any, *results: Result) -> list[str]:
         """Write the run's folder, and return the report's first lines."""
         history.write(folder / "history.jsonl", self.ops)
-        lines = [msgspec.json.encode({**event, "step": 0, "hash": 0}) + b"\n" for event in self.trace]
+        lines = [msgspec.json.encode({"step": 0, "hash": 0, **event}) + b"\n" for event in self.trace]
         (folder / "trace.jsonl").write_bytes(b"".join(lines))
         judged = {"verdict": "invalid", "seed": 1, "results": results}
         (folder / "results.json").write_bytes(msgspec.json.encode(judged))

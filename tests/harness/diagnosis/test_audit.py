@@ -3,17 +3,29 @@
 from __future__ import annotations
 
 import re
+from itertools import islice
 from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
+from harness.diagnosis.case import of_run
+from harness.gating.mixtures import entry_files, mirror
+from harness.gating.mutation.survey import shuffled
+from harness.gating.origin import in_version
+from harness.hunting.execute_short_runs import batch
+from harness.hunting.preparation import prepare
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
+from harness.storage import run_reader
+from harness.storage.steps_file import read_steps
 from nemeses.fault import Fault
+from splitbrain_loader.names import ROOT
 from tests.harness.diagnosis.audit import Audit
 from tests.harness.diagnosis.runs import MS, summary
+from tests.harness.report.stepped import reported
 
+MUTANTS = 2
 CRASHES = {"shape": "crash-on-send", "how": "power-loss", "down_ms": 0, "nth": 3, "when": "unsynced"}
 CUTS = {"shape": "isolate", "down_ms": 600, "nth": 8}
 RUNS = {
@@ -81,3 +93,35 @@ def test_a_summary_is_true_before_and_after_shrinking(call, command):
     (minimized,) = Path("store/latest").resolve().rglob("shrunk")
     for run in (minimized.parent, minimized):
         assert Audit(run).unsupported(summary(run)) == []
+    assert Audit(minimized).unsupported_size(of_run(run_reader.read(minimized)).size) == []
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    ("system", "functions"),
+    [
+        ("raft", ["_on_vote", "_advance_commit", "_first_new", "_send_heartbeats"]),
+        ("gossip", ["is_news", "apply", "_last", "_watch"]),
+        ("bft", ["_like"]),
+    ],
+)
+def test_the_reports_of_generated_mutants_are_true(tmp_path, system, functions):
+    failures = list(islice(failing_mutants(tmp_path, system, functions), MUTANTS))
+    assert len(failures) == MUTANTS
+    for number, spec in enumerate(failures):
+        (run := tmp_path / f"run{number}").mkdir()
+        reported(spec, run)
+        audit = Audit(run)
+        assert audit.unsupported(summary(run)) == []
+        assert audit.misplaced(read_steps(run).steps) == []
+
+
+def failing_mutants(directory, system, functions):
+    """Yield a failing run for each mutant of these functions that a few short runs expose."""
+    space = prepare(RunSpec(system=system)).space
+    for number, target in enumerate(shuffled(space.base, functions, 1)):
+        tree = directory / f"mutant{number}"
+        files = {file: file.read_bytes() for file in entry_files(space.base)}
+        mirror(ROOT, tree, files | {Path(target.mutant.trigger.file): target.mutant.source()})
+        made = batch(replace(space, base=in_version(space.base, str(tree))), range(1, 7), first=True)
+        yield from (run.spec for run, _ in made.failed[:1])

@@ -76,5 +76,5 @@ def test_only_the_steps_that_inject_a_fault_are_told_as_faults(tmp_path, action,
     run.fault(0, S, "start", "step", **rounds)
     run.fault(0, 2 * S, "stop", "step", **rounds, evidence={"bit": True, "steps": steps})
     told = odd(run, tmp_path)
-    assert (fault_times(told), told.cause) == (times, "")
+    assert (fault_times(told), mentions(told.cause, "No fault")) == (times, not times)
     assert "rounds" not in story(told)

@@ -153,7 +153,7 @@ def test_who_led_before_and_after_does_not_stretch_an_anomaly(tmp_path):
     path.write_bytes(msgspec.json.encode(judged))
     after = report(tmp_path)
     assert after.h1 == before.h1
-    assert f"trace {last}" in " ".join(after.text)
+    assert f"trace event {last}" in " ".join(after.text)
 
 
 def test_a_trace_anomaly_shows_its_events_in_words(tmp_path):

@@ -71,7 +71,7 @@ def test_two_values_of_a_byzantine_node_for_one_round_conflict(change, byzantine
     first, second = message("a", 1, "b", 3), message("a", 2, "c", 4)
     first.body = {"by": "a", "kind": "prevote", "height": 1, "round": 0, "value": 1}
     second.body = first.body | change
-    fault = SimpleNamespace(takes=[HONESTY], targets=[byzantine], active=lambda *_: True)
+    fault = SimpleNamespace(strikes=[], takes=[HONESTY], targets=[byzantine], active=lambda *_: True)
     arrows = Arrows(Graph([first, second]), [fault])
     assert arrows.arrow(first).conflict == arrows.arrow(second).conflict
     versions = [(["b"], {"value": "1"}), (["c"], {"value": "2"})]
@@ -90,7 +90,7 @@ def test_only_the_disturbed_messages_are_marked(run):
     steps = read_steps(run).steps
     received = [one for step in steps for one in step.received]
     assert [(one.dst, one.is_duplicate) for one in received if one.late_ns] == [("n2", False), ("n1", True)]
-    assert {one.dst for one in steps[-1].sent if one.fate == "dropped"} == {"n1", "n2"}
+    assert {one.dst for one in steps[-1].sent if one.fate == "partitioned"} == {"n1", "n2"}
     folded = {one.type for step in steps if step.is_periodic for one in step.received}
     assert "heartbeat" in folded
     assert "append_entries" not in folded

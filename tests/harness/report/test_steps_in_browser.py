@@ -67,7 +67,7 @@ def test_mouse_and_keys_step_through_a_failure(page, raft, width, dark):
     visit(page, raft, width=width, dark=dark)
     numbers = list(map(int, texts(page, ".step .gutter")))
     assert selected(page) == numbers[-1] == steps[-1].number
-    assert texts(page, f"{SELECTED} .flag") == ["lost", "lost"]
+    assert texts(page, f"{SELECTED} .flag") == ["lost: partition"] * 2
     page.key("ArrowUp")
     assert selected(page) == numbers[-2]
     page.click("#step-next")

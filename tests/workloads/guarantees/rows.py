@@ -190,7 +190,7 @@ G_COUNTER = Row(
 )
 PN_COUNTER = replace(G_COUNTER, workload="pn-counter")
 
-# Every node eventually merges all acknowledged updates.
+# Reads eventually reflect all acknowledged updates, by the rules of their data type.
 OR_SET = Row(
     "or-set",
     services.Sets,
