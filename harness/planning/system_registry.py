@@ -130,6 +130,11 @@ def sources(spec: RunSpec) -> tuple[project.Project | None, list[str], list[str]
     return None, list(system.programs), [str(file) for file in files.values()]
 
 
+def declared_image(spec: RunSpec) -> str:
+    """Return the image that a third-party system names for its nodes, or ""."""
+    return str(getattr(adapter(spec), "image", None) or "")
+
+
 def roles_to_record(spec: RunSpec) -> Roles | None:
     """Return the roles of a protocol from a file, with which ``of_stored_run`` does without that file."""
     system = loaded(spec.system)

@@ -22,7 +22,7 @@ from harness.gating.real.subject import Choices, Subject
 from harness.planning import compose_upgrades, versions
 from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import adapter, sources
+from harness.planning.system_registry import declared_image, sources
 from harness.storage.provenance import own_files, program_files
 from harness.systems.embedded import Embedded
 from splitbrain_loader import load
@@ -195,7 +195,7 @@ def _is_same(spec: RunSpec, base: str) -> bool:
     if project is not None:
         return not compose_upgrades.differences(project, base).changes
     if spec.env == "docker":
-        image = IMAGE.of(spec) or str(getattr(adapter(spec), "image", ""))
+        image = IMAGE.of(spec) or declared_image(spec)
         if image == base:
             raise UsageError(f"gate: --base: {base} is the image under test; expected an earlier one")
         return bool(image) and id_of_image(image) == id_of_image(base)
