@@ -39,7 +39,7 @@ class BftProgress(HonestChecker):
     anomalies = Anomalies(
         AnomalyType(
             "too-many-rounds",
-            "the nodes kept voting without reaching a decision, although no fault was active",
+            "the nodes kept voting without reaching a decision, although the network was healthy",
         )
     )
 

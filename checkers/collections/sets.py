@@ -79,7 +79,7 @@ class SetFull:
             evidence=Evidence.MISSED_WRITE,
         ),
         AnomalyType(
-            "resurrected", "an element reappeared after it was removed", evidence=Evidence.RESURRECTION
+            "resurrected", "an element was present after its removal", evidence=Evidence.RESURRECTION
         ),
         AnomalyType("unexpected", "a read returned an element that was never added, or whose add failed"),
         AnomalyType(

@@ -88,7 +88,10 @@ class Availability:
         if run.end > run.begin:
             coverage["outage_ppm"] = share = _outage_ns(run, found) * PPM // (run.end - run.begin)
             if share >= WARNING_PPM:
-                why = f"no request was served for {share * 100 // PPM} % of the main phase, so little was tested"
+                why = (
+                    f"no request was served for {share * 100 // PPM} % of the time until the clients stopped, "
+                    "so little was tested"
+                )
                 return Result("valid", self.name, why=why, coverage=coverage, reason=MOSTLY_DOWN)
         why = "" if applied else "no faults were injected"
         return Result("valid", self.name, why=why, coverage=coverage)

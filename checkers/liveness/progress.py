@@ -328,7 +328,7 @@ class Progress(Running):
             kind = "quorum-unavailable"
         text, cited = rule.explanation(outage, subject), outage.witnesses
         if for_good and self._heal is not None and not kind.endswith("-unavailable"):
-            text = f"the last fault was healed at {seconds(self._heal.time)}; {text}"
+            text = f"{_describe_heal(self._heal)}; {text}"
             cited = [self._heal.index, *cited]
         return Anomaly(kind, cited, explanation=text, data=data)
 
@@ -376,7 +376,7 @@ class Progress(Running):
         if not any(health.ready(q, after.since, after.until) for q in rule.quorums(after.since, after.until)):
             return []
         text = (
-            f"the last fault was healed at {seconds(heal.time)}; only {plural(after.served, 'operation')} succeeded "
+            f"{_describe_heal(heal)}; only {plural(after.served, 'operation')} succeeded "
             f"between {seconds(after.since)} and {seconds(after.until)}; at the throughput before the first fault, "
             f"about {demand} would have succeeded"
         )
@@ -424,3 +424,10 @@ def _covers(reported: Streak, narrow: Streak) -> bool:
         return False  # the other keys may have seen nothing but conflicts, while an operation failed on all of them
     is_other_key = None not in (reported.key, narrow.key) and reported.key != narrow.key
     return not (reported.is_narrow and (is_other_key or (reported.key is None and narrow.key is not None)))
+
+
+def _describe_heal(heal: Op) -> str:
+    """Say when the last fault ended. A script of steps is recorded as a fault, even if it injected none."""
+    evidence = heal.value.get("evidence")
+    is_script = isinstance(evidence, dict) and "steps" in evidence
+    return f"{'the script ended' if is_script else 'the last fault was healed'} at {seconds(heal.time)}"

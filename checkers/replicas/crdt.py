@@ -96,7 +96,7 @@ class Crdt(Running):
         ),
         AnomalyType(
             "resurrected-element",
-            "an element reappeared after it was removed",
+            "an element was present after its removal",
             evidence=Evidence.RESURRECTION,
         ),
         AnomalyType(
@@ -120,7 +120,9 @@ class Crdt(Running):
             title="non-monotonic read",
             evidence=Evidence.VANISHED_WRITE,
         ),
-        AnomalyType(RETURNED, "a node returned a value that it had already dropped", guarantee=MONOTONIC),
+        AnomalyType(
+            RETURNED, "a node returned a value after its removal or replacement", guarantee=MONOTONIC
+        ),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

@@ -59,9 +59,11 @@ class Regression(NamedTuple):
                 f"{first.node} had the value {shown} at {moment(first.done)} but no longer had it at "
                 f"{moment(last.done)}, although nothing had replaced it"
             )
+        between = self.steps[1]
+        dropped = "acknowledged its removal" if between.invoke.f == "remove" else "did not have it"
         return (
-            f"the value {shown} was written only once, but {first.node} had it at {moment(first.done)}, did not "
-            f"have it at {moment(self.steps[1].done)}, and had it again at {moment(last.done)}"
+            f"the value {shown} was written only once, but {first.node} had it at {moment(first.done)}, "
+            f"{dropped} at {moment(between.done)}, and returned it at {moment(last.done)}"
         )
 
 

@@ -35,6 +35,16 @@ def with_plain_ids(text: str) -> str:
     return re.sub(r"\b(n\d+)/[0-9a-f]{8}:(\d+)\b", r"#\2 of \1", text)
 
 
+def with_plain_timestamps(text: str) -> str:
+    """Name the writer in a register's timestamp by its node: ``[17, n2/27878140]`` gives ``17 from n2``."""
+    return re.sub(r'(timestamp \(?)\[(\d+), ?"?(n\d+)/[0-9a-f]{8}"?\]', r"\1\2 from \3", text)
+
+
+def invariant_words(name: str) -> str:
+    """Refer to an invariant so that its identifier reads as one."""
+    return f"the invariant check named {name} in the source"
+
+
 def client_words(name: str) -> str:
     """Name the sender of a request: ``c4`` gives ``client 4``."""
     return "Splitbrain itself" if name == SETUP_CLIENT else re.sub(r"^c(?=\d+$)", "client ", name)

@@ -11,6 +11,7 @@ from checkers.declarations import Evidence
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.damage import READS, Loss, is_ok, is_read_of_set, value_read
+from harness.diagnosis.event_descriptions import invariant_words
 from harness.diagnosis.events import (
     Event,
     at_invocation,
@@ -195,7 +196,7 @@ def _of_trace(worst: Incident) -> Proof:
         details = f"It was raised at {worst.facts.traceback[-1]}"
     elif cited[0].kind == "invariant":
         step = cited[0]
-        text = f"the invariant {step.data.get('name')} failed after a step of {step.node}"
+        text = f"{invariant_words(str(step.data.get('name')))} failed after a step of {step.node}"
         return Proof([at_moment(step.time, text, step.node, event=step.index)], requests, "")
     end = [at_moment(worst.stop, "the violation lasted at least until this time")] if worst.is_lasting else []
     return Proof([of_trace(event) for event in essential], [*end, *requests], details)

@@ -8,7 +8,7 @@ from checkers.declarations import Evidence, Extent
 from checkers.stepwise import KEPT_MAX
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.event_descriptions import with_plain_ids
+from harness.diagnosis.event_descriptions import invariant_words, with_plain_ids
 from harness.diagnosis.incidents import Incident, count_of_type, is_assertion
 
 KINDS_MAX = 3
@@ -37,7 +37,7 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
         why = "".join(prose.cut(str(event.data.get("why") or ""), WHY_MAX) for event in incident.events[:1])
         why = with_plain_ids(why)
         step = "".join(f" after a step of {event.node}" for event in incident.events[:1])
-        failed = f"the invariant {invariant} failed{step} at {prose.seconds(incident.seen)} s"
+        failed = f"{invariant_words(invariant)} failed{step} at {prose.seconds(incident.seen)} s"
         return why if why and is_named else ": ".join(filter(None, (failed, why)))
     lead = incident.meaning or prose.quote(incident.anomaly) or incident.type
     if is_assertion(incident.anomaly):

@@ -338,6 +338,7 @@ def _at_strike(
         crashed=crashed,
         takes=(*fault.takes, *(EXECUTION,) * (detail.get("shape") in ("pause", "isolate"))),
         struck=(to, kind),
+        after="",  # it was measured around the whole time for which the trap was armed
     )
 
 

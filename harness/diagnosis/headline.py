@@ -13,7 +13,7 @@ import msgspec
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.cause import byzantine, cause, unlisted_faults
-from harness.diagnosis.event_descriptions import with_plain_ids
+from harness.diagnosis.event_descriptions import with_plain_ids, with_plain_timestamps
 from harness.diagnosis.events import Event
 from harness.diagnosis.extent import describe_anomalies
 from harness.diagnosis.findings import Findings
@@ -172,7 +172,11 @@ def _subject(worst: Incident) -> str:
 
 
 def _spell_out_ids(summary: Headline, worst: Incident) -> None:
-    """Reword the ids in texts about the trace. In texts about responses, the like would be a client's data."""
+    """Reword the ids in timestamps and in texts about the trace. Elsewhere, the like would be a client's data."""
+    summary.details = with_plain_timestamps(summary.details)
+    summary.events = [
+        msgspec.structs.replace(one, text=with_plain_timestamps(one.text)) for one in summary.events
+    ]
     if summary.invariant is not None:
         summary.invariant = msgspec.structs.replace(
             summary.invariant, text=with_plain_ids(summary.invariant.text)

@@ -88,7 +88,8 @@ class Incident(msgspec.Struct):
         if is_assertion(self.anomaly):
             return "failed assertion"
         if invariant := self.facts.invariant:
-            return f"invariant {invariant} violated"
+            is_class = invariant[0].isupper()  # it checks many rules, so its name does not say which failed
+            return "protocol invariant violated" if is_class else f"invariant {invariant} violated"
         title = self.declaration.kind_titles.get(self.kind) or self.declaration.title
         title = title or USUAL_TITLES.get(self.declaration.evidence, "")
         return "missing write" if title == USUAL_TITLES[Evidence.LOST_WRITE] and self._may_survive else title

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from checkers import exemptions, labels, scope
+from checkers import exemptions, scope
 from harness.diagnosis import prose, verdict_summary
 from harness.diagnosis.case import Case
 from harness.diagnosis.findings import findings, of_smallest
@@ -101,7 +101,7 @@ def draw(case: Case, about: About) -> str:
         ],
         held=scope.held(case.results) if case.verdict == "valid" else {},
         tolerated=[
-            (labels.label(result.checker), one, scope.declaration(one, is_run=case.is_run))
+            (one, scope.declaration(one, is_run=case.is_run))
             for result in summarized[0].results
             for one in result.tolerated
         ],

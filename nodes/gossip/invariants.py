@@ -389,7 +389,8 @@ class _Node:
                 "a read returned a value for a register that the node's log does not have",
             )
         else:
-            _require_logged(f"the {crdt} at key {key!r}", reply.get("value"), logged.read(crdt, key))
+            what = f"the {crdt}" if key is None else f"the {crdt} at key {key!r}"
+            _require_logged(what, reply.get("value"), logged.read(crdt, key))
 
     # --- repair and garbage collection --------------------------------------------------------------------
 

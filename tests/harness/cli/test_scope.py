@@ -46,7 +46,7 @@ def test_the_flag_beside_a_pass_makes_the_run_fail(call: Call) -> None:
     assert mentions(passed.out, "Guarantee", "stale")
     directory = directory_of(passed.out)
     header = (directory / "report.html").read_text().partition("</header>")[0]
-    assert mentions(header, "Tolerated", flags, "final reads")
+    assert mentions(header, "allowed", flags, "final reads")
     assert call(*GOSSIP, *shlex.split(flags)).code == 1
 
     outcome = splitbrain.check(directory)

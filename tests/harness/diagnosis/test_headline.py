@@ -29,7 +29,7 @@ def test_each_type_of_anomaly_is_counted_by_itself(tmp_path):
     run.write(tmp_path, invalid("crdt", *found, anomalies=32, by_type=counted))
     told = summary(tmp_path)
     assert mentions(told.title, "Missing write", "30")
-    assert [mentions(other, "reappeared", "2") for other in told.also] == [True]
+    assert [mentions(other, "removal", "2") for other in told.also] == [True]
 
 
 def test_every_title_of_a_kind_belongs_to_a_declared_kind():
@@ -44,8 +44,9 @@ def test_a_failed_invariant_is_named_and_is_no_raw_json(tmp_path):
     step = run.event(1_234_567_890, "n1", "invariant", name="Execution", why="it answered too early")
     found = Anomaly("invariant-violated", [], [step], "at 1.234567 s", {"invariant": "Execution"})
     lines = run.write(tmp_path, invalid("invariants", found))
-    assert mentions(lines[1], "Execution", "too early")
-    assert mentions(lines[2], "1.234 s", "n1")
+    assert mentions(lines[1], "invariant", "too early")
+    assert "Execution" not in lines[1]
+    assert mentions(lines[2], "Execution", "1.234 s", "n1")
     assert not {"{", '"'} & set("".join(lines))
 
 

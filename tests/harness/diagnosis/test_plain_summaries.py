@@ -7,7 +7,7 @@ import pytest
 from checkers import registry
 from checkers.record import Record
 from checkers.result import Anomaly
-from harness.diagnosis.event_descriptions import with_plain_ids
+from harness.diagnosis.event_descriptions import with_plain_ids, with_plain_timestamps
 from tests.harness.diagnosis.runs import MS, NODES, Run, S, fault_times, invalid, odd, sets, story, summary
 from tests.text import mentions
 
@@ -51,6 +51,12 @@ def test_a_step_that_is_cited_as_background_is_no_violated_invariant(tmp_path):
         tmp_path, missed_write(run), invalid("leadership", Anomaly("isolated-leader", [0, 1], [elected]))
     )
     assert summary(tmp_path).invariant is None
+
+
+@pytest.mark.parametrize("stamp", ["[17, n2/27878140]", '([17,"n2/27878140"])'])
+def test_a_timestamp_names_its_node_but_a_value_stays_as_it_is(stamp):
+    assert "17 from n2" in with_plain_timestamps(f"timestamp {stamp}")
+    assert stamp in with_plain_timestamps(f"returned {stamp}")
 
 
 def test_updates_of_two_incarnations_keep_their_ids():

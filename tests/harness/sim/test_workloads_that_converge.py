@@ -94,7 +94,7 @@ def test_an_element_that_should_be_gone_is_told_to_somebody_who_was_not_there(tm
     for seed in range(1, 20):
         execute(msgspec.structs.replace(run, seed=seed), tmp_path)
         page = (tmp_path / "report.html").read_text()
-        headline = re.search(r"element (\d+) reappeared after it was removed", page)
+        headline = re.search(r"element (\d+) was present after its removal", page)
         if headline is not None:
             break
     assert headline is not None
