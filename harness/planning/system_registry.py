@@ -31,6 +31,7 @@ from harness.planning.system_under_test import (
 from harness.planning.version_loader import function_at, system_at
 from harness.systems.compose import project
 from harness.systems.compose.adapter import ComposeAdapter
+from harness.systems.embedded import Embedded
 from harness.systems.etcd import ADAPTER as ETCD
 from harness.systems.nats import ADAPTER as NATS
 from harness.systems.port import Adapter
@@ -128,6 +129,20 @@ def sources(spec: RunSpec) -> tuple[project.Project | None, list[str], list[str]
         return None, [], []
     files = system.files(spec.options.get("config", {})) if spec.system.endswith(".py") else {}
     return None, list(system.programs), [str(file) for file in files.values()]
+
+
+def node_programs(spec: RunSpec) -> list[str]:
+    """Return the programs that the nodes of a third-party system or of ``bin`` run."""
+    _, programs, _ = sources(spec)
+    return programs if spec.bin is None else [spec.bin]
+
+
+def is_embedded(spec: RunSpec) -> bool:
+    """Return whether the system is an embedded library. Unlike a look-up, this works before its programs are built."""
+    if spec.bin is not None or not spec.system.endswith(".py"):
+        return False
+    client = load(spec.system).settings.get("Client")
+    return Embedded in getattr(client, "__mro__", ())
 
 
 def declared_image(spec: RunSpec) -> str:

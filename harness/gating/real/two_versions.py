@@ -22,10 +22,8 @@ from harness.gating.real.subject import Choices, Subject
 from harness.planning import compose_upgrades, versions
 from harness.planning.run_options import IMAGE
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import declared_image, sources
+from harness.planning.system_registry import declared_image, is_embedded, node_programs, sources
 from harness.storage.provenance import own_files, program_files
-from harness.systems.embedded import Embedded
-from splitbrain_loader import load
 
 COMPILED = (".c", ".h", ".cc", ".cpp", ".cxx", ".hpp", ".go", ".rs", ".java", ".kt", ".scala", ".cs", ".zig")
 """files that affect a node only through what a build makes of them"""
@@ -132,10 +130,8 @@ class TwoVersions:
         """
         of_test = self._names([*own_files(spec), *program_files(spec), *spec.args])
         lent = {name: self._before_renaming(name) for name in of_test if name not in self._old}
-        if spec.bin is None and spec.system.endswith(".py"):
-            client = load(spec.system).settings.get("Client")
-            if Embedded in getattr(client, "__mro__", ()):
-                lent |= {name: self._new[name] for name in self._names([spec.system])}
+        if is_embedded(spec):
+            lent |= {name: self._new[name] for name in self._names([spec.system])}
         return lent
 
     def _before_renaming(self, name: str) -> Path:
@@ -191,7 +187,7 @@ def with_ready_base(spec: RunSpec, base: str, choices: Choices) -> Subject | Non
 
 
 def _is_same(spec: RunSpec, base: str) -> bool:
-    project, programs, _ = sources(spec)
+    project, _, _ = sources(spec)
     if project is not None:
         return not compose_upgrades.differences(project, base).changes
     if spec.env == "docker":
@@ -199,7 +195,7 @@ def _is_same(spec: RunSpec, base: str) -> bool:
         if image == base:
             raise UsageError(f"gate: --base: {base} is the image under test; expected an earlier one")
         return bool(image) and id_of_image(image) == id_of_image(base)
-    return _has_same_files(Path(base), programs if spec.bin is None else [spec.bin])
+    return _has_same_files(Path(base), node_programs(spec))
 
 
 def _has_same_files(base: Path, programs: Iterable[str]) -> bool:
