@@ -92,14 +92,13 @@ def _flag_of_check(name: str, value: str) -> str:
     )
 
 
-def tolerated_line(checker: str, tolerated: Tolerated, remedy: str, where: str = "") -> str:
+def tolerated_line(tolerated: Tolerated, remedy: str, where: str = "") -> str:
     """Describe what a checker tolerated in one line.
 
     ``remedy`` is a declaration or a setting. ``where`` follows the count, as in ``" in 3 runs"``.
     """
     times = "once" if tolerated.count == 1 else f"{tolerated.count:,} times"
-    by = "" if label(checker) != checker else f" by {checker}"
-    parts = [f"tolerated{by}: {tolerated.what} ({times}{where})"]
+    parts = [f"tolerated: {tolerated.what} ({times}{where})"]
     if tolerated.example:
         parts.append(tolerated.example)
     if remedy:
@@ -110,7 +109,5 @@ def tolerated_line(checker: str, tolerated: Tolerated, remedy: str, where: str =
 def tolerated_lines(results: Iterable[Result], *, is_run: bool = True) -> list[str]:
     """Return a line for each thing that the checkers of a run or a history tolerated."""
     return [
-        tolerated_line(result.checker, one, declaration(one, is_run=is_run))
-        for result in results
-        for one in result.tolerated
+        tolerated_line(one, declaration(one, is_run=is_run)) for result in results for one in result.tolerated
     ]

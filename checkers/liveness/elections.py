@@ -56,9 +56,11 @@ class Elections(FaultAware):
         *shared.QUORUM,
     )
     anomalies = Anomalies(
-        AnomalyType("unsettled", "the leader kept changing although no fault was active"),
-        AnomalyType("leaderless-terms", "too many terms in a row had no leader although no fault was active"),
-        AnomalyType("no-leader", "the run ended without a leader although no fault was active"),
+        AnomalyType("unsettled", "the leader kept changing with no temporary fault active"),
+        AnomalyType(
+            "leaderless-terms", "too many terms in a row had no leader with no temporary fault active"
+        ),
+        AnomalyType("no-leader", "the run ended without a leader with no temporary fault active"),
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
@@ -139,7 +141,7 @@ class Elections(FaultAware):
                 return Result("valid", self.name, why=why, coverage=coverage, reason=NOT_CHECKED)
         counts = (len(self._changes(first, last, self._terms)) for first, last in self._calm())
         count = sum(changes for changes in counts if changes <= self._changes_max)
-        what = "the leader changed although no fault was active"
+        what = "the leader changed with no temporary fault active"
         unsettled = Tolerated("unsettled", count, what, {"leader_changes_max": 0})
         result = self._verdict(coverage, why, found)
         return tolerating(partly_checked(result, self._health.skipped), unsettled)
@@ -217,7 +219,7 @@ class Elections(FaultAware):
         )
         events = [e for e in (self._lost_event, self._terms[-1].event if self._terms else -1) if e >= 0]
         text = (
-            f"there was no leader at the end of the run ({seconds(self._end)}), although no fault had been "
+            f"there was no leader at the end of the run ({seconds(self._end)}), although no temporary fault had been "
             f"active for {seconds(self._end - calm[-1][0] + self._settle)}. {lost}, and the highest term was "
             f"{self._high} ({plural(len({t.number for t in self._terms}), 'term')} appeared in the trace)"
         )

@@ -255,7 +255,7 @@ class Rule:
         text = (
             f"{subject} from {seconds(facts['since_ns'])} to {seconds(facts['until_ns'])} "
             f"({plural(facts['failed'], 'request')} failed), although "
-            f"{healthy if any(facts['quorum']) else 'no fault had been active'} since at least "
+            f"{healthy if any(facts['quorum']) else 'no temporary fault had been active'} since at least "
             f"{seconds(outage.healthy)}{but}. A request still failed that was sent "
             f"{seconds(facts['allowance_ns'])} later, at "
             f"{seconds(outage.overdue[0].sent)}{'; last error: ' if facts['error'] else ''}{facts['error']}"

@@ -72,7 +72,7 @@ class Progress(Running):
         AnomalyType("slow-recovery", "the system took too long to recover after a fault was healed"),
         AnomalyType(
             "no-progress-after-heal",
-            "the system did not recover, although no fault was active",
+            "the system did not recover, with no temporary fault active",
             evidence=Evidence.OUTAGE,
             extent=Extent.SINCE_HEAL,
         ),

@@ -122,10 +122,10 @@ class Startup(FaultAware):
         AnomalyType(
             "never-started", "a node never reported a start and never responded, although others did"
         ),
-        AnomalyType("stuck-startup", "a node started and then did nothing, although no fault was active"),
+        AnomalyType("stuck-startup", "a node started and then did nothing, with no temporary fault active"),
         AnomalyType(
             "panic",
-            "a node stopped by itself and was not restarted, although all faults were healed",
+            "a node stopped by itself and was not restarted, with no temporary fault active",
             title="crash",
         ),
         AnomalyType(
@@ -304,7 +304,7 @@ class Startup(FaultAware):
             return None
         text = (
             f"{node} started at {seconds(life.time)} but was still inactive at {seconds(self._end)}: it "
-            f"emitted no events and served no requests during {seconds(waited)} without faults"
+            f"emitted no events and served no requests during {seconds(waited)} without temporary faults"
         )
         return Anomaly("stuck-startup", [], [life.event], text, {"node": node})
 

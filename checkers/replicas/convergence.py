@@ -285,7 +285,7 @@ class Convergence(Running):
                 [index, invoke.index, done.index],
                 f"{node} did not return {listing(texts, 4)} in a read that {who(invoke)} invoked at "
                 f"{seconds(invoke.time)}, although {'the first of these was' if len(late) > 1 else 'it was'} "
-                f"acknowledged at {seconds(time)} and no fault had been active since "
+                f"acknowledged at {seconds(time)} and no temporary fault had been active since "
                 f"{seconds(self._healed)}; the limit is {seconds(self._bound)}",
                 node=node,
                 missing=len(late),
@@ -420,7 +420,7 @@ class Convergence(Running):
                 text = (
                     f"{_subject(key)}{node} returned {_brief(read.answer)} for a read that {who(read.invoke)} "
                     f"invoked at {seconds(read.invoke.time)}, but returned {_brief(last.value)} for the final read "
-                    f"({seconds(last.time)}). There was no update in between, and no fault had been active "
+                    f"({seconds(last.time)}). There was no update in between, and no temporary fault had been active "
                     f"since {seconds(self._healed)}; the limit is {seconds(self._bound)}"
                 )
                 found.append(

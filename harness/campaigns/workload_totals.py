@@ -135,9 +135,7 @@ def caveat_lines(totals: Mapping[str, WorkloadTotals], *, is_hunt: bool = False)
             "for an outage to count; give one a length, as in `kill:one:30s`, or raise `interval` and `time_limit`"
         )
     for one in total.tolerated[:LINES_MAX]:
-        yield scope.tolerated_line(
-            one.checker, one.tolerated, remedy(one.tolerated), f" in {count(one.runs, 'run')}"
-        )
+        yield scope.tolerated_line(one.tolerated, remedy(one.tolerated), f" in {count(one.runs, 'run')}")
     if more := total.tolerated[LINES_MAX:]:
         yield "also tolerated: " + ", ".join(f"{one.checker}:{one.tolerated.type}" for one in more)
     if total.never_checked:

@@ -91,8 +91,9 @@ def _other_seed(experiments: Experiments) -> str:
 
 
 def _types(names: Sequence[str]) -> str:
-    plain = {"byzantine": "Byzantine", STEPPED: "scripted"}
-    return f"{prose.listing([plain.get(name, name) for name in names], 8)} faults"
+    plain = {"byzantine": "Byzantine", STEPPED: "scripted", "step:isolate": "precisely timed isolation"}
+    words = [plain.get(name, name.replace("step:", "precisely timed ")) for name in names]
+    return f"{prose.listing(words, 8)} faults"
 
 
 def _inventory(before: Sequence[Fault], worst: Incident, listed: int) -> str:

@@ -40,6 +40,15 @@ def with_plain_timestamps(text: str) -> str:
     return re.sub(r'(timestamp \(?)\[(\d+), ?"?(n\d+)/[0-9a-f]{8}"?\]', r"\1\2 from \3", text)
 
 
+def invariant_reason(event: TraceEvent, length: int) -> str:
+    """Say why an invariant failed, cut to ``length``. The name of a rule follows the reason instead of leading it."""
+    why = str(event.data.get("why") or "")
+    rule = re.match(r"((?:[A-Z][a-z]*)+)(?<!Error)(?<!Exception): (?=\S)", why)
+    if rule is None or rule[1].istitle() or rule[1].isupper():
+        return prose.cut(why, length)
+    return f"{prose.cut(why[rule.end() :], length)} (named {rule[1]} in the source)"
+
+
 def invariant_words(name: str) -> str:
     """Refer to an invariant so that its identifier reads as one."""
     return f"the invariant check named {name} in the source"
@@ -51,9 +60,12 @@ def client_words(name: str) -> str:
 
 
 def _describe_statement(event: TraceEvent) -> str:
-    """Describe a signed proposal or vote: the node's own, or one that it received."""
+    """Describe a signed proposal or vote: the node's own, or one that it received.
+
+    A node reports its own only once it is durable, which may be later than the step that signed it.
+    """
     data = event.data
-    did = "signed a" if data["by"] == event.node else f"received {data['by']}'s"
+    did = "recorded its own" if data["by"] == event.node else f"received {data['by']}'s"
     block = f"block {data['value'][:8]}" if data["value"] else "no block"
     return f"{did} {data['kind']} for {block} in round {data['round']} of height {data['height']}"
 

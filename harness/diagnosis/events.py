@@ -140,7 +140,11 @@ def of_fault(fault: Fault, found: Findings) -> Event:
     clause = msgspec.structs.replace(fault.phrase, subject=subject, brief=brief).clause
     start = fault.start or 0
     parts = [f"{clause} ({fault.type}, {prose.span(start, fault.stop, 3)})"]
-    if fault.type in (STEPPED, f"request:{RETRY}"):  # the clause says what kind of fault it was
+    is_described = fault.family == "step" and fault.struck is not None
+    if is_described or fault.type in (
+        STEPPED,
+        f"request:{RETRY}",
+    ):  # the clause says what kind of fault it was
         parts = [clause if fault.stop == start else f"{clause} ({prose.span(start, fault.stop, 3)})"]
     if fault.lost_writes:
         parts.append(f"{prose.listing(list(fault.lost_writes))} lost unsynced data")

@@ -8,7 +8,7 @@ from checkers.declarations import Evidence, Extent
 from checkers.stepwise import KEPT_MAX
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.event_descriptions import invariant_words, with_plain_ids
+from harness.diagnosis.event_descriptions import invariant_reason, invariant_words, with_plain_ids
 from harness.diagnosis.incidents import Incident, count_of_type, is_assertion
 
 KINDS_MAX = 3
@@ -34,7 +34,7 @@ def _describe_extent(case: Case, incident: Incident, *, is_named: bool) -> str:
     if describe is not None and (text := describe(case, incident)):
         return text
     if invariant := incident.facts.invariant:
-        why = "".join(prose.cut(str(event.data.get("why") or ""), WHY_MAX) for event in incident.events[:1])
+        why = "".join(invariant_reason(event, WHY_MAX) for event in incident.events[:1])
         why = with_plain_ids(why)
         step = "".join(f" after a step of {event.node}" for event in incident.events[:1])
         failed = f"{invariant_words(invariant)} failed{step} at {prose.seconds(incident.seen)} s"
@@ -86,7 +86,7 @@ def _describe_outage(_: Case, incident: Incident) -> str:
     asked = incident.result.coverage.get("invoked_since_heal")
     if not isinstance(asked, int) or asked < 2 or incident.result.coverage.get("answered_since_heal"):
         return ""
-    return f"none of the last {asked:,} operations succeeded, although no fault was active"
+    return f"none of the last {asked:,} operations succeeded, with no temporary fault active"
 
 
 def _describe_unavailability(_: Case, incident: Incident) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from harness.diagnosis import prose
 from harness.diagnosis.case import Case
-from harness.diagnosis.event_descriptions import invariant_words
+from harness.diagnosis.event_descriptions import invariant_reason, invariant_words
 from harness.diagnosis.events import Event, at_moment
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.story import input_of_step
@@ -28,7 +28,7 @@ def violation_event(case: Case, incident: Incident) -> Event:
     step = incident.events[-1]
     when = f"at {prose.seconds(step.time)} s"
     if name := incident.facts.invariant:
-        why = prose.cut(str(step.data.get("why") or ""), prose.QUOTE_MAX)
+        why = invariant_reason(step, prose.QUOTE_MAX)
         sentences = [why, f"{invariant_words(name)} failed after a step of {step.node} {when}"]
     else:
         sentences = [f"{incident.type}, {when}", incident.quote or incident.meaning]

@@ -27,7 +27,7 @@ USUAL_TITLES: dict[Evidence | None, str] = {
     Evidence.LOST_WRITE: "lost write",
     Evidence.UNREPLICATED_WRITE: "lost write",
     Evidence.DIVERGENCE: "divergence",
-    Evidence.RESURRECTION: "resurrected data",
+    Evidence.RESURRECTION: "removed data present",
     Evidence.OUTAGE: "outage",
     Evidence.EXCEPTION: "crash",
 }

@@ -146,7 +146,9 @@ def _context(case: Case, worst: Incident, chosen: Sequence[Event]) -> Iterator[E
     yield from islice(_earlier_on_key(case, worst, chosen), 1)
     for operation in worst.operations[:1]:
         if operation.stop is not None and operation.stop - operation.invoke.time >= prose.SECOND // 1000:
-            yield at_invocation(operation, request_words(operation))
+            sent = at_invocation(operation, request_words(operation))
+            if all((event.time, event.link) != (sent.time, sent.link) for event in chosen):
+                yield sent
 
 
 def _earlier_on_key(case: Case, worst: Incident, chosen: Sequence[Event]) -> Iterator[Event]:

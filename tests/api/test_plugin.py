@@ -92,7 +92,7 @@ def test_a_green_hunt_lists_what_it_tolerated(tmp_path):
         "import splitbrain\ndef test_hunt(): splitbrain.hunt('gossip', workload='g-set', runs=4, nodes=3, rate=20)"
     )
     out = pytest_in(tmp_path)
-    assert re.search(r"(?s)splitbrain hunts.*tolerated by set-full.*consistency=linearizable", out), out
+    assert re.search(r"(?s)splitbrain hunts.*tolerated: an element.*consistency=linearizable", out), out
 
 
 def test_a_project_that_does_not_use_the_plugin_imports_none_of_our_packages(tmp_path):

@@ -84,3 +84,62 @@ def test_only_the_steps_that_inject_a_fault_are_told_as_faults(tmp_path, action,
     told = odd(run, tmp_path)
     assert (fault_times(told), mentions(told.cause, "No fault")) == (times, not times)
     assert "rounds" not in story(told)
+
+
+def test_the_report_of_a_vote_does_not_date_its_signature(tmp_path):
+    run = Run()
+    vote = run.event(S, "n0", "heard")
+    run.trace[vote]["data"] = {"by": "n0", "kind": "prevote", "height": 4, "round": 0, "value": None}
+    run.write(tmp_path, invalid("accountability", Anomaly("equivocation", [], [vote])))
+    told = story(summary(tmp_path))
+    assert mentions(told, "own prevote")
+    assert not mentions(told, "signed")
+
+
+@pytest.mark.parametrize(
+    ("checker", "anomaly"),
+    [("elections", "no-leader"), ("progress", "no-progress-after-heal"), ("startup", "stuck-startup")],
+)
+def test_a_liveness_failure_does_not_deny_a_permanent_fault(tmp_path, checker, anomaly):
+    run = Run()
+    run.fault(0, S, "start", "kill", targets=["n2"], takes=["life"], permanent=True)
+    run.write(tmp_path, invalid(checker, Anomaly(anomaly, run.does(2 * S, 3 * S, "n0", "read", None))))
+    assert mentions(summary(tmp_path).title, "no temporary fault")
+
+
+def test_an_element_that_never_left_is_not_called_resurrected(tmp_path):
+    run = Run()
+    ops = run.does(S, 2 * S, "n0", "remove", 0) + run.does(3 * S, 4 * S, "n0", "read", None, [0])
+    run.write(tmp_path, invalid("crdt", Anomaly("resurrected-element", ops, data={"element": 0})))
+    assert mentions(summary(tmp_path).heading, "removed", "present")
+
+
+def test_a_request_is_listed_once(tmp_path):
+    run = Run()
+    run.does(S, 2 * S, "n1", "txn", [["append", 3, 1], ["r", 3, None]], [["append", 3, 1], ["r", 3, []]])
+    run.write(tmp_path, registry.create("list-append").check(Record(run.ops, [], NODES, {})))
+    assert story(summary(tmp_path)).count("was sent") == 1
+
+
+@pytest.mark.parametrize(("prefix", "start"), [("VoteDeserved", "n0"), ("KeyError", "KeyError")])
+def test_the_name_of_a_rule_follows_the_reason(tmp_path, prefix, start):
+    run = Run()
+    step = run.event(S, "n0", "invariant", name="State", why=f"{prefix}: n0 did not vote")
+    run.write(
+        tmp_path,
+        invalid("invariants", Anomaly("invariant-violated", [], [step], data={"invariant": "State"})),
+    )
+    lead = summary(tmp_path).lead
+    assert lead.startswith(start)
+    assert prefix in lead
+
+
+def test_a_step_fault_that_struck_is_described_without_its_identifier(tmp_path):
+    run = Run()
+    trap = {"targets": ["n0"], "detail": {"shape": "isolate", "nth": 1, "down_ms": 10}}
+    strikes = [{"time_ns": S + n * 100 * MS, "node": "n0", "step": "forward to n1"} for n in range(6)]
+    run.fault(0, S, "start", "step", **trap)
+    run.fault(0, 2 * S, "stop", "step", **trap, evidence={"bit": True, "strikes": strikes})
+    told = " ".join(odd(run, tmp_path).lines())
+    assert mentions(told, "cut off", "isolation")
+    assert "step:" not in told
