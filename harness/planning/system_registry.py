@@ -138,7 +138,7 @@ def node_programs(spec: RunSpec) -> list[str]:
 
 
 def is_embedded(spec: RunSpec) -> bool:
-    """Return whether the system is an embedded library. Unlike a look-up, this works before its programs are built."""
+    """Return whether the system is an embedded library. This works before its programs are built."""
     if spec.bin is not None or not spec.system.endswith(".py"):
         return False
     client = load(spec.system).settings.get("Client")
