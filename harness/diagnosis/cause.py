@@ -91,7 +91,12 @@ def _other_seed(experiments: Experiments) -> str:
 
 
 def _types(names: Sequence[str]) -> str:
-    plain = {"byzantine": "Byzantine", STEPPED: "scripted", "step:isolate": "precisely timed isolation"}
+    plain = {
+        "byzantine": "Byzantine",
+        STEPPED: "scripted",
+        "step:isolate": "precisely timed isolation",
+        "request:retry": "client retry",
+    }
     words = [plain.get(name, name.replace("step:", "precisely timed ")) for name in names]
     return f"{prose.listing(words, 8)} faults"
 
