@@ -169,10 +169,10 @@ def test_a_new_program_that_the_base_borrows_is_listed(project):
 
 def test_the_interpreter_and_mode_of_a_script_count(project):
     Path("protocol.py").chmod(0o755)
-    project.commit("#!/bin/python\n")
-    project.edit("#!/bin/python -O\n")
+    project.commit("#!/opt/python\n")
+    project.edit("#!/opt/python -O\n")
     assert subjects("./protocol.py")
-    project.edit("#!/bin/python\n# a comment\n")
+    project.edit("#!/opt/python\n# a comment\n")
     assert not subjects("./protocol.py")
     Path("protocol.py").chmod(0o644)
     assert subjects("./protocol.py")
