@@ -1,5 +1,4 @@
-// Moves through the steps. They are unpacked only after the timeline is drawn, so that they do not delay it.
-const STEPS_DELAY_MS = 1000;
+// Moves through the steps. They are unpacked only when they come into view, so that they do not delay the timeline.
 const unpackedSteps = new Map();
 
 async function showSteps() {
@@ -108,6 +107,5 @@ function listenToSteps() {
   $("steps").addEventListener("keydown", onStepKey);
   for (const id of ["step-scope", "step-find"]) $(id).addEventListener("input", filterSteps);
   new ResizeObserver(() => S && drawStep(S.selected)).observe($("sequence"), { box: "border-box" });
-  addEventListener("scroll", showSteps, { once: true });
-  setTimeout(showSteps, STEPS_DELAY_MS);
+  new IntersectionObserver((changes) => changes.at(-1).isIntersecting && showSteps()).observe($("steps"));
 }
