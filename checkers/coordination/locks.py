@@ -102,7 +102,10 @@ class Lock(Running):
         self._stale_releases = StaleReleases()
 
     def _lock(self, op: Op) -> _Lock:
-        return self._locks.setdefault(identity(op.key), _Lock())
+        key = identity(op.key)
+        if key not in self._locks:
+            self._locks[key] = _Lock()
+        return self._locks[key]
 
     def began(self, op: Op, position: int) -> None:  # noqa: ARG002
         lock = self._lock(op)

@@ -6,6 +6,7 @@ import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Hashable, Iterable
 from enum import Enum, auto
+from functools import cached_property
 from itertools import accumulate, pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
@@ -170,12 +171,18 @@ class Service:
     """The timeline, in ns, of those operations of a finished history that have one of the ``counted`` endings."""
 
     def __init__(self, operations: Iterable[Operation], *counted: Ending) -> None:
-        pairs = ((one.invoke, one.completion) for one in operations)
-        self.spans = sorted((invoke.time, op.time) for invoke, op in pairs if op and ending_of(op) in counted)
-        ends = [end for _, end in self.spans]
-        self.done = sorted(ends)
-        self._earliest_end = list(accumulate(reversed(ends), min))[::-1]
-        """for each span, the earliest end of it and of those that began later"""
+        self.spans = [
+            (one.invoke.time, op.time)
+            for one in operations
+            if (op := one.completion) and ending_of(op) in counted
+        ]
+        self.spans.sort()
+        self.done = sorted([end for _, end in self.spans])
+
+    @cached_property
+    def _earliest_end(self) -> list[int]:
+        """For each span, the earliest end of it and of those that began later."""
+        return list(accumulate((end for _, end in reversed(self.spans)), min))[::-1]
 
     def between(self, begin: int, end: int) -> int:
         """Return how many requests were served in [begin, end)."""
