@@ -147,7 +147,8 @@ class Gaps:
     def serve(self, scopes: list[Scope], time: int) -> None:
         for scope in scopes:
             self.served[scope] = time
-        self.close(scopes)
+        if self._open:
+            self.close(scopes)
 
     def close(self, scopes: Iterable[Scope]) -> None:
         for scope in scopes if self._open else ():

@@ -117,7 +117,8 @@ class Streaks:
         self.gaps.serve(scopes, op.time)
         self.gaps.close(narrow)
         if is_served(op):
-            self._worked.update(dict.fromkeys(scopes, op.time))
+            for scope in scopes:
+                self._worked[scope] = op.time
 
     def failed(self, invoke: Op, op: Op, *, is_contended: bool = False) -> None:
         """Add a request that was not served."""

@@ -28,7 +28,7 @@ from checkers.history import Op
 from checkers.liveness.held import Held
 from checkers.liveness.outages import Rule
 from checkers.liveness.quorums import STATES, Health
-from checkers.liveness.service import SERVED, Failure, Gaps, Streak, ending_of
+from checkers.liveness.service import Failure, Gaps, Streak, ending_of, is_served
 from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result, partly_checked
@@ -109,10 +109,10 @@ class Takeover(Stepwise):
             self._served[node] = op.time
         elif op.type == "fail" and refused(op.error):
             self._served.setdefault(node, None)
-        if (ending := ending_of(op)) in SERVED:
+        if is_served(op):
             self._gaps.serve([ALL_REQUESTS], op.time)
         else:
-            failure = Failure(invoke.time, op.time, node, invoke.index, op.error, ending)
+            failure = Failure(invoke.time, op.time, node, invoke.index, op.error, ending_of(op))
             self._gaps.current(ALL_REQUESTS).failures.append(failure)
 
     def observe_trace(self, event: TraceEvent) -> None:
