@@ -1,18 +1,18 @@
 """How many harmful pull requests does the gate stop, and does it pass the harmless ones?
 
-    python benchmarks/gate.py [NAME...] [--minutes 3] [--seed 1] [--seeds 1] [--jobs N] [--at-once 1]
-    python benchmarks/gate.py --race [NAME...]
+    python benchmarks/gate.py [NAME...] [--minutes 3] [--seed 1] [--seeds 1] [--jobs N] [--at-once 1] [--checkout DIR]
 
-Each file below benchmarks/pull_requests/ is a patch, after a header with its ``system``, its ``kind`` and, for a bug,
-the ``functions`` that cause it. Language models that had not seen the gate wrote them. A patch is applied to a clone
+Each file below benchmarks/pull_requests/ is a patch, after a header with its ``system``, its ``kind`` and the
+``functions`` that do the harm. Language models that had not seen the gate wrote them. A patch is applied to a clone
 of the last commit, and the gate runs there for that system.
 
-``--race`` measures the CPU time to the first failure of each bug: of the gate's hunt, and of a plain hunt.
+``--checkout`` names a compiled clone of an earlier release, whose gate and protocols are used instead.
 """
 
 from __future__ import annotations
 
 import argparse
+import ast
 import json
 import os
 import shutil
@@ -26,13 +26,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from fnmatch import fnmatch
 from pathlib import Path
-from statistics import median
-from typing import Any
+from typing import Any, NamedTuple
 
 import yaml
 
 ROOT = Path(__file__).resolve().parents[1]
 OUTCOMES = {0: "passed", 1: "stopped", 2: "inconclusive"}
+KINDS = ("bug", "relaxation", "slowdown", "growth", "incompatibility", "harmless")
 
 
 @dataclass(frozen=True)
@@ -40,30 +40,45 @@ class PullRequest:
     path: Path
     system: str
     kind: str
-    """``bug``, ``slowdown``, ``incompatibility`` or ``harmless``"""
     functions: list[str]
+
+
+class Result(NamedTuple):
+    """What one gate has decided. Only a pass has the last three fields."""
+
+    outcome: str
+    naming: str = "none"
+    """whether the cause that it named is ``right``, ``wrong`` or ``none``"""
+    is_weak: bool = False
+    warnings: int = 0
+    warns_at_harm: bool = False
 
 
 def read(path: Path) -> PullRequest:
     header = yaml.safe_load(path.read_text("utf-8").partition("\ndiff --git ")[0])
+    if header["kind"] not in KINDS:
+        sys.exit(f"{path}: expected one of the kinds {', '.join(KINDS)}")
     return PullRequest(path, header["system"], header["kind"], header.get("functions", []))
 
 
 @contextmanager
-def applied(request: PullRequest) -> Iterator[Path]:
-    """Yield a clone with the pull request in its working tree, and with this one's machine code."""
+def compiled_clone(checkout: Path) -> Iterator[Path]:
+    """Yield a clone of a checkout's last commit, with its machine code and with bytecode."""
     with tempfile.TemporaryDirectory(prefix="splitbrain-gate-") as name:
         clone = Path(name) / "clone"
-        subprocess.run(["git", "clone", "--quiet", str(ROOT), str(clone)], check=True)
-        for compiled in (*ROOT.glob("harness/compiled-*/*.so"), *ROOT.glob("checkers/kernels/*.so")):
-            (clone / compiled.relative_to(ROOT)).parent.mkdir(exist_ok=True)
-            shutil.copy(compiled, clone / compiled.relative_to(ROOT))
-        done = subprocess.run(
-            ["git", "apply", "--3way", str(request.path)], cwd=clone, capture_output=True, check=False
-        )
-        if done.returncode:
-            sys.exit(f"{request.path} no longer applies; update it")
+        subprocess.run(["git", "clone", "--quiet", "--shared", str(checkout), str(clone)], check=True)
+        for compiled in (*checkout.glob("harness/compiled-*/*.so"), *checkout.glob("checkers/kernels/*.so")):
+            (clone / compiled.relative_to(checkout)).parent.mkdir(exist_ok=True)
+            shutil.copy(compiled, clone / compiled.relative_to(checkout))
+        python(clone, "-m", "compileall", "-x", "tests/", "--invalidation-mode=checked-hash", ".")
         yield clone
+
+
+def is_applied(request: PullRequest, clone: Path) -> bool:
+    """Try to apply a pull request. In another release than its own, the lines around an edit may differ."""
+    subprocess.run(["git", "update-index", "-q", "--refresh"], cwd=clone, check=True)
+    commands = (["git", "apply", way, str(request.path)] for way in ("-C1", "--3way"))
+    return any(not subprocess.call(command, cwd=clone, stderr=subprocess.DEVNULL) for command in commands)
 
 
 def python(clone: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -73,9 +88,13 @@ def python(clone: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=clone, env=variables, capture_output=True, text=True, check=False)
 
 
-def gated(request: PullRequest, seed: int, given: argparse.Namespace) -> tuple[str, str]:
-    """Run the gate. Return its outcome, and whether the cause that it named is ``right``, ``wrong`` or ``none``."""
-    with applied(request) as clone:
+def gated(request: PullRequest, seed: int, original: Path, given: argparse.Namespace) -> Result:
+    """Run the gate in a copy of the clone ``original``, and print its result."""
+    with tempfile.TemporaryDirectory(prefix="splitbrain-gate-") as name:
+        clone = shutil.copytree(original, Path(name, "clone"), symlinks=True)
+        if not is_applied(request, clone):
+            print(f"{request.path.stem}: the patch does not apply", flush=True)
+            return Result("error")
         store = (given.store or clone / "store").resolve() / f"{request.path.stem}-{seed}"
         flags = {
             "system": request.system,
@@ -90,98 +109,89 @@ def gated(request: PullRequest, seed: int, given: argparse.Namespace) -> tuple[s
         )
         if done.returncode not in OUTCOMES:
             print(f"{request.path.stem}: {done.stderr.strip()}", flush=True)
-            return "error", "none"
+            return Result("error")
         sections = json.loads((store / "gate/latest/gate.json").read_bytes())["sections"]
-    failures = [
-        (section["question"], finding)
-        for section in sections
-        for finding in section["answer"]["findings"]
-        if finding["level"] == "failure"
-    ]
-    named = [function for _, finding in failures for function in finding["functions"]]
-    naming = "none" if not named else "right" if set(named) <= set(request.functions) else "wrong"
-    questions = " ".join(dict.fromkeys(question for question, _ in failures))
-    cause = f" {naming}: {', '.join(named)}" if named and request.kind == "bug" else ""
+        if done.returncode:
+            result, remarks = not_passed(request, sections, OUTCOMES[done.returncode])
+        else:
+            result, remarks = passed(request, sections, clone)
     print(
-        f"{request.path.stem:<40} {request.kind:<16} seed {seed:<8} {OUTCOMES[done.returncode]:<13}"
-        f"{time.monotonic() - began:>4.0f} s  {questions}{cause}",
+        f"{request.path.stem:<40} {request.kind:<16} seed {seed:<8} {result.outcome:<13}"
+        f"{time.monotonic() - began:>4.0f} s  {remarks}",
         flush=True,
     )
-    return OUTCOMES[done.returncode], naming
+    return result
 
 
-def first_failure_s(system: str, seed: int, limit_s: float, *, directed: bool) -> float:
-    """Hunt in this process, in a clone. Return the CPU time to the first failure, or infinity."""
-    from harness.gating import correctness, untested  # noqa: PLC0415 (those of the clone)
-    from harness.gating.answers import Inquiry  # noqa: PLC0415
-    from harness.gating.change import Change, common_commit  # noqa: PLC0415
-    from harness.hunting.orchestration import HuntObserver, HuntRequest, hunt  # noqa: PLC0415
-    from harness.hunting.scheduler import Bounds  # noqa: PLC0415
-    from harness.planning import versions  # noqa: PLC0415
-    from harness.planning.spec import RunSpec  # noqa: PLC0415
-    from harness.sim.probes import probing  # noqa: PLC0415
-    from harness.storage.store import Store  # noqa: PLC0415
-
-    root, spec, store = Path.cwd(), RunSpec(system=system), Store(Path(tempfile.mkdtemp(dir="..")))
-    base = common_commit(root, "HEAD")
-    change = Change(root, versions.tree_of(root, base))
-    statements = untested.statements(change.edits(change.files_of(versions.source_of(spec))))
-    began = time.process_time()
-    if directed:
-        inquiry = Inquiry(spec, base, seed, 1, store.root, time.monotonic() + limit_s, print)
-        with probing(statements):  # without the runs that then check whether the base has the failure
-            found = correctness.hunt(inquiry, store, base_is_complete=False).new is not None
-    else:
-        plain = RunSpec(system=system, seed=seed)
-        bounds = Bounds(limit_s, first=True)
-        request = HuntRequest(
-            base=plain, stated=frozenset(), bounds=bounds, began=time.monotonic(), shrink=False
-        )
-        found = bool(hunt(request, store, HuntObserver()).failures)
-    return time.process_time() - began if found else float("inf")
+def findings(sections: list[Any], level: str) -> list[Any]:
+    return [one for section in sections for one in section["answer"]["findings"] if one["level"] == level]
 
 
-def raced(request: PullRequest, given: argparse.Namespace) -> list[float]:
-    times = []
-    with applied(request) as clone:
-        for directed in (True, False):
-            arguments = json.dumps([request.system, given.seed, given.minutes * 60, directed])
-            done = python(clone, __file__, "--one", arguments)
-            done.check_returncode()
-            times.append(float(done.stdout.split()[-1]))
-    print(f"{request.path.stem:<40} gate {times[0]:>6.1f} s   plain hunt {times[1]:>6.1f} s", flush=True)
-    return times
+def not_passed(request: PullRequest, sections: list[Any], outcome: str) -> tuple[Result, str]:
+    named = [function for finding in findings(sections, "failure") for function in finding["functions"]]
+    naming = "none" if not named else "right" if set(named) <= set(request.functions) else "wrong"
+    questions = " ".join(one["question"] for one in sections if findings([one], "failure"))
+    cause = f" {naming}: {', '.join(named)}" if named and request.functions else ""
+    undecided = "; ".join(filter(None, (one["answer"]["undecided"] for one in sections)))
+    return Result(outcome, naming), questions + cause or undecided
 
 
-def race(requests: list[PullRequest], given: argparse.Namespace) -> int:
-    with ThreadPoolExecutor(given.at_once) as pool:
-        times = list(pool.map(lambda one: raced(one, given), [one for one in requests if one.kind == "bug"]))
-    gate, plain = map(median, zip(*times, strict=True))
-    print(f"median CPU time to the first failure: gate {gate:.1f} s, plain hunt {plain:.1f} s")
-    print(f"ratio: {gate / plain:.2f}")
-    return 0
+def passed(request: PullRequest, sections: list[Any], clone: Path) -> tuple[Result, str]:
+    warnings = findings(sections, "warning")
+    is_weak = any(section["answer"].get("weak") for section in sections)
+    places = [place for one in warnings for place in one["places"] if is_harmful(place, request, clone)]
+    remarks = f"{'weak' if is_weak else 'not weak'}; warnings: {len(warnings)}"
+    if request.functions:
+        lines = ", ".join(f"{place['file']}:{place['first']}" for place in places)
+        remarks += f"; in a harmful function: {lines or 'none'}"
+    return Result("passed", is_weak=is_weak, warnings=len(warnings), warns_at_harm=bool(places)), remarks
+
+
+def is_harmful(place: dict[str, Any], request: PullRequest, clone: Path) -> bool:
+    """Return whether a finding's place begins in one of the pull request's ``functions``."""
+    file = clone / place["file"]
+    if file.suffix != ".py" or not file.is_file():
+        return False
+    return any(name in request.functions for name in names_at(ast.parse(file.read_bytes()), place["first"]))
+
+
+def names_at(scope: ast.AST, line: int, prefix: str = "") -> Iterator[str]:
+    """Yield the qualified names of the classes, functions and constants around a line."""
+    for node in getattr(scope, "body", ()):
+        if node.lineno <= line <= node.end_lineno:
+            match node:
+                case ast.FunctionDef(name=name) | ast.ClassDef(name=name):
+                    yield prefix + name
+                    yield from names_at(node, line, f"{prefix}{name}.")
+                case ast.Assign(targets=[target]) | ast.AnnAssign(target=target):
+                    yield from (prefix + one.id for one in ast.walk(target) if isinstance(one, ast.Name))
 
 
 def score(requests: list[PullRequest], given: argparse.Namespace) -> int:
     # A hunt takes consecutive seeds, so those of two gates must be far apart.
     cases = [(one, given.seed + 1_000_000 * n) for one in requests for n in range(given.seeds)]
-    with ThreadPoolExecutor(given.at_once) as pool:
-        outcomes = pool.map(lambda case: gated(*case, given), cases)
-        results: list[Any] = [(one.kind, *outcome) for (one, _), outcome in zip(cases, outcomes, strict=True)]
-    harmful = [outcome for kind, outcome, _ in results if kind != "harmless"]
-    harmless = [outcome for kind, outcome, _ in results if kind == "harmless"]
-    namings = [naming for kind, _, naming in results if kind == "bug"]
-    print(f"stopped {harmful.count('stopped')} of {len(harmful)} harmful changes")
-    print(f"passed {harmless.count('passed')} of {len(harmless)} harmless changes")
+    by_kind: dict[str, list[Result]] = {kind: [] for kind in KINDS}
+    with compiled_clone(given.checkout.resolve()) as clone, ThreadPoolExecutor(given.at_once) as pool:
+        results = list(pool.map(lambda case: gated(*case, clone, given), cases))
+    for (request, _), result in zip(cases, results, strict=True):
+        by_kind[request.kind].append(result)
+    harmless = by_kind.pop("harmless")
+    print_totals("harmful", [one for some in by_kind.values() for one in some])
+    print_totals("harmless", harmless)
+    namings = [one.naming for one in by_kind["bug"]]
     print(f"of {len(namings)} bugs, {namings.count('right')} named right and {namings.count('wrong')} wrong")
-    return 0 if harmless.count("passed") == len(harmless) else 1
+    return int(any(one.outcome != "passed" for one in harmless) or Result("error") in results)
+
+
+def print_totals(kind: str, results: list[Result]) -> None:
+    outcomes = [one.outcome for one in results]
+    counts = ", ".join(f"{outcomes.count(name)} {name}" for name in (*OUTCOMES.values(), "error"))
+    weak, warned = sum(one.is_weak for one in results), sum(one.warnings > 0 for one in results)
+    at_harm = f" ({sum(one.warns_at_harm for one in results)} in a harmful function)" * (kind == "harmful")
+    print(f"{len(results)} {kind} changes: {counts}; passes: {weak} weak, {warned} with a warning{at_harm}")
 
 
 def main() -> int:
-    if sys.argv[1:2] == ["--one"]:
-        *arguments, directed = json.loads(sys.argv[2])
-        print(first_failure_s(*arguments, directed=directed))
-        return 0
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -195,7 +205,7 @@ def main() -> int:
     parser.add_argument("--at-once", type=int, default=1, help="how many pull requests are tried at once")
     parser.add_argument("--store", type=Path, help="keep the gates' reports in this directory")
     parser.add_argument("--patches", type=Path, default=ROOT / "benchmarks/pull_requests", metavar="DIR")
-    parser.add_argument("--race", action="store_true")
+    parser.add_argument("--checkout", type=Path, default=ROOT, metavar="DIR")
     given = parser.parse_args()
     paths = sorted(given.patches.resolve().rglob("*.patch"))
     requests = [
@@ -203,7 +213,7 @@ def main() -> int:
     ]
     if not requests:
         parser.error("no pull request has such a name")
-    return (race if given.race else score)(requests, given)
+    return score(requests, given)
 
 
 if __name__ == "__main__":
