@@ -12,12 +12,13 @@ import re
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
+import psutil
 
 from harness.errors import UsageError, one_line
 from harness.live.containers import engine
@@ -29,6 +30,8 @@ from splitbrain_io.platforms import require_linux
 IMAGE_VARIABLE = "SPLITBRAIN_IMAGE"
 """tells the build command how to tag an image"""
 LOG_LINES = 3
+BUILD_S = 3600.0
+"""a build that takes longer is assumed to hang"""
 TOOL_VARIABLE = re.compile(
     r"\w*FLAGS|PATH|CC|CXX|JAVA_HOME|GOTOOLCHAIN|RUSTUP_TOOLCHAIN|(CGO|CMAKE|CARGO)_\w+"
 )
@@ -126,7 +129,7 @@ def _run(command: str, name: str, tree: Path, inside: Path) -> None:
     log = tree.with_suffix(".log")
     variables = {**os.environ, IMAGE_VARIABLE: _tag(tree), "GIT_CEILING_DIRECTORIES": str(tree.parent)}
     with log.open("wb") as output:
-        status = subprocess.call(  # noqa: S602 (the user's own command)
+        shell = subprocess.Popen(  # noqa: S602 (the user's own command)
             command,
             shell=True,
             cwd=tree / inside,
@@ -135,9 +138,25 @@ def _run(command: str, name: str, tree: Path, inside: Path) -> None:
             stdout=output,
             stderr=output,
         )
-    if status:
+    try:
+        problem = f"exit status {shell.returncode}" if shell.wait(BUILD_S) else ""
+    except subprocess.TimeoutExpired:
+        problem = f"no result within {BUILD_S / 60:g} minutes"
+    finally:
+        _end(shell)
+    if problem:
         last = " ".join(log.read_text("utf-8", "replace").splitlines()[-LOG_LINES:]) or "no output"
-        raise UsageError(one_line(f"gate: --build: exit status {status} for {name} ({log}): {last}"))
+        raise UsageError(one_line(f"gate: --build: {problem} for {name} ({log}): {last}"))
+
+
+def _end(shell: subprocess.Popen[bytes]) -> None:
+    """Kill a build that is still running, with the processes that it has started."""
+    if shell.poll() is None:
+        parent = psutil.Process(shell.pid)
+        for process in (parent, *parent.children(recursive=True)):
+            with suppress(psutil.Error):
+                process.kill()
+        shell.wait()
 
 
 def _copy(sources: Sources, edited: Mapping[str, bytes], tree: Path) -> None:

@@ -1,5 +1,6 @@
 """How the gate builds and starts the two versions of a real system."""
 
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -11,7 +12,7 @@ import yaml
 from harness.cli.init_gate import FILE
 from harness.errors import UsageError
 from harness.gating.edits import edits
-from harness.gating.real import tested
+from harness.gating.real import builds, tested
 from harness.gating.real.marks import Marks
 from harness.gating.real.runs import Run
 from harness.gating.real.shared_programs import reject_shared
@@ -129,6 +130,21 @@ def test_a_program_of_neither_build_is_refused(project):
     for words in (["kv"], ["out/stale"], ["sh", "out/stale"]):
         with pytest.raises(UsageError, match=words[-1]):
             check(*words)
+    wrapper = Path(subject.base, "start.sh")
+    for text in ('exec "$(dirname "$0")"/out/kv --name kv # or; kv', "PATH=out; kv", "out/kv --name \\\n kv"):
+        wrapper.write_text(text)
+        check("sh", str(wrapper))
+    for text in ('exec kv "$@"', "cd data && kv", f"exec '{shutil.which('kv')}'"):
+        wrapper.write_text(text)
+        with pytest.raises(UsageError, match="out/kv"):
+            check("sh", str(wrapper))
+
+
+def test_a_build_that_hangs_is_ended(project, monkeypatch):
+    monkeypatch.setattr(builds, "BUILD_S", 0.05)
+    project.edit("")
+    with pytest.raises(UsageError, match="minutes"):
+        subjects("./kv", build="sleep 60; true")
 
 
 @pytest.mark.usefixtures("project")
