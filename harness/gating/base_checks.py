@@ -70,7 +70,7 @@ class BaseChecks:
         spec = msgspec.structs.replace(inquiry.spec, checks_from=inquiry.base)
         inquiry = replace(inquiry, spec=spec, seed=inquiry.seed + SEED_OFFSET)
         try:
-            hunter = correctness.hunt(inquiry, store, base_is_complete=base_is_complete)
+            hunter = correctness.hunt(inquiry, store, base_is_complete=base_is_complete, changed=changed)
         except (UsageError, HarnessError) as e:
             _add_misfit(answer, str(e))
             return answer

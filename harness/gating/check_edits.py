@@ -10,7 +10,7 @@ from checkers import registry as checkers
 from harness.gating.answers import Finding, Place
 from harness.gating.change import PROSE, Change
 from harness.gating.edits import Edit
-from harness.planning.checks import FIELDS, INVARIANTS, Transfer, counterpart, edited, shape
+from harness.planning.checks import FIELDS, INVARIANTS, Transfer, counterpart, shape
 from harness.planning.reach import Definition, Reach, parts
 from nodes.description import System
 from nodes.kernel import Core
@@ -33,12 +33,12 @@ class CheckEdits:
         """the edits that may weaken a check"""
         self.extended: list[str] = []
         """the fields that only got further elements"""
-        self._change, self._source = change, source
+        self._change, self._transfer, self._source = change, transfer, source
         old, new = transfer.old, transfer.new
         for name in (*FIELDS, *INTERFACE):
             self._compare_field(name, getattr(old.system, name), getattr(new.system, name))
         before, after = (one.reach([getattr(one.system, name) for name in FIELDS]) for one in (old, new))
-        for definition in edited(before, after):
+        for definition in transfer.edited(before, after):
             self._add_definition(definition, counterpart(definition, after))
         self._add_methods(
             before.attributes_read - new.protocol.attributes_read - set(dir(Core)), new.protocol
@@ -46,13 +46,13 @@ class CheckEdits:
 
     def _compare_field(self, name: str, before: object, after: object) -> None:
         if name in DEMANDS:
-            was, now = _elements(before), _elements(after)
+            was, now = self._elements(before), self._elements(after)
             lost = [was[key] for key in sorted(was.keys() - now.keys())]
             if not lost:
                 self.extended += [name] * (len(now) > len(was))
                 return
             text = f"The change removes or alters {', '.join(lost)} in `{name}`."
-        elif _outline(before) != _outline(after):
+        elif self._outline(before) != self._outline(after):
             values = (
                 "" if callable(before) or callable(after) else f" from {_shown(before)} to {_shown(after)}"
             )
@@ -90,20 +90,18 @@ class CheckEdits:
     def _warn(self, text: str, places: list[Place]) -> None:
         self.warnings.append(Finding(text=text, level="warning", places=places))
 
+    def _outline(self, value: object) -> str:
+        """Return a value's shape, or only the name of a top-level definition, whose edits are listed apart."""
+        name = getattr(value, "__qualname__", "")
+        return name if name.isidentifier() else self._transfer.with_old_names(shape(value))
 
-def _outline(value: object) -> str:
-    """Return a value's shape, or only the name of a top-level definition, whose edits are listed by themselves."""
-    name = getattr(value, "__qualname__", "")
-    return name if name.isidentifier() else shape(value)
-
-
-def _elements(collection: object) -> dict[str, str]:
-    """Return the outline and the name of each element, or of each key of a mapping."""
-    elements = collection if isinstance(collection, dict) else parts(collection)
-    return {
-        _outline(one): one if isinstance(one, str) else getattr(one, "__name__", type(one).__name__)
-        for one in elements
-    }
+    def _elements(self, collection: object) -> dict[str, str]:
+        """Return the outline and the name of each element, or of each key of a mapping."""
+        elements = collection if isinstance(collection, dict) else parts(collection)
+        return {
+            self._outline(one): one if isinstance(one, str) else getattr(one, "__name__", type(one).__name__)
+            for one in elements
+        }
 
 
 def _shown(value: object) -> str:

@@ -16,7 +16,7 @@ from typing import Any
 
 from harness.gating.answers import Place
 from harness.gating.edits import BLOCKS, TOP_LEVEL, Function, is_docstring
-from harness.gating.renames import adopt_names, functions, names_in
+from harness.planning.renames import adopt_names, functions, names_in
 
 FIELDS = "<fields>"
 """in place of a field's name: all fields of a class that has lost or reordered some"""

@@ -9,7 +9,7 @@ from typing import Any
 
 from harness.gating.edits import Function, is_docstring
 from harness.gating.hunks import FIELDS, Change, Hunk
-from harness.gating.renames import bound_in, name_of, names_in, walk
+from harness.planning.renames import bound_in, name_of, names_in, walk
 
 Group = frozenset[Hunk]
 _LOGIC = (ast.operator, ast.boolop, ast.unaryop, ast.cmpop, ast.If, ast.IfExp, ast.While, ast.AugAssign)

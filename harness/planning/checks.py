@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from harness.errors import one_line
 from harness.planning.reach import Definition, Reach, parts, source_in
 from harness.planning.rebinding import Rebinding
+from harness.planning.renames import renamed_attributes
 from nodes.description import System
 
 INVARIANTS = ("invariants", "step_invariants")
@@ -60,12 +61,6 @@ def shape(value: Any, depth: int = DEPTH_MAX) -> str:
     return f"{name}({', '.join(sorted(inner) if isinstance(value, set | frozenset) else inner)})"
 
 
-def edited(old: Reach, new: Reach) -> list[Definition]:
-    """Return the definitions in ``old`` that differ in ``new``, or that it lacks."""
-    kept = {(one.name, one.syntax) for one in (*new.definitions, *new.borrowed)}
-    return [one for one in old.definitions if (one.name, one.syntax) not in kept]
-
-
 def counterpart(old: Definition, new: Reach) -> Definition | None:
     """Return the definition of the same name. Of several, it is the one whose path ends most alike."""
     namesakes = (one for one in new.definitions if one.name == old.name)
@@ -76,11 +71,23 @@ def counterpart(old: Definition, new: Reach) -> Definition | None:
     return max(namesakes, key=likeness, default=None)
 
 
+def _renamed(old: Reach, new: Reach) -> dict[str, str]:
+    """Return old name -> new name, for the attributes of the protocol's classes."""
+    found: dict[str, str] = {}
+    for before in old.definitions:
+        if (after := counterpart(before, new)) and after.source is not before.source:
+            match before.statements[0], after.statements[0]:
+                case ast.ClassDef() as was, ast.ClassDef() as now:
+                    found |= renamed_attributes(was, now)
+    return found
+
+
 class Transfer:
     """The protocol ``new`` with those checks of ``old`` that differ, and that still fit its code."""
 
     def __init__(self, old: System, new: System) -> None:
         self.old, self.new = Checks(old), Checks(new)
+        self._renamed = _renamed(self.old.protocol, self.new.protocol)
         self.misfits: list[str] = []
         """says of each check that was left out why it does not fit"""
         self.fields: dict[str, Any] = {}
@@ -92,6 +99,17 @@ class Transfer:
             elif not self._is_same(before, after):
                 self.fields.update((name, value) for value in self._fitting(name, before))
         self.system = replace(new, **self.fields)
+
+    def with_old_names(self, syntax: str) -> str:
+        """Undo the renaming of attributes in a shape or a definition's syntax."""
+        for old, new in self._renamed.items():
+            syntax = syntax.replace(f"attr={new!r}", f"attr={old!r}")
+        return syntax
+
+    def edited(self, old: Reach, new: Reach) -> list[Definition]:
+        """Return the definitions in ``old`` that differ in ``new``, or that it lacks."""
+        kept = {(one.name, self.with_old_names(one.syntax)) for one in (*new.definitions, *new.borrowed)}
+        return [one for one in old.definitions if (one.name, self.with_old_names(one.syntax)) not in kept]
 
     def _take_invariants(self, name: str, before: Any, after: Any) -> None:
         """Take the old invariants that the new version lacks. They replace the new ones of the same names."""
@@ -105,14 +123,15 @@ class Transfer:
             )
 
     def _is_same(self, before: object, after: object) -> bool:
-        return shape(before) == shape(after) and not edited(self.old.reach(before), self.new.reach(after))
+        is_alike = self.with_old_names(shape(before)) == self.with_old_names(shape(after))
+        return is_alike and not self.edited(self.old.reach(before), self.new.reach(after))
 
     def _fitting(self, name: str, value: Any) -> list[Any]:
         """Return an old check, bound to the new code; nothing if it does not fit."""
         reach = self.old.reach(value)
         values = {old: new.value for old in reach.borrowed if (new := counterpart(old, self.new.protocol))}
         removed = self.old.protocol.attributes_defined - self.new.protocol.attributes_defined
-        missing = (reach.attributes_read - reach.attributes_defined) & removed
+        missing = (reach.attributes_read - reach.attributes_defined - self._renamed.keys()) & removed
         missing |= {old.name for old in reach.borrowed if old not in values and isinstance(old.value, type)}
         if name == "groups" and [one.nodes for one in value] != [one.nodes for one in self.new.system.groups]:
             self.misfits.append("the groups have other nodes now")
@@ -120,7 +139,7 @@ class Transfer:
             self.misfits.append(f"{name} uses {', '.join(sorted(missing))}, which the protocol no longer has")
         else:
             try:
-                return [Rebinding(reach, values).rebound(value)]
+                return [Rebinding(reach, values, self._renamed).rebound(value)]
             except Exception as e:  # noqa: BLE001  old definitions may fail in any way with new classes
                 self.misfits.append(one_line(f"{name} cannot be defined: {type(e).__name__}: {e}"))
         return []

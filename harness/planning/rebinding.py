@@ -9,7 +9,7 @@ import __future__
 
 import ast
 from collections.abc import Mapping
-from copy import copy
+from copy import copy, deepcopy
 from functools import partial
 from types import CellType, FunctionType, MethodType, ModuleType
 from typing import Any
@@ -26,15 +26,33 @@ from harness.planning.reach import (
 )
 from harness.planning.version_loader import PREFIX
 
+READ = "__splitbrain_read__"
+
+
+class _Renaming(ast.NodeTransformer):
+    """Makes code call ``read`` for the renamed attributes, because other classes may have kept the old names."""
+
+    def __init__(self, renamed: Mapping[str, str]) -> None:
+        self._renamed = renamed
+
+    def read(self, owner: object, name: str) -> Any:
+        return getattr(owner, name if hasattr(owner, name) else self._renamed[name])
+
+    def visit_Attribute(self, node: ast.Attribute) -> ast.expr:
+        self.generic_visit(node)
+        if node.attr not in self._renamed or not isinstance(node.ctx, ast.Load):
+            return node
+        return ast.Call(ast.Name(READ, ast.Load()), [node.value, ast.Constant(node.attr)], [])
+
 
 class Rebinding:
     """Copies of the definitions in ``reach``, which use ``values`` in place of the definitions that they borrow.
 
-    Raises whatever executing a definition raises.
+    They find an attribute under its ``renamed`` name too. Raises whatever executing a definition raises.
     """
 
-    def __init__(self, reach: Reach, values: Mapping[Definition, Any]) -> None:
-        self._reach, self._values = reach, values
+    def __init__(self, reach: Reach, values: Mapping[Definition, Any], renamed: Mapping[str, str]) -> None:
+        self._reach, self._values, self._renaming = reach, values, _Renaming(renamed)
         self._modules: dict[str, ModuleType] = {}
         for namespace, _ in reach.sources.values():
             self._globals(namespace)
@@ -119,15 +137,14 @@ class Rebinding:
         own = {one.name for one in self._reach.definitions if one.module == module}
         borrowed = {one.name: value for one, value in self._values.items() if one.module == module}
         flags = __future__.annotations.compiler_flag if "annotations" in source.imports else 0
-        namespace |= borrowed
+        namespace |= borrowed | {READ: self._renaming.read}
         for statement in source.tree.body:
             imports = not isinstance(statement, Named) and any(
                 isinstance(n, Import) for n in ast.walk(statement)
             )
             if imports or own.intersection(defined_names(statement)):
-                code = compile(
-                    ast.Module([statement], []), namespace["__file__"], "exec", flags, dont_inherit=True
-                )
+                tree = ast.fix_missing_locations(self._renaming.visit(ast.Module([deepcopy(statement)], [])))
+                code = compile(tree, namespace["__file__"], "exec", flags, dont_inherit=True)
                 exec(code, namespace)  # noqa: S102  the module has run before
                 namespace |= borrowed
 

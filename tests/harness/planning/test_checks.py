@@ -94,7 +94,21 @@ def test_a_limit_that_the_nodes_use_has_its_new_value(versions):
     assert failures(**versions(old, old.replace("LIMIT = 1", "LIMIT = 999").replace("<=", "<"))) == []
 
 
-@pytest.mark.parametrize(("before", "after"), [("writes", "tokens"), ("Member", "Node")])
+@pytest.mark.parametrize("limit", [1, 999])
+def test_an_invariant_follows_a_renamed_attribute(versions, limit):
+    old = with_checks(FEW, "invariants=(few,)")
+    fields = versions(old, old.replace("writes", "tokens").replace("LIMIT = 1", f"LIMIT = {limit}"))
+    spec = RunSpec(**fields)
+    found = transfer(system_at(spec, spec.checks_from), described(RunSpec(system=spec.system)))
+    assert (bool(found.fields), found.misfits) == (limit > 1, [])
+    core = found.system.core("n1", ["n1"], (), None, {})
+    [few] = found.system.invariants
+    assert few({"n1": core})
+    core.tokens = 2
+    assert not few({"n1": core})
+
+
+@pytest.mark.parametrize(("before", "after"), [("writes", "disk.tokens"), ("Member", "Node")])
 def test_an_invariant_that_does_not_fit_is_named(versions, before, after):
     old = with_checks(FEW, "invariants=(few,)")
     spec = RunSpec(**versions(old, old.replace(before, after)))

@@ -6,11 +6,11 @@ A renamed function is then one function in two versions, and a statement from ei
 from __future__ import annotations
 
 import ast
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import SequenceMatcher
 
-from harness.gating.edits import Function
-
+Function = ast.FunctionDef | ast.AsyncFunctionDef
 _NAME_FIELDS: dict[type, str] = {
     ast.Name: "id",
     ast.Attribute: "attr",
@@ -77,6 +77,36 @@ def adopt_names(old: Sequence[ast.Module], new: Sequence[ast.Module]) -> None:
         was, now = _variables(before), _variables(after)
         gone, fresh = bound_in(was) - names_in(now) - keywords, bound_in(now) - names_in(was)
         _rename(was, _replacements([(before, after)], gone, fresh))
+
+
+def renamed_attributes(old: ast.ClassDef, new: ast.ClassDef) -> dict[str, str]:
+    """Return old name -> new name, for the attributes and methods of a class.
+
+    One that is assigned in more or fewer places than before probably has another meaning, and is left out.
+    """
+    was, now = _attributes(old), _attributes(new)
+    gone, fresh = was.keys() - now.keys(), now.keys() - was.keys()
+    if not (gone and fresh):
+        return {}
+    before, after = (
+        ast.Module([one for one in version.body if _attributes_of(one) & names], [])
+        for version, names in ((old, gone), (new, fresh))
+    )
+    masked = gone | fresh  # a variable may have either name in both versions
+    found = _replacements([(before, after)], masked, masked)
+    return {a: b for a, b in found.items() if a in gone and b in fresh and was[a] == now[b]}
+
+
+def _attributes(owner: ast.ClassDef) -> Counter[str]:
+    return Counter(name for member in owner.body for name in _attributes_of(member))
+
+
+def _attributes_of(member: ast.stmt) -> set[str]:
+    """Return the attributes that a statement of a class defines or assigns."""
+    if not isinstance(member, Function):
+        return bound_in([member])
+    stores = (n for n in walk([member]) if isinstance(n, ast.Attribute) and isinstance(n.ctx, ast.Store))
+    return {member.name, *(node.attr for node in stores if name_of(node.value) == "self")}
 
 
 def _members(modules: Sequence[ast.Module]) -> tuple[list[ast.AST], set[str]]:
