@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, ClassVar
 
 import msgspec
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from fleet.dialect import translate
 from fleet.index import Index, with_prefix
@@ -30,7 +30,8 @@ from fleet.requests import (
     parse,
 )
 from nodes import kernel
-from nodes.description import System, builder
+from nodes.description import Bug, System, builder
+from nodes.gossip.bugs import BUGS as GOSSIP_BUGS
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.core import Gossip
 from nodes.gossip.crdt import Data, Key
@@ -226,9 +227,20 @@ class Notes(Gossip):
         return {"type": "list_ok", "keys": listed, "total": total}
 
 
+def _in_notes(bug: Bug) -> Bug:
+    """Plant a bug of the gossip protocol in a node that serves notes."""
+    replica: type[Replica] = NotesReplica
+    if (faulty := bug.core.replica_type) is not Replica:
+        replica = type(faulty.__name__, (faulty, NotesReplica), {})
+    return replace(bug, core=type(bug.core.__name__, (bug.core, Notes), {"replica_type": replica}))
+
+
+BUGS = {name: _in_notes(bug) for name, bug in GOSSIP_BUGS.items()}
+
 SYSTEM = System(
     name="notes",
-    build=builder("notes", Notes, GossipConfig, {}),
+    build=builder("notes", Notes, GossipConfig, BUGS),
+    bugs=BUGS,
     messages=GossipMessage,
     records=GossipRecord,
     requests=frozenset({"put", "get", "list", "members", "add", "read"}),

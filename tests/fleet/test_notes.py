@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from fleet.notes import Notes
 from nodes.gossip.messages import Born
+from nodes.systems import SYSTEMS
 from tests.nodes.gossip.one import One
 
 
@@ -33,3 +36,14 @@ def test_a_note_is_found_after_a_lone_restart_and_not_after_its_removal():
         revision = node.ask(type="get", key="kept")["revision"]
         assert revision > 0
         assert node.ask(type="list") == {"type": "list_ok", "keys": [["kept", revision]], "total": 1}
+
+
+@pytest.mark.parametrize("bug", SYSTEMS["notes"].bugs)
+def test_every_listed_bug_gives_a_faulty_node_that_serves_notes(bug):
+    core = type(SYSTEMS["notes"].build("n0", ("n0",), bug, {}))
+    faulty = SYSTEMS["gossip"].bugs[bug].core
+    assert issubclass(core, faulty)
+    assert issubclass(core.replica_type, faulty.replica_type)
+    one = One("n0", core=core, records=[Born("n0")])
+    one.ask(type="put", key="k", value=1)
+    assert one.ask(type="list")["total"] == 1
