@@ -8,6 +8,13 @@ _LABELS = {
     "takeover": "failover",
     "tombstones": "tombstone cleanup",
 }
+FIGURES = {
+    ("stats", "ok_ppm"): "answered_ppm",
+    ("availability", "longest_gap_ms"): "longest_gap_in_the_main_phase_ms",
+    ("availability", "outage_ppm"): "outage_in_the_main_phase_ppm",
+    ("progress", "first_ok_ms"): "ms_to_the_first_success_after_fault",
+}
+"""(checker, a stored key of its coverage) -> a more exact name for reports"""
 
 
 def label(checker: str) -> str:

@@ -128,7 +128,7 @@ def _describe_built_in(name: str) -> Description:
 
 
 def with_declarations(result: Result, checker: object, options: Mapping[str, Any] | None = None) -> Result:
-    """Add to a result the guarantee in force under ``options``, and a third-party checker's types of anomalies."""
+    """Add to a result the guarantee in force under ``options``, and a third-party checker's declarations."""
     in_force = guarantee_in_force(checker, options or {})
     if f"{type(checker).__module__}:{type(checker).__name__}" in BUILT_IN.values():
         result.guarantee = result.guarantee or in_force  # the history itself may have limited it
@@ -138,7 +138,17 @@ def with_declarations(result: Result, checker: object, options: Mapping[str, Any
         result.anomaly_types = [
             t for t in declared.anomalies if t.name in found and (t.meaning or t.severity != Severity.SAFETY)
         ]
+        result.topic = declared.topic
+        result.explains_omissions = declared.explains_omissions
     return result
+
+
+def checker_of(result: Result) -> Description:
+    """Describe a result's checker. A third-party one is not loaded, so it has no name and only what was recorded."""
+    name = result.checker.partition(" ")[0]  # a file name may follow
+    if is_built_in(name):
+        return describe(name)
+    return description(None)._replace(topic=result.topic, explains_omissions=result.explains_omissions)
 
 
 def is_online(name: str) -> bool:

@@ -21,7 +21,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from checkers.declarations import AnomalyType
+from checkers.declarations import AnomalyType, Topic
 from checkers.facts import Facts, facts_in
 
 Verdict = Literal["valid", "invalid", "unknown"]
@@ -102,8 +102,8 @@ class Result(msgspec.Struct, omit_defaults=True):
     ``why`` is one sentence, required for unknown. ``proved_prefix``: the number of leading ops known to be valid when
     the budget ran out. ``reason`` is a fixed code for ``why``, where programs must tell the reasons apart.
     ``guarantee`` is the property that was checked under the options in force, and ``tolerated`` lists what that
-    property allows although it is suspicious (checkers/scope.py). ``anomaly_types`` holds a third-party checker's
-    declarations, so reports need not load it.
+    property allows although it is suspicious (checkers/scope.py). ``anomaly_types``, ``topic`` and
+    ``explains_omissions`` hold a third-party checker's declarations, so reports need not load it.
     """
 
     verdict: Verdict
@@ -117,6 +117,8 @@ class Result(msgspec.Struct, omit_defaults=True):
     guarantee: str = ""
     anomaly_types: list[AnomalyType] = []
     tolerated: list[Tolerated] = []
+    topic: Topic = Topic.CORRECTNESS
+    explains_omissions: bool = False
 
 
 def not_checked(checker: str, why: str, coverage: dict[str, Any] | None = None) -> Result:

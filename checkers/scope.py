@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from checkers.declarations import Topic
 from checkers.labels import label
 from checkers.registry import BUILT_IN
 from checkers.result import NOT_CHECKED, Result, Tolerated
@@ -56,7 +57,7 @@ def held(results: Iterable[Result]) -> dict[str, str]:
         result.checker: result.guarantee
         for result in results
         if result.verdict == "valid" and result.reason != NOT_CHECKED
-        if result.guarantee and is_about_responses(result.checker)
+        if result.guarantee and result.topic is Topic.CORRECTNESS and is_about_responses(result.checker)
     }
 
 

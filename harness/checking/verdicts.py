@@ -8,7 +8,7 @@ from textwrap import indent
 from checkers import exemptions, labels, scope
 from checkers.declarations import Topic
 from checkers.formatting import listing
-from checkers.registry import describe, is_built_in
+from checkers.registry import checker_of
 from checkers.result import NOT_CHECKED, SHORT_FAULTS, Result, Verdict
 from splitbrain_io.console import say
 
@@ -73,7 +73,7 @@ def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]
     above = "\n".join([*printed, *scope.held(results).values()]).lower()
     for result in results:
         # The summary already has the remarks on the run itself, such as that it had no faults.
-        is_about_run = is_built_in(result.checker) and describe(result.checker).topic is Topic.RUN
+        is_about_run = checker_of(result).topic is Topic.RUN
         is_known = is_about_run or result.why.lower() in above
         if result.why and result.reason not in (NOT_CHECKED, SHORT_FAULTS) and not is_known:
             yield f"note: {labels.label(result.checker)}: {result.why}"

@@ -8,7 +8,7 @@ from functools import cache
 from msgspec.structs import replace
 
 from checkers import registry
-from checkers.declarations import AnomalyType, Description, Severity, description
+from checkers.declarations import AnomalyType, Severity
 from checkers.result import Anomaly, Result
 from checkers.txn.isolation import FORBIDDEN, guarantee_of
 
@@ -17,25 +17,13 @@ _WEAKER_BY_DEFAULT = frozenset({"set-full", "monotonic", "spreading"})
 _BORROWED = (Severity.MINOR, Severity.INTERNAL)
 
 
-@cache
-def _built_in(checker: str) -> Description | None:
-    """Describe a built-in checker. In a result, its name may be followed by a space and a file name."""
-    name = checker.partition(" ")[0]
-    return registry.describe(name) if registry.is_built_in(name) else None
-
-
-def checker_of(result: Result) -> Description:
-    """Describe a result's checker; a third-party one has the defaults."""
-    return _built_in(result.checker) or description(None)
-
-
 def anomaly_type(result: Result, name: str) -> AnomalyType:
     """Return the declaration of an anomaly of this result. If it has none, the meaning is empty."""
-    checker = _built_in(result.checker)
-    for declared in (*result.anomaly_types, *(checker.anomalies if checker else ())):
+    checker = registry.checker_of(result)
+    for declared in (*result.anomaly_types, *checker.anomalies):
         if declared.name == name:
-            return declared if checker or declared.title or declared.evidence else _completed(declared)
-    return AnomalyType(name, "", checker.severity) if checker else _completed(AnomalyType(name, ""))
+            return declared if checker.name or declared.title or declared.evidence else _completed(declared)
+    return AnomalyType(name, "", checker.severity) if checker.name else _completed(AnomalyType(name, ""))
 
 
 @cache
@@ -66,10 +54,10 @@ def meaning(declared: AnomalyType, anomaly: Anomaly) -> str:
 
 def guarantee(result: Result, anomaly: str = "") -> str:
     """Return the guarantee that a result's checker tests, or the narrower one that this anomaly violates."""
-    model, checker = result.coverage.get("model"), _built_in(result.checker)
+    model, checker = result.coverage.get("model"), registry.checker_of(result)
     if not result.guarantee and isinstance(model, str) and model in FORBIDDEN:
         return guarantee_of(model)  # a result of an earlier release
-    usual = checker.guarantee if checker else ""
+    usual = checker.guarantee
     if not result.guarantee and result.verdict == "valid" and result.checker in _WEAKER_BY_DEFAULT:
         return "Not recorded: it depends on the options of this run."  # also of an earlier release
     narrower = anomaly_type(result, anomaly).guarantee if anomaly else ""

@@ -6,8 +6,9 @@ from collections.abc import Mapping, Sequence
 from textwrap import shorten
 from typing import Any
 
+from checkers.declarations import Topic
 from checkers.liveness.availability import MOSTLY_DOWN
-from checkers.result import Result, Verdict
+from checkers.result import NOT_CHECKED, Result, Verdict
 from checkers.runs.assertions import SLOW_RECOVERY
 from checkers.runs.stats import NO_OVERLAP
 from harness.diagnosis import declared
@@ -36,13 +37,13 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
 
 def warned(results: Sequence[Result]) -> list[Result]:
     """Return the results that warn of an untested failover, little service or concurrency, or a slow recovery."""
-    return [
-        result
-        for result in results
-        if (result.checker == "takeover" or result.reason in (MOSTLY_DOWN, SLOW_RECOVERY, NO_OVERLAP))
-        and result.why
-        and result.verdict != "invalid"
-    ]
+    return [result for result in results if result.why and result.verdict != "invalid" and _warns(result)]
+
+
+def _warns(result: Result) -> bool:
+    if result.topic is Topic.RUN:  # a third-party checker's remark on the quality of the test
+        return result.reason != NOT_CHECKED
+    return result.checker == "takeover" or result.reason in (MOSTLY_DOWN, SLOW_RECOVERY, NO_OVERLAP)
 
 
 def starvation(summary: Mapping[str, Any], results: Sequence[Result] = ()) -> str:

@@ -7,11 +7,11 @@ from collections.abc import Sequence
 
 import msgspec
 
-from checkers import labels
+from checkers import labels, registry, scope
 from checkers.byzantine.evidence import Guilty
 from checkers.declarations import Topic
-from checkers.result import NOT_CHECKED, Result
-from harness.diagnosis import declared, prose
+from checkers.result import Result
+from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.run_summary import warned
@@ -59,10 +59,8 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     """Summarize a valid run: how many operations were checked, by which checkers, and under which faults."""
     ok = case.operations.outcomes()["ok"]
     # List the correctness checkers that ran. Fall back to those that assess test quality, such as ``stats``.
-    names = [result.checker for result in case.results if result.reason != NOT_CHECKED]
-    idle = any(r.checker == "takeover" and r.coverage.get("leaders_hit") == 0 for r in case.results)
-    names = [name for name in names if not (idle and name == "takeover")]
-    general = [r.checker for r in case.results if declared.checker_of(r).topic is not Topic.CORRECTNESS]
+    names = [result.checker for result in case.results if not scope.was_idle(result)]
+    general = [r.checker for r in case.results if registry.checker_of(r).topic is not Topic.CORRECTNESS]
     named_checkers = [name for name in names if name not in (*general, "harness")] or names
     checkers = prose.listing([labels.label(name) for name in named_checkers])
     operations_ = prose.count(len(case.operations), "operation")

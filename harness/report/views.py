@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from checkers import exemptions, scope
+from checkers import exemptions, labels, registry, scope
 from checkers.result import MOSTLY_EXCUSED, NOT_CHECKED, Result
 from harness.diagnosis import declared, prose
 from harness.diagnosis.case import Case
@@ -24,12 +24,6 @@ from harness.storage import run_reader
 from harness.storage.redaction import Redactor
 from nemeses.family import HONESTY
 
-_LABELS = {
-    ("stats", "ok_ppm"): "answered_ppm",
-    ("availability", "longest_gap_ms"): "longest_gap_in_the_main_phase_ms",
-    ("availability", "outage_ppm"): "outage_in_the_main_phase_ppm",
-    ("progress", "first_ok_ms"): "ms_to_the_first_success_after_fault",
-}
 """clearer names for the statistics whose stored names would mislead"""
 
 
@@ -123,7 +117,7 @@ def _checker_row(result: Result) -> CheckerRow:
         why=result.why.removeprefix("not checked: ") if result.reason == NOT_CHECKED else result.why,
         excused=[] if result.reason == MOSTLY_EXCUSED else list(map(str, excused)),
         coverage=[
-            prose.measure(_LABELS.get((result.checker, name), str(name)), v)
+            prose.measure(labels.FIGURES.get((result.checker, name), str(name)), v)
             for name, v in coverage.items()
             if _is_figure(v)
         ],
@@ -140,5 +134,5 @@ def _is_figure(value: object) -> bool:
 def _verdict(result: Result) -> str:
     if scope.was_idle(result):
         return "not checked"
-    is_limited = result.reason or (result.why and declared.checker_of(result).explains_omissions)
+    is_limited = result.reason or (result.why and registry.checker_of(result).explains_omissions)
     return "partly checked" if result.verdict == "valid" and is_limited else result.verdict

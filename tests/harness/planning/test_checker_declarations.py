@@ -4,6 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from checkers.result import Result
+from harness.checking.verdicts import result_lines
+from harness.diagnosis.console import run_headline
 from harness.errors import UsageError
 from harness.hunting.first_runs import isolating, telling
 from harness.hunting.generate_dense_run import dense_run
@@ -13,6 +15,8 @@ from harness.planning.plan import check_spec, make_plan
 from harness.planning.promises import with_assumptions, with_fresh_reads
 from harness.planning.spec import RunSpec
 from harness.planning.timeouts import agree_s, agreement_waits
+from harness.running.run import execute
+from harness.storage import run_reader
 
 WORKLOAD = """from splitbrain.checkers import *
 requests, checkers = {"write"}, ["echo"]
@@ -108,3 +112,24 @@ def test_a_mistake_is_named(workload, declaration, named):
 def test_a_workloads_unknown_checker_is_rejected_before_the_run(workload):
     with pytest.raises(UsageError, match="bank"):
         check_spec(RunSpec(workload=workload("checkers=['bnak']")))
+
+
+REMARKING = """from splitbrain.checkers import *
+class CHECKER:
+    name, guarantee, topic = "mine", "All is well.", Topic.{}
+    def check(self, record): return Result("valid", "mine", why="few keys")
+"""
+
+
+@pytest.mark.parametrize(
+    ("topic", "label"), [("CORRECTNESS", "note"), ("SERVICE", "note"), ("RUN", "warning")]
+)
+def test_the_summary_of_a_stored_run_follows_its_topic(tmp_path, topic, label):
+    file, run = tmp_path / "mine.py", tmp_path / "run"
+    file.write_text(REMARKING.format(topic))
+    execute(RunSpec(nodes=3, time_limit=0.5, quiet=0.3, rate=50, checkers=[str(file)]), run, report=False)
+    file.unlink()
+    lines = [line for line, _ in result_lines("valid", run_reader.read(run).results, run_headline(run))]
+    [checked] = [line for line in lines if "checked by" in line]
+    assert ("mine" in checked) == ("Guarantee: All is well." in lines) == (topic == "CORRECTNESS")
+    assert [line.partition(":")[0] for line in lines if "few keys" in line] == [label]
