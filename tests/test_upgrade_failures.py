@@ -9,9 +9,9 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from harness.campaigns.conclusion import StoredGate
 from harness.campaigns.gate import Gate, judge
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.runner import GateState
 from harness.diagnosis.case import of_run
 from harness.diagnosis.severity import signs
 from harness.planning.spec import RunSpec
@@ -69,7 +69,7 @@ def old_failure(hunt: Path, *edits: str, **fields) -> Entry:
 
 def exit_code(hunt: Path, *runs: Entry) -> int:
     judged = judge(Gate(unknown=len(runs) // 2), runs, [], 0)
-    gate = GateState(judged.passed, judged.lines, judged.codes)
+    gate = StoredGate(judged.passed, judged.lines, judged.codes)
     (hunt / CAMPAIGN_FILE).write_bytes(msgspec.json.encode({"runs": runs, "gate": gate}))
     return main(hunt)
 

@@ -72,11 +72,12 @@ def conclude(code: int, lines: Sequence[str], codes: Sequence[int]) -> Conclusio
 
 
 class StoredGate(msgspec.Struct, frozen=True):
-    """The field ``gate`` of a ``campaign.json`` from any release."""
+    """The field ``gate`` of a ``campaign.json`` from any release: whether it passed, and a line per criterion."""
 
     passed: bool = False
     lines: list[str] = []
     codes: list[int] = []
+    """for each line, the exit code that its criterion alone would cause"""
 
     def conclusion(self, code: int | None) -> Conclusion:
         """Return the campaign's conclusion. ``code`` is its stored exit code, if there is one."""

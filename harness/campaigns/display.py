@@ -32,15 +32,7 @@ TONES = {**COLOURS, "expected": "magenta", "missed": "default"}
 
 
 def run_line(entry: Entry) -> str:
-    what = [
-        entry.group and f"{entry.group}:",
-        entry.system,
-        entry.bug or "",
-        entry.task,
-        "+".join(dict.fromkeys(entry.nemesis)) or "no faults",
-        entry.env,
-    ]
-    label = " ".join(part for part in what if part)
+    label = f"{entry.group}: {entry.label}" if entry.group else entry.label
     counts = f"{entry.ok:,} of {entry.operations:,} ok"
     text = f"{entry.verdict:<8}{label}  seed {entry.seed}  {counts}  {entry.elapsed_s:.2f} s"
     if entry.standing == "expected":
@@ -124,8 +116,7 @@ class LiveProgress:
 
     def started(self, folder: str) -> None:
         self._under_way.append(folder)
-        if self._live is not None:
-            self._live.update(self._draw())
+        self.waiting()
 
     def waiting(self) -> None:
         if self._live is not None:
@@ -133,11 +124,7 @@ class LiveProgress:
 
     def _add(self, entry: Entry) -> None:
         self._done += 1
-        bug = f" ({entry.bug})" if entry.bug else ""
-        nemesis = ", ".join(entry.nemesis) or "none"
-        self._rows.setdefault((entry.group, entry.system + bug, entry.task, nemesis, entry.env), []).append(
-            entry
-        )
+        self._rows.setdefault(entry.kind, []).append(entry)
 
     def note(self, text: str, ended: str = "") -> None:
         self._under_way = [folder for folder in self._under_way if folder != ended]

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from harness.campaigns.journal_entry import Entry
 from harness.diagnosis.identity import Identity
-
-Run = TypeVar("Run")
 
 
 class Distinct(NamedTuple):
@@ -33,15 +31,10 @@ class Distinct(NamedTuple):
 
 def distinct(entries: Iterable[Entry]) -> list[Distinct]:
     """Return the distinct failures of these runs."""
-    return [Distinct(*kind) for kind in grouped((run, run.failures) for run in entries)]
-
-
-def grouped(runs: Iterable[tuple[Run, list[Identity]]]) -> list[tuple[list[Identity], list[Run]]]:
-    """Return the fields of each ``Distinct`` for any records of runs, which come with their failures."""
-    shown = [(rank, one, run) for run, failures in runs for rank, one in enumerate(failures)]
+    shown = [(rank, one, run) for run in entries for rank, one in enumerate(run.failures)]
     shown.sort(key=lambda item: item[0])
     linked = _linked_anomalies(one for _, one, _ in shown)
-    found: list[tuple[list[Identity], list[Run]]] = []
+    found: list[Distinct] = []
     for _, identity, run in shown:
         for forms, alike in found:
             if forms[0].matches(identity) or _are_linked(forms[0], identity, linked):
@@ -49,7 +42,7 @@ def grouped(runs: Iterable[tuple[Run, list[Identity]]]) -> list[tuple[list[Ident
                 alike.append(run)
                 break
         else:
-            found.append(([identity], [run]))
+            found.append(Distinct([identity], [run]))
     return found
 
 

@@ -10,7 +10,7 @@ import msgspec
 
 from checkers.result import Result, Verdict
 from checkers.runs.antithesis import never_held
-from harness.campaigns.tally import Standing, Tally, standing
+from harness.campaigns.tally import Standing, Tally
 from harness.campaigns.workload_totals import Scope, WorkloadTotals
 from harness.diagnosis.identity import Identity
 from harness.diagnosis.run_summary import MORE, convergence
@@ -127,9 +127,27 @@ class Entry(msgspec.Struct, kw_only=True):
         return f"{self.workload} ({self.setting})" if self.setting else self.workload
 
     @property
+    def faults(self) -> str:
+        return ", ".join(self.nemesis) or "none"
+
+    @property
+    def label(self) -> str:
+        """What the run tests, such as ``raft register kill+partition sim``."""
+        faults = "+".join(dict.fromkeys(self.nemesis)) or "no faults"
+        return " ".join(filter(None, (self.system, self.bug, self.task, faults, self.env)))
+
+    @property
+    def kind(self) -> tuple[str, ...]:
+        """The columns by which tables group runs: group, system, workload, faults and environment."""
+        system = f"{self.system} ({self.bug})" if self.bug else self.system
+        return self.group, system, self.task, self.faults, self.env
+
+    @property
     def standing(self) -> Standing:
         """How the run counts: by its verdict, unless it is meant to fail."""
-        return standing(self.verdict, should_fail=self.expect == "invalid", is_caught=self.caught)
+        if self.expect == "valid":
+            return self.verdict
+        return "expected" if self.caught else "missed"
 
     @property
     def failures(self) -> list[Identity]:

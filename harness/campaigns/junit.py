@@ -16,17 +16,6 @@ def _text(value: str) -> str:
     return "".join(c if c in "\t\n" or c >= " " and c not in "\ufffe\uffff" else "?" for c in value)  # noqa: RUF021
 
 
-def _label(entry: Entry) -> str:
-    parts = [
-        entry.system,
-        entry.bug or "",
-        entry.task,
-        "+".join(dict.fromkeys(entry.nemesis)) or "no faults",
-        entry.env,
-    ]
-    return " ".join(part for part in parts if part) + f" seed {entry.seed}"
-
-
 def _unique(names: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """Make (class name, test name) pairs unique by appending a counter to duplicates."""
     seen: Counter[tuple[str, str]] = Counter()
@@ -52,7 +41,7 @@ def _outcome(entry: Entry) -> str:
 def junit(name: str, entries: Sequence[Entry], judgement: Judgement) -> str:
     """Return JUnit XML with one test case per run and one per pass criterion of the campaign."""
     cases: list[str] = []
-    labels = _unique((f"{name}.{e.group}" if e.group else name, _label(e)) for e in entries)
+    labels = _unique((f"{name}.{e.group}" if e.group else name, f"{e.label} seed {e.seed}") for e in entries)
     for entry, (group, label) in zip(entries, labels, strict=True):
         outcome = _outcome(entry)
         cases.append(

@@ -92,21 +92,11 @@ def bite_text(total: Figures) -> str:
     return ", ".join(parts)
 
 
-def _kind(entry: Entry) -> tuple[str, ...]:
-    return (
-        entry.group,
-        f"{entry.system} ({entry.bug})" if entry.bug else entry.system,
-        entry.task,
-        ", ".join(entry.nemesis) or "none",
-        entry.env,
-    )
-
-
 def kind_rows(entries: Sequence[Entry]) -> list[list[str]]:
     """Return table rows of run totals, grouped by system, workload, faults and environment."""
     kinds: dict[tuple[str, ...], list[Entry]] = {}
     for entry in entries:
-        kinds.setdefault(_kind(entry), []).append(entry)
+        kinds.setdefault(entry.kind, []).append(entry)
     rows = []
     for kind, members in kinds.items():
         part = figures(members)

@@ -17,6 +17,7 @@ from typing import Any, Literal, Protocol
 import msgspec
 
 from harness.campaigns.campaign import Campaign, Keep, Planned, baselines, digest
+from harness.campaigns.conclusion import StoredGate
 from harness.campaigns.expected_bugs import Hunt, hunts
 from harness.campaigns.gate import Judgement, judge
 from harness.campaigns.hunt_coverage import Tried
@@ -67,15 +68,6 @@ class Header(msgspec.Struct):
     format: Literal[1] = 1
 
 
-class GateState(msgspec.Struct):
-    """Whether the campaign met its pass criteria, with one line per criterion, as stored in ``campaign.json``."""
-
-    passed: bool
-    lines: list[str]
-    codes: list[int] = []
-    """for each line, the exit code that its criterion alone would cause"""
-
-
 class State(msgspec.Struct, kw_only=True):
     """The content of ``campaign.json``. ``state`` is ``running`` until the end.
 
@@ -91,7 +83,7 @@ class State(msgspec.Struct, kw_only=True):
     seeds: str
     digest: str
     code: int
-    gate: GateState
+    gate: StoredGate
     figures: Figures
     hunts: list[Hunt] = []
     runs: list[Entry]
@@ -543,7 +535,7 @@ class CampaignRunner:
             seeds=f"{seeds[0]}..{seeds[-1]}" if len(seeds) > 1 else str(seeds[0]),
             digest=self.digest,
             code=judgement.code,
-            gate=GateState(judgement.passed, judgement.lines, judgement.codes),
+            gate=StoredGate(judgement.passed, judgement.lines, judgement.codes),
             figures=total,
             hunts=hunts(runs),
             runs=runs,

@@ -6,8 +6,6 @@ from typing import Literal
 
 import msgspec
 
-from checkers.result import Verdict
-
 Standing = Literal["valid", "invalid", "unknown", "expected", "missed"]
 LABELS: dict[Standing, str] = {
     "valid": "valid",
@@ -16,13 +14,6 @@ LABELS: dict[Standing, str] = {
     "expected": "failed as expected",
     "missed": "without the expected failure",
 }
-
-
-def standing(verdict: Verdict, *, should_fail: bool, is_caught: bool) -> Standing:
-    """Return how a run counts. ``is_caught`` says that it is invalid, with an anomaly that the campaign expects."""
-    if not should_fail:
-        return verdict
-    return "expected" if is_caught else "missed"
 
 
 class Tally(msgspec.Struct):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
@@ -17,6 +18,7 @@ from harness.campaigns.conclusion import Result, StoredGate
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.recurrence import Recurrence
 from harness.campaigns.runner import JOURNAL_FILE
+from harness.campaigns.tally import Tally
 from harness.serving.rows import Row, of_entry, of_folder
 from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, utc_now
 
@@ -63,9 +65,11 @@ class Campaign(msgspec.Struct, frozen=True, kw_only=True):
     runs: tuple[Row, ...]
     under_way: tuple[str, ...]
 
-    def count(self, verdict: str) -> int:
-        """Count the runs with this verdict, excluding runs that were expected to fail."""
-        return sum(row.verdict == verdict and row.sound for row in self.runs)
+    @property
+    def counts(self) -> Tally:
+        """The runs by verdict. Those that were expected to fail count as valid."""
+        verdicts = Counter(row.verdict if row.sound else "valid" for row in self.runs)
+        return Tally(verdicts["valid"], verdicts["invalid"], verdicts["unknown"])
 
 
 class View(msgspec.Struct, frozen=True):

@@ -110,10 +110,7 @@ def _campaigns(view: View, chosen: str) -> list[Campaign]:
 def _campaign(root: Path, view: View, campaign: Campaign, *, alone: bool) -> dict[str, Any]:
     executions = [other for other in view.campaigns if other.name == campaign.name]
     older = executions[executions.index(campaign) + 1 :]
-    trend = [
-        {"runs": len(one.runs), "invalid": one.count("invalid"), "unknown": one.count("unknown")}
-        for one in reversed([campaign, *older])
-    ]
+    trend = [one.counts for one in reversed([campaign, *older])]
     families = sorted({name.partition(":")[0] for row in campaign.runs for name in row.nemesis})
     return {
         "state": campaign.state,
@@ -124,8 +121,8 @@ def _campaign(root: Path, view: View, campaign: Campaign, *, alone: bool) -> dic
         "systems": prose.listing(sorted({row.system for row in campaign.runs}), 3),
         "faults": prose.listing(families, 5) or "none",
         "runs": f"{len(campaign.runs):,}",
-        "invalid": f"{campaign.count('invalid'):,}",
-        "unknown": f"{campaign.count('unknown'):,}",
+        "invalid": f"{trend[-1].invalid:,}",
+        "unknown": f"{trend[-1].unknown:,}",
         "seeds": campaign.seeds,
         "when": day(campaign.when),
         "bars": bars(trend[-20:]),

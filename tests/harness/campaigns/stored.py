@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from harness.campaigns.gate import Gate, judge
-from harness.campaigns.journal_entry import figures
+from harness.campaigns.journal_entry import Entry, figures
 
 CAUGHT = {"expect": "invalid", "verdict": "invalid", "caught": True, "cell": 9}
 
@@ -16,6 +16,15 @@ def store(directory, runs, *, has_codes=True):
     gate = {"passed": judgement.passed, "lines": judgement.lines}
     if has_codes:
         gate["codes"] = judgement.codes
-    state = {"name": "c", "code": judgement.code, "gate": gate, "runs": runs, "trend": [figures(runs)]}
-    (directory / "campaign.json").write_bytes(msgspec.json.encode(state))
+    write_state(directory, runs, code=judgement.code, gate=gate, trend=[figures(runs)])
     return judgement
+
+
+def write_state(directory, runs, **fields):
+    """Write ``campaign.json`` with the fields that every release has stored, and ``fields``."""
+    state = {
+        "name": "c", "file": "c.yaml", "state": "finished", "started": "20260101T000000Z", "seeds": "1",
+        "digest": "", "code": 0, "gate": {"passed": True, "lines": ["met: invalid runs 0, at most 0"]},
+        "figures": figures(msgspec.convert(runs, list[Entry])), "runs": runs, "baseline": [], "trend": [],
+    }  # fmt: skip
+    (directory / "campaign.json").write_bytes(msgspec.json.encode(state | fields))

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import html
 
-import msgspec
 import pytest
 
 from harness.campaigns.html_report import campaign_report
 from harness.errors import UsageError
 from harness.report.assets import BYTES_MAX
+from tests.harness.campaigns.stored import write_state
 from tests.text import mentions
 
 
 def entry(**changed):
     return {
+        "number": 0,
+        "cell": 1,
+        "group": "",
+        "expect": "valid",
         "folder": "runs/1",
         "seed": 1,
         "system": "raft",
@@ -35,16 +39,7 @@ def entry(**changed):
 
 
 def write(folder, runs, **changed):
-    state = {
-        "name": "nightly",
-        "started": "20260101T000000Z",
-        "gate": {"passed": True, "lines": ["met: invalid runs 0, at most 0"]},
-        "runs": runs,
-        "baseline": None,
-        "trend": [],
-        **changed,
-    }
-    (folder / "campaign.json").write_bytes(msgspec.json.encode(state))
+    write_state(folder, runs, **changed)
     return html.unescape(campaign_report(folder).read_text("utf-8"))
 
 
@@ -59,6 +54,7 @@ def test_an_unexpected_run_comes_first_and_marks_its_combination(tmp_path):
     page = write(
         tmp_path,
         [entry(), entry(seed=77, verdict="invalid", why="key 3")],
+        code=1,
         gate={"passed": False, "lines": []},
     )
     assert mentions(page, "Failed</span>", "2 runs", "1 valid", "1 invalid")
@@ -98,7 +94,7 @@ def test_runs_with_a_page_are_linked_and_others_are_not(tmp_path):
 def test_each_kind_of_failure_is_told_once_with_its_smallest_run(tmp_path):
     (tmp_path / "runs/1/shrunk").mkdir(parents=True)
     (tmp_path / "runs/1/shrunk/report.html").write_text("")
-    lost = {"verdict": "invalid", "sign": "set-full:lost"}
+    lost = {"verdict": "invalid", "anomalies": ["set-full:lost"]}  # as early releases stored it
     odd = {"verdict": "invalid", "sign": "mine:odd", "why": "mine: 3 is odd"}
     page = write(tmp_path, [entry(**lost), entry(**lost, seed=2, folder="runs/2"), entry(**odd), entry()])
     failed = page[page.index(">Failures<") : page.index("Pass criteria")]
@@ -134,7 +130,7 @@ def test_ten_thousand_runs_still_fit(tmp_path):
     assert page.count('<tr data-state="surprise">') == 1
 
 
-@pytest.mark.parametrize("content", [None, b"{", b"[]"])
+@pytest.mark.parametrize("content", [None, b"{", b"[]", b'{"runs": 3}'])
 def test_what_is_no_campaign_gets_one_line(tmp_path, content):
     if content is not None:
         (tmp_path / "campaign.json").write_bytes(content)

@@ -6,7 +6,6 @@ import json
 from itertools import combinations
 from urllib.parse import parse_qsl
 
-import msgspec
 import pytest
 
 from checkers import check
@@ -16,6 +15,7 @@ from checkers.result import Anomaly
 from harness.campaigns.html_report import campaign_report
 from harness.report import history_report, run_report
 from harness.report.assets import BYTES_MAX
+from tests.harness.campaigns.stored import write_state
 from tests.harness.diagnosis import runs
 from tests.harness.report import chromium, synthetic
 from tests.harness.report.chromium import OVERFLOWING, quiet
@@ -312,17 +312,11 @@ def test_a_campaign_page_filters_its_runs(page, tmp_path):
     runs = [
         {"folder": f"runs/{n}", "seed": n, "system": "raft", "bug": None, "workload": "register", "nemesis": ["kill"],
          "env": "sim", "verdict": "invalid" if n == 3 else "valid", "why": synthetic.HOSTILE, "anomalies": [],
-         "operations": 10, "ok": 9, "bite": {}, "elapsed_s": 0.5, "replay": f"splitbrain replay runs/{n}"}
+         "operations": 10, "ok": 9, "bite": {}, "elapsed_s": 0.5, "replay": f"splitbrain replay runs/{n}",
+         "number": n, "cell": 1, "group": "", "expect": "valid"}
         for n in range(8)
     ]  # fmt: skip
-    state = {
-        "name": "nightly",
-        "started": "x",
-        "gate": {"passed": False, "lines": ["NOT MET: invalid runs 1"]},
-    }
-    (tmp_path / "campaign.json").write_bytes(
-        msgspec.json.encode(state | {"runs": runs, "baseline": None, "trend": []})
-    )
+    write_state(tmp_path, runs, code=1, gate={"passed": False, "lines": ["NOT MET: invalid runs 1"]})
     page.open(campaign_report(tmp_path), width=390)
     assert page.eval("document.documentElement.scrollWidth") <= 390
     assert "8 of 8" in page.eval("document.getElementById('matches').textContent")
