@@ -15,15 +15,14 @@ from __future__ import annotations
 import argparse
 import tempfile
 from collections import Counter
-from collections.abc import Iterator
-from functools import partial
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import msgspec
 
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
-from harness.shrinking.delta_debugging import smallest
+from harness.shrinking.delta_debugging import fewer_faults
 from nemeses.schedule import Schedule, to_yaml
 
 BUGS = {"short-read-quorum": ["partition:majority"]}
@@ -70,7 +69,9 @@ def found(bug: str) -> tuple[RunSpec, Schedule]:
         if not seen:
             continue
         bare = msgspec.structs.replace(spec, nemesis=[])
-        small = smallest(schedule, partial(fails, bare))
+        small = Schedule(
+            faults=fewer_faults(msgspec.structs.replace(bare, faults=schedule.faults), first_failing).faults
+        )
         end_ms = max(fault.end_ms for fault in small.faults)
         short = msgspec.structs.replace(bare, time_limit=(end_ms + AFTER_MS) / 1000)
         others = sum(fails(msgspec.structs.replace(short, seed=other), small) for other in OTHERS)
@@ -79,6 +80,10 @@ def found(bug: str) -> tuple[RunSpec, Schedule]:
         if others >= STURDY:
             return short, small
     raise SystemExit(f"{bug}: no schedule that shows it again and again, with {SEEDS} seeds")
+
+
+def first_failing(specs: Iterable[RunSpec]) -> RunSpec | None:
+    return next((spec for spec in specs if simulated(spec)[0]), None)
 
 
 def fails(spec: RunSpec, schedule: Schedule) -> bool:

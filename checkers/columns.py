@@ -59,6 +59,15 @@ BULK = 1 << 14
 """number of rows converted to ``Op`` objects per batch"""
 SHORT = 8
 """lists up to this length are not worth an array operation"""
+PLAIN_COLUMNS = {
+    "index": np.int64,
+    "time": np.int64,
+    "process": np.int64,
+    "type": np.uint8,
+    "f": np.int32,
+    "node": np.int32,
+}
+"""the columns that are single arrays, with their types"""
 DEPTH_MAX = 200
 """how deep lists and maps may be nested, as msgspec's JSON allows; deeper values are rejected"""
 

@@ -43,7 +43,7 @@ def outcome(invoke: Op, op: Op) -> list[MicroOp]:
         return [(R, invoke.key, op.value)]
     invoked, completed = micro_ops(invoke), micro_ops(op)
     if is_transaction(invoke.value) and not (
-        len(invoked) == len(completed) and all(map(_matches, completed, invoked))
+        len(invoked) == len(completed) and all(map(matches, completed, invoked))
     ):
         raise MalformedHistoryError(
             f"op {op.index}: this {invoke.f} does not match its invocation (op {invoke.index}): got "
@@ -52,7 +52,7 @@ def outcome(invoke: Op, op: Op) -> list[MicroOp]:
     return completed
 
 
-def _matches(completed: MicroOp, invoked: MicroOp) -> bool:
+def matches(completed: MicroOp, invoked: MicroOp) -> bool:
     """Return whether a micro-operation of a completion matches the corresponding one of the invocation."""
     return bool(completed[:2] == invoked[:2] and (invoked[0] == R or invoked[2] in (None, completed[2])))
 

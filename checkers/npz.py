@@ -17,7 +17,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from checkers.columns import BOOL, LEN, LIST, MAP, OTHER, STR, Column, History
+from checkers.columns import BOOL, LEN, LIST, MAP, OTHER, PLAIN_COLUMNS, STR, Column, History
 from checkers.history import MalformedHistoryError
 
 FORMAT = 1
@@ -26,14 +26,6 @@ ENDING = ".npz"
 _EPOCH = (1980, 1, 1, 0, 0, 0)
 """the earliest time that a zip member can have; a constant, so that equal histories give equal files"""
 
-_FIXED = {
-    "index": np.int64,
-    "time": np.int64,
-    "process": np.int64,
-    "type": np.uint8,
-    "f": np.int32,
-    "node": np.int32,
-}
 _VALUES = ("key", "value", "error", "pool")
 
 
@@ -53,7 +45,7 @@ def save(history: History, path: Path | BinaryIO, origin: dict[str, Any] | None 
     )
     arrays: dict[str, npt.NDArray[Any]] = {
         "meta": np.frombuffer(msgspec.json.encode(meta), np.uint8),
-        **{name: _narrow(getattr(history, name)) for name in _FIXED},
+        **{name: _narrow(getattr(history, name)) for name in PLAIN_COLUMNS},
     }
     for name in _VALUES:
         column: Column = getattr(history, name)
@@ -114,7 +106,7 @@ def _loaded(path: Path) -> tuple[History, dict[str, Any]]:
         with np.load(path, allow_pickle=False) as file:
             meta = _meta(file["meta"])
             columns: dict[str, Any] = {
-                name: file[name].astype(kind, copy=False) for name, kind in _FIXED.items()
+                name: file[name].astype(kind, copy=False) for name, kind in PLAIN_COLUMNS.items()
             }
             columns |= {
                 name: Column(
@@ -168,7 +160,7 @@ def _line(error: BaseException) -> str:
 
 def _wrong(history: History) -> str:
     """Describe the first inconsistency in a history, such as an index outside its table; empty if there is none."""
-    sizes = {len(getattr(history, name)) for name in _FIXED}
+    sizes = {len(getattr(history, name)) for name in PLAIN_COLUMNS}
     columns = [history.key, history.value, history.error]
     sizes |= {len(part) for column in columns for part in column}
     if len(sizes) != 1 or len(history.pool.kind) != len(history.pool.word):

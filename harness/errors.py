@@ -53,7 +53,7 @@ class HarnessError(Exception):
 
 
 @contextmanager
-def as_usage_error(kind: type[Exception], prefix: str = "") -> Iterator[None]:
+def as_usage_error(kind: type[Exception] | tuple[type[Exception], ...], prefix: str = "") -> Iterator[None]:
     """Turn an error of this kind in the block into a UsageError, with ``prefix`` before its message."""
     try:
         yield

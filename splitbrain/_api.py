@@ -191,7 +191,7 @@ def run(
     with own_packages():
         fields |= {"setup": setup, "drivers": drivers, "always": always, "eventually": eventually}
         planned = plan_of(spec_of(system, invariants, {**fields, "seed": _seed(seed)}))
-        warn_of_unused([planned.spec])
+        warn_of_unused([planned.spec], planned.sut)
         folder = _store(store).new(planned.spec.name, planned.spec.seed, latest=_test() is None)
         _note(folder, store)
         with node_data.bounded(_store(store), folder):

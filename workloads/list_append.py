@@ -21,7 +21,7 @@ OPTIONS = (
     Option("key_count", 8, 1, 10_000, "number of keys in use at a time"),
     Option("max_txn_length", 4, 1, 100, "maximum number of micro-operations per transaction"),
     Option(
-        "max_writes_per_key", 32, 0, 1_000_000, "number of appends before a key is replaced; 0 means never"
+        "max_writes_per_key", 32, 0, 1_000_000, "number of writes before a key is replaced; 0 means never"
     ),
     KEY_SKEW,
 )
@@ -75,13 +75,23 @@ def generator(options: dict[str, Any]) -> Gen:
 
 def final(options: dict[str, Any]) -> Gen:
     """Return the final phase, in which each client thread reads every list, several per transaction."""
-    o = resolve("txn-list-append", OPTIONS, options)
+    return read_all(resolve("txn-list-append", OPTIONS, options))
+
+
+def read_all(o: dict[str, Any]) -> Gen:
+    """Read every key, with the resolved options ``o``. A key that was never written reads as null or []."""
     n = o["key_count"]
 
     def read(key: int) -> Spec:
         return "txn", None, [["r", k, None] for k in range(key, key + n)]
 
-    return sweep(read, lambda op: any(micro[2] for micro in op.value), n, n, per_op=o["max_txn_length"])
+    return sweep(
+        read,
+        lambda op: any(micro[2] not in (None, []) for micro in op.value),
+        n,
+        n,
+        per_op=o["max_txn_length"],
+    )
 
 
 WORKLOAD = Workload(

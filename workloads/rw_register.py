@@ -4,20 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from workloads.generators import Gen, Spec
-from workloads.keys import KEY_SKEW, Keys, sweep
-from workloads.list_append import TransactionClient, Transactions
-from workloads.options import Option, resolve
+from workloads.generators import Gen
+from workloads.keys import Keys
+from workloads.list_append import OPTIONS, TransactionClient, Transactions, read_all
+from workloads.options import resolve
 from workloads.port import Workload
-
-OPTIONS = (
-    Option("key_count", 8, 1, 10_000, "number of keys in use at a time"),
-    Option("max_txn_length", 4, 1, 100, "maximum number of micro-operations per transaction"),
-    Option(
-        "max_writes_per_key", 32, 0, 1_000_000, "number of writes before a key is replaced; 0 means never"
-    ),
-    KEY_SKEW,
-)
 
 
 def generator(options: dict[str, Any]) -> Gen:
@@ -30,15 +21,7 @@ def generator(options: dict[str, Any]) -> Gen:
 
 def final(options: dict[str, Any]) -> Gen:
     """Return the final phase, in which each client thread reads every register, several per transaction."""
-    o = resolve("txn-rw-register", OPTIONS, options)
-    n = o["key_count"]
-
-    def read(key: int) -> Spec:
-        return "txn", None, [["r", k, None] for k in range(key, key + n)]
-
-    return sweep(
-        read, lambda op: any(micro[2] is not None for micro in op.value), n, n, per_op=o["max_txn_length"]
-    )
+    return read_all(resolve("txn-rw-register", OPTIONS, options))
 
 
 WORKLOAD = Workload(

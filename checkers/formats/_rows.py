@@ -22,6 +22,7 @@ from checkers.columns import (
     NEMESIS,
     NIL,
     OTHER,
+    PLAIN_COLUMNS,
     STR,
     TYPE_CODES,
     Column,
@@ -38,15 +39,6 @@ OP_BYTES_MIN = 10
 SKIPPED_FIELDS_MAX = 64
 """The maximum number of unknown field names that the fast parser can be told to skip."""
 
-_FIXED = {
-    "index": np.int64,
-    "time": np.int64,
-    "process": np.int64,
-    "type": np.uint8,
-    "f": np.int32,
-    "node": np.int32,
-}
-
 
 class Rows:
     """The columns being read. ``parser`` fills arrays for one piece of the file, and ``flush`` appends them."""
@@ -60,7 +52,9 @@ class Rows:
         self._row_capacity = 0
         self._pool_capacity = 0
         self._fixed: dict[str, npt.NDArray[Any]] = {}
-        self._pieces: dict[str, list[npt.NDArray[Any]]] = {name: [] for name in (*_FIXED, "kinds", "words")}
+        self._pieces: dict[str, list[npt.NDArray[Any]]] = {
+            name: [] for name in (*PLAIN_COLUMNS, "kinds", "words")
+        }
         self._pool: tuple[npt.NDArray[Any], npt.NDArray[Any]] = (np.zeros(0, np.uint8), np.zeros(0, np.int64))
         self._pool_pieces: tuple[list[npt.NDArray[Any]], list[npt.NDArray[Any]]] = ([], [])
         self._names: dict[int | str, int] = {NEMESIS_NAME: NEMESIS}
@@ -90,7 +84,7 @@ class Rows:
         if capacity <= self._row_capacity and pool_capacity <= self._pool_capacity:
             return
         self._row_capacity = max(capacity, self._row_capacity)
-        self._fixed = {name: np.empty(self._row_capacity, kind) for name, kind in _FIXED.items()}
+        self._fixed = {name: np.empty(self._row_capacity, kind) for name, kind in PLAIN_COLUMNS.items()}
         self._fixed["kinds"] = np.empty(3 * self._row_capacity, np.uint8)
         self._fixed["words"] = np.empty(3 * self._row_capacity, np.int64)
         self._new_pool(pool_capacity)
@@ -228,7 +222,7 @@ class Rows:
         starts = self._starts[: parser.count + 1].tolist()
         strings = [arena[i:j].decode() for i, j in pairwise(starts)]
         columns: dict[str, Any] = {
-            name: _concatenated(self._pieces.pop(name), kind) for name, kind in _FIXED.items()
+            name: _concatenated(self._pieces.pop(name), kind) for name, kind in PLAIN_COLUMNS.items()
         }
         columns["f"], places = _renumbered(columns["f"])
         kinds = _concatenated(self._pieces.pop("kinds"), np.uint8).reshape(-1, 3)

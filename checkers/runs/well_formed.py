@@ -16,7 +16,6 @@ from checkers.history import NEMESIS, Op
 from checkers.record import Record
 from checkers.result import Anomaly, Result
 
-RULES = ("index", "time", "busy", "answer", "retired", "fault", "open")
 KEPT_MAX = 20
 
 

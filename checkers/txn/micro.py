@@ -13,6 +13,7 @@ from checkers.history import MalformedHistoryError, Op
 from checkers.kernels import micro as kernel
 from checkers.kernels import view
 from checkers.keys import check_keys
+from checkers.micro_ops import matches
 from checkers.operations import Operation, pair
 
 Bools = npt.NDArray[np.bool_]
@@ -178,7 +179,7 @@ def _check_answers(
         suspects = numbers[np.unique(requested.txn[differ])] if differ.any() else suspects
     for number in suspects.tolist():
         invoked, done = history[int(begin[number])], history[int(end[number])]
-        if len(invoked.value) != len(done.value) or not all(map(_matches, done.value, invoked.value)):
+        if len(invoked.value) != len(done.value) or not all(map(matches, done.value, invoked.value)):
             raise MalformedHistoryError(
                 f"op {done.index}: this transaction does not match its invocation (op {invoked.index}): got "
                 f"{_shown(done.value)}, expected {_shown(invoked.value)}"
@@ -188,13 +189,6 @@ def _check_answers(
 def _shown(value: Any) -> str:
     text = repr(value)
     return text if len(text) <= 200 else f"{text[:197]}..."
-
-
-def _matches(completed: Any, requested: Any) -> bool:
-    """Return whether a micro-operation of a completion matches the corresponding one of the invocation."""
-    return bool(
-        completed[:2] == requested[:2] and (requested[0] == "r" or requested[2] in (None, completed[2]))
-    )
 
 
 def number(history: History, values: Column) -> tuple[Int32, int]:

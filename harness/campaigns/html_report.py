@@ -82,12 +82,9 @@ def campaign_report(folder: Path) -> Path:
     text = assets.render(
         "campaign.html.j2",
         ("campaign.js",),
-        name=state.name,
-        started=state.started,
-        seeds=state.seeds,
+        state=state,
         conclusion=state.gate.conclusion(state.code),
         running=state.state == "running",
-        interrupted=state.interrupted,
         tally=_tally(long, short),
         labels=LABELS,
         extent=_extent(figures(long), state.hunts, short),
@@ -105,8 +102,6 @@ def campaign_report(folder: Path) -> Path:
         # A hunt's runs are neither alike nor independent, and a low rate would not mean that no defect exists.
         often="" if tried else odds(long),
         cells=_cells(runs),
-        hunts=state.hunts,
-        totals=state.figures,
         tried=_coverage(tried) if tried else None,
         rows=kept,
         dropped=dropped,

@@ -35,6 +35,7 @@ from harness.campaigns.worker_pool import LocalPool
 from harness.errors import HarnessError
 from harness.planning.spec import RunSpec
 from harness.storage import logs, node_data
+from harness.storage.json_file import read_json
 from harness.storage.store import CAMPAIGN_FILE, Store, slug, utc_now, write_atomic
 
 JOURNAL_FILE = "runs.jsonl"
@@ -587,9 +588,7 @@ def read_journal(folder: Path) -> tuple[Header | None, list[Entry]]:
 
 def read_state(folder: Path) -> State | None:
     """Read ``campaign.json``. Return None if it is missing or cannot be parsed."""
-    with suppress(OSError, msgspec.MsgspecError):
-        return msgspec.json.decode((folder / CAMPAIGN_FILE).read_bytes(), type=State)
-    return None
+    return read_json(folder / CAMPAIGN_FILE, State)
 
 
 def read_trend(path: Path) -> list[Figures]:

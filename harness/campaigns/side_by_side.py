@@ -19,6 +19,7 @@ from harness.diagnosis.identity import Identity
 from harness.planning.functions import name_of
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
+from harness.planning.system_under_test import SystemUnderTest
 from harness.running.resource_use import STARVED, Use, cores, free_memory_mb
 from nemeses.crash_points import SWEEPS
 
@@ -41,9 +42,9 @@ GAP_S = (0.5, 5.0)
 """the bounds of the time between the starts of two clusters, unless a start is known to take longer"""
 
 
-def most_clusters(spec: RunSpec) -> int:
+def most_clusters(spec: RunSpec, sut: SystemUnderTest | None = None) -> int:
     """Return how many clusters of this system can run at once. Runs over SSH would share the hosts."""
-    return 1 if spec.env == "ssh" else under_test(spec).max_clusters or CLUSTERS_MAX
+    return 1 if spec.env == "ssh" else (sut or under_test(spec)).max_clusters or CLUSTERS_MAX
 
 
 def saturates(spec: RunSpec) -> bool:

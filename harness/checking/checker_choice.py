@@ -30,7 +30,7 @@ from harness.checking import guesses, inference, run_folder
 from harness.checking.aliases import checker_of_model
 from harness.checking.histories import opened
 from harness.checking.request import Found, Request
-from harness.errors import UsageError, refused_file
+from harness.errors import UsageError, as_usage_error, refused_file
 
 TRACE_FILE = "trace.jsonl"
 _READING = "(?:fields|types|names|keys|initial|prefilled|returns)"
@@ -219,11 +219,9 @@ def check_options(request: Request, given: dict[str, Any], names: Sequence[str])
         raise UsageError(
             f"check: --engine applies only to linearizability, but the selected checkers are {', '.join(names)}"
         )
-    try:
+    with as_usage_error(ValueError, "check: --option "):
         of_checkers.check(given, names)
         of_checkers.check_read(given, names)
-    except ValueError as e:
-        raise UsageError(f"check: --option {e}") from e
 
 
 def flag_options(request: Request, model: str | None) -> dict[str, Any]:
@@ -303,21 +301,17 @@ def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[s
     from workloads import registry as workloads  # noqa: PLC0415
     from workloads import user_file  # noqa: PLC0415
 
-    try:
+    with as_usage_error(ValueError, "check: --workload: "):
         if user_file.judges_only(workload):
             return (workload,)
-    except ValueError as e:
-        raise UsageError(f"check: --workload: {e}") from e
     if workload not in workloads.names() and (registry.is_built_in(workload) or workload in registry.names()):
         if is_traced(workload) and not traced:
             raise UsageError(
                 f"check: --workload: {workload!r} needs a trace; pass --trace FILE or a run directory"
             )
         return (workload,)
-    try:
+    with as_usage_error(ValueError, "check: --workload: "):
         names = workloads.get(workload).checkers
-    except ValueError as e:
-        raise UsageError(f"check: --workload: {e}") from e
     final = inference.has_final_reads(ops)
     return tuple(name for name in names if _applies(name, final=final) and (traced or not is_traced(name)))
 

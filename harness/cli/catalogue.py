@@ -13,7 +13,7 @@ from checkers.models import MODELS
 from checkers.registry import UnknownCheckerError
 from checkers.txn.isolation import FORBIDDEN
 from harness.cli.common import say
-from harness.errors import FAILED, UsageError, nearest, refused_file
+from harness.errors import FAILED, UsageError, as_usage_error, nearest, refused_file
 from harness.storage.store import write_atomic
 
 Rows = list[tuple[str, ...]]
@@ -146,10 +146,8 @@ def _explain(what: str, name: str | None, into: Path | None, *, markdown: bool, 
         raise UsageError(
             f"list: NAME and --markdown apply only to {', '.join(reference.CATEGORIES)}, not to {what}"
         )
-    try:
+    with as_usage_error((ValueError, UnknownCheckerError), "list: "):
         parts = reference.CATEGORIES[what].explain(name) if name is not None else []
-    except (ValueError, UnknownCheckerError) as e:
-        raise UsageError(f"list: {e}") from e
     content = reference.page(what, full=full) if name is None else reference.markdown(parts)
     if into is None:
         for line in content.splitlines() if name is None or markdown else reference.text(name, parts):

@@ -96,7 +96,7 @@ def up(
         _check_protocol(sut, bug, options.get("config", {}))
         fields |= _protocol_fields(sut, nodes or NODES, env or _default_env(system))
     spec = resolve(_given(fields), PYTHON, "cluster up")
-    warn_of_unused([spec])
+    warn_of_unused([spec], sut)
     _remove_ended_legacy_cluster(name, spec.env, store)
     cluster = supervised(name, store)
     cluster.up(spec)

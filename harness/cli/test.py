@@ -107,7 +107,7 @@ def _default_name(spec: RunSpec, fields: Fields) -> str:
 def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     planned = plan_of(spec)
-    warn_of_unused([spec])
+    warn_of_unused([spec], planned.sut)
     is_extended = planned.spec.time_limit > spec.time_limit
     if is_extended:
         spec = planned.spec

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from harness.diagnosis import prose
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import without_scripts
 from harness.diagnosis.findings import Findings
@@ -218,4 +219,4 @@ def _change(path: str, pair: Any) -> str:
 
 def _value(value: Any) -> str:
     text = msgspec.json.encode(value).decode()
-    return one_line(text if len(text) <= VALUE_MAX else text[: VALUE_MAX - 1] + "\u2026")
+    return one_line(prose.cut(text, VALUE_MAX))

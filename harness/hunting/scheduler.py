@@ -249,7 +249,7 @@ class Scheduler(WorkSource, ABC):
 
         Its size also decides how many clusters fit side by side.
         """
-        most = most_clusters(self.real_base) if self.real_base else 1
+        most = most_clusters(self.real_base, self.space.system) if self.real_base else 1
         use, start_s = self._prepared.use, self._prepared.trials.start_s
         self.clusters = SideBySide(self._bounds.clusters, use, most, start_s, run.spec.nodes)
         if self._bounds.runs == 0 or self._prepared.space.leads:

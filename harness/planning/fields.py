@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from harness.errors import UsageError
+from harness.errors import UsageError, as_usage_error
 from harness.planning import functions, long_fault
 from harness.planning.flags import FLAGS, HUNT_FLAGS, Argument, arguments, command_line
 from harness.planning.promises import default_workload, with_fitting_workload
@@ -180,10 +180,8 @@ def split_names(text: str) -> list[str]:
 def with_lists(fields: Fields) -> dict[str, object]:
     """Return ``fields`` with a list for each text that stands in place of one, and ``faults`` in plain form."""
     if "faults" in fields:
-        try:
+        with as_usage_error(MalformedScheduleError):
             fields = {**fields, "faults": with_plain_parameters(fields["faults"])}
-        except MalformedScheduleError as e:
-            raise UsageError(str(e)) from e
     return {
         name: split_names(value) if name in NAME_LISTS and isinstance(value, str) else value
         for name, value in fields.items()

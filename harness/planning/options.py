@@ -10,11 +10,12 @@ from checkers import options as of_checkers
 from checkers import registry as checkers
 from checkers.linearizability.engines import engine_named
 from checkers.record import Record
-from harness.errors import UsageError, nearest, one_line
+from harness.errors import UsageError, as_usage_error, nearest, one_line
 from harness.planning.run_options import CHECKER, MAPPING, OPTIONS, WORKLOAD
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 from harness.planning.system_registry import under_test
+from harness.planning.system_under_test import SystemUnderTest
 from splitbrain_io.console import say_error
 from workloads.port import Workload
 
@@ -38,12 +39,10 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
             raise UsageError(f"options.{name}: expected a JSON-compatible value, got {value!r}") from e
     _check_checkers(spec, workload)
     given = WORKLOAD.of(spec)
-    try:
+    with as_usage_error((ValueError, TypeError), "options.workload: "):
         workload.generator(given)
         if workload.final is not None:
             workload.final(given)
-    except (ValueError, TypeError) as e:
-        raise UsageError(f"options.workload: {e}") from e
     if spec.clients() > CLIENTS_MAX:
         raise UsageError(f"concurrency: {spec.clients()} clients; expected at most {CLIENTS_MAX}")
     if spec.bin is not None and spec.bug is not None:
@@ -64,17 +63,17 @@ def _meant(name: str, spec: RunSpec, workload: Workload) -> str:
     return nearest(name, OPTIONS)
 
 
-def warn_of_unused(runs: Iterable[RunSpec]) -> None:
+def warn_of_unused(runs: Iterable[RunSpec], sut: SystemUnderTest | None = None) -> None:
     """Print a warning for each option that none of the runs which set it would use. Raises UsageError.
 
     The runs are taken together because a campaign may set an option that only some of its runs use. An unused
-    option is no error, because released campaigns and programs have some.
+    option is no error, because released campaigns and programs have some. ``sut`` is the system of all runs.
     """
     is_used: dict[str, bool] = {}
     for spec in runs:
         for name in spec.options:
             if name in OPTIONS and not is_used.get(name):
-                is_used[name] = OPTIONS[name].scope.includes(spec, under_test(spec))
+                is_used[name] = OPTIONS[name].scope.includes(spec, sut or under_test(spec))
     for name, used in is_used.items():
         if not used:
             say_error(f"warning: options.{name} has no effect: it applies only {OPTIONS[name].scope.words}")

@@ -471,10 +471,8 @@ def _check_checkers(planned: Plan) -> None:
     }
     for place, names in places.items():
         for name in names:
-            try:
+            with as_usage_error((LookupError, ValueError), f"{place}: "):
                 checkers.create(name)
-            except (LookupError, ValueError) as e:
-                raise UsageError(f"{place}: {e}") from e
 
 
 def _check_operations(spec: RunSpec, served: tuple[str, ...]) -> None:

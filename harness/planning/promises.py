@@ -14,7 +14,7 @@ from checkers import registry as checkers
 from checkers.declarations import Description, Topic
 from checkers.result import Result
 from checkers.txn import isolation
-from harness.errors import UsageError, nearest
+from harness.errors import UsageError, as_usage_error, nearest
 from harness.planning.skipped_faults import skipped_faults
 from harness.planning.spec import RunSpec
 from harness.planning.system_under_test import SystemUnderTest
@@ -119,10 +119,8 @@ def _transaction_level(promises: Promises) -> str | None:
 
 def _described(checker: str) -> Description:
     """Return a checker's declarations. Raises UsageError, because promises are applied before a run is validated."""
-    try:
+    with as_usage_error((LookupError, ValueError), "checkers: "):
         return checkers.describe(checker)
-    except (LookupError, ValueError) as e:
-        raise UsageError(f"checkers: {e}") from e
 
 
 def of_correctness(names: Iterable[str]) -> list[str]:
@@ -145,10 +143,8 @@ def _is_promised(promises: Promises, checker: str) -> bool:
     requires = _described(checker).requires
     if requires.level is None or requires.level == EVENTUAL or not is_level_stated(promises, [checker]):
         return True
-    try:
+    with as_usage_error(ValueError, f"{checker}: requires: "):
         required = isolation.known(LEVELS.get(requires.level, requires.level))
-    except ValueError as e:
-        raise UsageError(f"{checker}: requires: {e}") from e
     level = _transaction_level(promises) if requires.transactional else _level(promises)
     return level is not None and isolation.FORBIDDEN[level] >= isolation.FORBIDDEN[required]
 

@@ -15,7 +15,8 @@ from harness.campaigns.journal_entry import BRIEF_MAX, Entry
 from harness.diagnosis import declared
 from harness.diagnosis.run_summary import MORE, why
 from harness.diagnosis.severity import signs
-from harness.storage.store import RUN_FILE
+from harness.storage.json_file import read_json
+from harness.storage.store import RESULTS_FILE, RUN_FILE
 from splitbrain_io import strict_yaml
 
 _FIELD = re.compile(r"^(\w+):", re.MULTILINE)
@@ -75,16 +76,10 @@ class _Judged(msgspec.Struct):
     results: list[Result] = []
 
 
-_JUDGED = msgspec.json.Decoder(_Judged)
-
-
 def of_folder(folder: Path, name: str, when: str) -> Row:
     """Build an index row from the folder of a standalone run, which may be incomplete."""
     spec = _fields(folder / RUN_FILE)
-    try:
-        judged = _JUDGED.decode((folder / "results.json").read_bytes())
-    except (OSError, msgspec.MsgspecError):
-        judged = None
+    judged = read_json(folder / RESULTS_FILE, _Judged)
     system = Path(str(spec["bin"])).name if spec.get("bin") else str(spec.get("system", ""))
     faults = spec.get("nemesis") or [fault.get("family") for fault in _mappings(spec.get("faults"))]
     found = signs(judged.results) if judged is not None and judged.verdict == "invalid" else []

@@ -67,15 +67,6 @@ def minimize(items: Sequence[T], first_failing: Callable[[Iterable[list[T]]], li
     return found
 
 
-def smallest(schedule: Schedule, fails: Callable[[Schedule], bool]) -> Schedule:
-    """Return a minimal subset of the failing ``schedule`` that still ``fails``. Targets resolve in each run."""
-
-    def first_failing(parts: Iterable[list[Fault]]) -> list[Fault] | None:
-        return next((part for part in parts if fails(Schedule(faults=part))), None)
-
-    return Schedule(faults=minimize(schedule.faults, first_failing))
-
-
 # --- a run as data ------------------------------------------------------------------------------------------
 
 

@@ -10,8 +10,7 @@ from checkers.faults import faults
 from checkers.history import Op
 from harness.planning.rounds import ending_at, rounds_of, with_rounds
 from harness.planning.spec import MS, RunSpec
-from harness.shrinking.delta_debugging import Find, minimize
-from nemeses.fault import Fault
+from harness.shrinking.delta_debugging import Find, fewer_faults, minimize
 from nemeses.steps import Step, recorded_steps
 
 DISPENSABLE = (("repeat",), ("release",), ("stall", "sync"), ("kill", "power-loss"), ("hold",), ("read",))
@@ -59,12 +58,7 @@ def _fewer_steps(spec: RunSpec, find: Find) -> RunSpec:
 def _fewer_faults(spec: RunSpec, find: Find) -> RunSpec:
     """Remove faults beside the rounds."""
     rounds = rounds_of(spec)
-
-    def first_failing(parts: Iterable[list[Fault]]) -> list[Fault] | None:
-        found = find(replace(spec, faults=part) for part in parts if rounds in part)
-        return None if found is None else found.faults
-
-    return replace(spec, faults=minimize(spec.faults, first_failing))
+    return fewer_faults(spec, lambda specs: find(one for one in specs if rounds in one.faults))
 
 
 def _fewer_interruptions(spec: RunSpec, find: Find) -> RunSpec:

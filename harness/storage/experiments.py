@@ -7,6 +7,7 @@ from typing import Literal
 
 import msgspec
 
+from harness.storage.json_file import read_json
 from harness.storage.store import write_atomic
 
 EXPERIMENTS_FILE = "experiments.json"
@@ -42,10 +43,7 @@ class Experiments(msgspec.Struct, kw_only=True):
 
 def read_experiments(directory: Path) -> Experiments | None:
     """Return the experiments of a run; None if there are none, or if the file is damaged or of a later format."""
-    try:
-        return msgspec.json.decode((directory / EXPERIMENTS_FILE).read_bytes(), type=Experiments)
-    except (OSError, msgspec.MsgspecError):
-        return None
+    return read_json(directory / EXPERIMENTS_FILE, Experiments)
 
 
 def write_experiments(directory: Path, experiments: Experiments) -> None:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from harness.storage.json_file import read_json
 from harness.storage.shrunk import FOLDER
 from harness.storage.stack_traces import stack_traces
 from harness.storage.store import write_atomic
@@ -55,9 +56,7 @@ def write_times(node_folder: Path, sizes: Iterable[tuple[int, int]]) -> None:
 
 def _sizes(log: Path) -> list[tuple[int, int]]:
     """Return what ``write_times`` recorded for a log; nothing if the file is missing or damaged."""
-    with suppress(OSError, msgspec.MsgspecError):
-        return msgspec.json.decode(log.with_name(TIMES_FILE).read_bytes(), type=list[tuple[int, int]])
-    return []
+    return read_json(log.with_name(TIMES_FILE), list[tuple[int, int]]) or []
 
 
 def part_around(log: Path, time: int | None, limit: int) -> range:

@@ -16,6 +16,7 @@ from typing import Literal
 import msgspec
 
 from harness.errors import UsageError
+from harness.storage.json_file import read_json
 from harness.storage.store import NODE_DATA, Store, write_atomic
 from splitbrain_io.platforms import is_linux
 
@@ -56,9 +57,7 @@ def keep(store: Store, run: Path, *, spare: bool = False) -> None:
     lock = os.open(store.root, os.O_RDONLY)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)  # commands may share a store
-        index = Index()
-        with suppress(OSError, msgspec.MsgspecError):
-            index = msgspec.json.decode(path.read_bytes(), type=Index)
+        index = read_json(path, Index) or Index()
         name = os.path.relpath(run, store.root)
         runs = [one for one in index.runs if one.folder != name and _has_data(store, one)]
         runs.append(Kept(name, size, spare))

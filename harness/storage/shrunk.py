@@ -6,6 +6,8 @@ from pathlib import Path
 
 import msgspec
 
+from harness.storage.json_file import read_json
+
 FOLDER = "shrunk"
 """the folder of the smallest run, inside that of the original run"""
 SHRUNK_FILE = "shrunk.json"
@@ -47,7 +49,4 @@ class Shrunk(msgspec.Struct, kw_only=True):
 
 def read_shrunk(folder: Path) -> Shrunk | None:
     """Read ``shrunk.json`` from ``folder``. Return None if the folder does not hold a minimized run."""
-    try:
-        return msgspec.json.decode((folder / SHRUNK_FILE).read_bytes(), type=Shrunk)
-    except (OSError, msgspec.MsgspecError):
-        return None
+    return read_json(folder / SHRUNK_FILE, Shrunk)

@@ -12,6 +12,7 @@ from typing import Literal
 
 import msgspec
 
+from harness.storage.json_file import read_json
 from harness.storage.store import write_atomic
 
 STEPS_FILE = "steps.json"
@@ -123,7 +124,4 @@ def write_steps(directory: Path, steps: Steps) -> None:
 
 def read_steps(directory: Path) -> Steps | None:
     """Return None if the file is missing, damaged or of another format. A replay can make it again."""
-    try:
-        return msgspec.json.decode((directory / STEPS_FILE).read_bytes(), type=Steps)
-    except (OSError, ValueError, RecursionError, msgspec.MsgspecError):
-        return None
+    return read_json(directory / STEPS_FILE, Steps)

@@ -29,8 +29,6 @@ CORE_MIN = 3
 """the fewest voters of which one may fail"""
 LOST = "lost"
 LOST_SNAPSHOTS = "lost-snapshots"
-ERRORS = ("failed-sync", "full")
-"""the variants that no system may answer by losing acknowledged data"""
 DAMAGES = ("bit-flip", "lost-sector", "truncated", LOST)
 """the variants that change the stored data of any system"""
 _RESTARTING = (*DAMAGES, LOST_SNAPSHOTS)

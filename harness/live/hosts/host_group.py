@@ -8,7 +8,6 @@ the nodes.
 from __future__ import annotations
 
 import asyncio
-import sys
 import tarfile
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -37,7 +36,7 @@ from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.subject import Subject
 from nemeses.port import NetworkPort, TrafficPort
 from nemeses.types.upgrade import NEW
-from splitbrain_io.printable import printable
+from splitbrain_io.console import say_error
 
 LOOK_S = 1.0
 
@@ -142,13 +141,13 @@ class Fleet:
             for name in () if self.given_up else self._held:
                 machine = self._machines[name]
                 if name in self._lost:
-                    warn(f"{machine.name} was not cleaned up; to clean it up, run: {self._found.sweep}")
+                    say_error(f"{machine.name} was not cleaned up; to clean it up, run: {self._found.sweep}")
                     continue
                 try:
                     machine.collect(name, self._folder / "nodes" / name)
                     machine.leave()
                 except (RemoteError, OSError) as e:
-                    warn(str(e))
+                    say_error(str(e))
         finally:
             for machine in self._machines.values():
                 machine.close()
@@ -212,13 +211,13 @@ class Fleet:
         engine, so that an engine failure produces one error instead of one per host.
         """
         if self._found.gone is None:
-            warn(line)
+            say_error(line)
         else:
             self._deferred.append(line)
 
     def _flush_warnings(self, count: int) -> None:
         for line in self._deferred[:count]:
-            warn(line)
+            say_error(line)
         del self._deferred[:count]
 
 
@@ -262,14 +261,8 @@ async def clustered(
             try:
                 await fleet.firewall.close()
             except RemoteError as e:
-                warn(str(e))
+                say_error(str(e))
         await asyncio.to_thread(fleet.close)
-
-
-def warn(line: str) -> None:
-    """Print one line on standard error."""
-    sys.stderr.write(f"splitbrain: {printable(line)}\n")
-    sys.stderr.flush()
 
 
 def everywhere(machines: Sequence[Machine], act: Callable[[Machine], T]) -> list[T]:

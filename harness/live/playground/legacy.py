@@ -19,6 +19,7 @@ from harness.live.containers import engine
 from harness.live.members.channel import CLIENT, METRICS
 from harness.live.playground.health import Health, fetch_health, health_of
 from harness.live.playground.messages import Node
+from harness.storage.json_file import read_json
 from nodes.daemon import Daemon, end
 
 CLUSTER = "splitbrain.cluster"
@@ -57,9 +58,7 @@ class LegacyProcesses:
         return len(processes)
 
     def _processes(self) -> list[Running]:
-        with suppress(OSError, msgspec.MsgspecError):
-            return msgspec.json.decode((self._folder / STATE_FILE).read_bytes(), type=list[Running])
-        return []
+        return read_json(self._folder / STATE_FILE, list[Running]) or []
 
     def _node(self, process: Running) -> Node:
         if not process.up:

@@ -24,6 +24,7 @@ from harness.live.playground.supervisor import CLIENT_KEYS, LOG, SPEC, planned_c
 from harness.live.third_party.conversation import CLOSE_S, reply_to
 from harness.planning.plan import looked_up
 from harness.planning.spec import RunSpec
+from harness.storage.json_file import read_json
 from harness.systems.port import Adapter, Place, blame
 from nodes.daemon import Daemon, end, start_time
 from nodes.systems import SYSTEMS
@@ -68,9 +69,7 @@ class Supervised:
         return msgspec.json.decode((self.folder / SPEC).read_bytes(), type=RunSpec)
 
     def _process(self) -> Daemon:
-        with suppress(OSError, msgspec.MsgspecError):
-            return msgspec.json.decode((self.folder / PROCESS).read_bytes(), type=Daemon)
-        return Daemon(0, "")
+        return read_json(self.folder / PROCESS, Daemon) or Daemon(0, "")
 
     def clear(self) -> None:
         """Make way for a new cluster of this name, by removing one that has ended."""

@@ -25,7 +25,7 @@ import requests.exceptions
 
 from harness.live.containers.engine import TROUBLE, one_line
 from harness.live.remote.local import LocalRemote
-from harness.live.remote.port import SECONDS, Done, RemoteError
+from harness.live.remote.port import RemoteError
 from harness.live.remote.shell import ChannelStream, Shell
 
 HEADER_BYTES = 8
@@ -117,14 +117,13 @@ class ExecChannel:
         self._answer.close()
 
 
-class ContainerRemote:
+class ContainerRemote(Shell):
     """A ``Remote`` that runs commands as ``user`` in a running Docker container."""
 
     def __init__(self, name: str, container: Any, user: str = "") -> None:
-        self.name = name
         self._container = container
         self._user = user
-        self._shell = Shell(name, lambda: ChannelStream(self._exec("exec sh", errors=True)))
+        super().__init__(name, lambda: ChannelStream(self._exec("exec sh", errors=True)))
 
     def session(self, command: str) -> ExecChannel:
         return self._exec(command, errors=False)
@@ -142,9 +141,6 @@ class ContainerRemote:
         except (requests.exceptions.RequestException, OSError) as e:
             raise RemoteError(f"{self.name}: the Docker engine is not responding") from e
 
-    def run(self, script: str, *, timeout_s: float = SECONDS, repeatable: bool = False) -> Done:
-        return self._shell.run(script, timeout_s=timeout_s, repeatable=repeatable)
-
     def get(self, source: str, target: Path) -> None:
         try:
             stream, _ = self._container.get_archive(source)
@@ -155,9 +151,6 @@ class ContainerRemote:
                 target.write_bytes(held.read())
         except (*TROUBLE, OSError, tarfile.TarError) as e:
             raise RemoteError(f"{self.name}: cannot read {source}: {one_line(e)}") from e
-
-    def close(self) -> None:
-        self._shell.close()
 
 
 def namespaces(name: str, container: Any) -> LocalRemote | None:

@@ -7,7 +7,7 @@ import select
 import subprocess
 from collections.abc import Sequence
 
-from harness.live.remote.port import SECONDS, Done, RemoteError
+from harness.live.remote.port import RemoteError
 from harness.live.remote.shell import Shell
 
 CHUNK = 1 << 16
@@ -46,22 +46,15 @@ class PipeStream:
         self._child.stdout.close()
 
 
-class LocalRemote:
+class LocalRemote(Shell):
     """The local machine. ``enter`` prefixes the shell (``nsenter -t PID -n``)."""
 
     def __init__(self, name: str, enter: Sequence[str] = ()) -> None:
-        self.name = name
-        self._shell = Shell(name, self._connect)
+        super().__init__(name, self._start)
         self._command = [*enter, "sh"]
 
-    def _connect(self) -> PipeStream:
+    def _start(self) -> PipeStream:
         try:
             return PipeStream(self._command)
         except OSError as e:
             raise RemoteError(f"{self.name}: {' '.join(self._command)}: {e.strerror}") from e
-
-    def run(self, script: str, *, timeout_s: float = SECONDS, repeatable: bool = False) -> Done:
-        return self._shell.run(script, timeout_s=timeout_s, repeatable=repeatable)
-
-    def close(self) -> None:
-        self._shell.close()

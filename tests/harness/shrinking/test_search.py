@@ -7,7 +7,7 @@ from pathlib import Path
 
 from harness.diagnosis.console import run_headline
 from harness.planning.spec import RunSpec
-from harness.shrinking.delta_debugging import reseeded, smallest, weaker_faults
+from harness.shrinking.delta_debugging import fewer_faults, reseeded, weaker_faults
 from harness.shrinking.search import fails
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule
@@ -20,6 +20,11 @@ def numbered(*starts: int) -> Schedule:
             for start in starts
         ]
     )
+
+
+def smallest(schedule, fails) -> Schedule:
+    spec = fewer_faults(RunSpec(faults=schedule.faults), lambda specs: next(filter(fails, specs), None))
+    return Schedule(faults=spec.faults)
 
 
 def test_only_the_faults_that_it_takes_stay() -> None:
