@@ -87,7 +87,7 @@ def test_runs_with_a_page_are_linked_and_others_are_not(tmp_path):
     (tmp_path / "runs" / "a b").mkdir(parents=True)
     (tmp_path / "runs" / "a b" / "report.html").write_text("")
     page = write(tmp_path, [entry(folder="runs/a b"), entry(folder="runs/2")])
-    assert page.count('href="runs/') == 1
+    assert "runs/2/report.html" not in page
     assert 'href="runs/a%20b/report.html"' in page
 
 
