@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from harness.gating.answers import Place
+from harness.planning.checks import Checks
+from nodes.description import System
 
 
 def place_of(owner: type, attribute: str = "") -> Place | None:
@@ -19,6 +21,18 @@ def place_of(owner: type, attribute: str = "") -> Place | None:
                 return Place(file, statement.lineno, statement.end_lineno or statement.lineno)
     own = _definition(owner)
     return Place(own[0], own[1].lineno, own[1].lineno) if own else None
+
+
+def uses_of(system: System, owner: str, attribute: str) -> list[Place]:
+    """Return the lines on which the protocol's class ``owner`` reads one of its attributes, or adds to it."""
+    places = (
+        Place(str(definition.file.resolve()), node.lineno, node.lineno)
+        for definition in Checks(system).protocol.definitions
+        if definition.name == owner
+        for node in ast.walk(definition.statements[0])
+        if isinstance(node, ast.Attribute) and node.attr == attribute and isinstance(node.ctx, ast.Load)
+    )
+    return sorted(set(places), key=lambda place: (place.file, place.first))
 
 
 def is_instantiated(owner: type) -> bool:

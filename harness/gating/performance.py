@@ -126,7 +126,12 @@ def answer(inquiry: Inquiry, tolerances: Mapping[str, float]) -> Answer:
             trial.look(rule, last=True)
     return Answer(
         summary=_summary(trials, long),
-        findings=[*_slowdowns(trials), *resources.findings(long), *_unmeasured([*trials, *long])],
+        findings=[
+            *_slowdowns(trials),
+            *resources.findings(long),
+            *resources.possible_leaks(long, new),
+            *_unmeasured([*trials, *long]),
+        ],
         undecided=_undecided(trials) or resources.undecided(long),
         table=[HEADINGS, *_rows(trials), *resources.rows(long)],
     )
@@ -156,7 +161,7 @@ def _run_pairs(inquiry: Inquiry, trials: list[_Trial], long: list[LongTrial], ru
             if isinstance(pair, Failure):
                 trial.error, trial.wanted = pair.message, 0
             elif isinstance(trial, LongTrial):
-                trial.add(pair[0], pair[1], rule.tolerances)
+                trial.add_in_turn(number, pair, rule.tolerances)
             else:
                 trial.pairs[number] = pair
                 if len(trial.pairs) == trial.wanted:

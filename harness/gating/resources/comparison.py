@@ -11,10 +11,13 @@ from typing import NamedTuple
 
 from harness.comparing.metrics import METRICS, RESOURCES
 from harness.gating.answers import Finding
+from harness.gating.definitions import uses_of
 from harness.gating.resources.differences import Difference, differences
-from harness.gating.resources.long_runs import Usage
+from harness.gating.resources.leaks import added_growth
+from harness.gating.resources.long_runs import BOUNDED, FAULTY, Usage
 from harness.gating.setups import Setup
 from nemeses.phrases import count
+from nodes.description import System
 
 LEAD, PAIRS_MAX = 3, 7
 """A metric is worse once the pairs beyond its tolerance outnumber the others by ``LEAD``, or do so to the end."""
@@ -53,7 +56,7 @@ class Result(NamedTuple):
 
 @dataclass
 class LongTrial:
-    """The pairs of long runs of one setup, which are made one after the other."""
+    """The pairs of long runs of one setup."""
 
     setup: Setup
     pairs: dict[int, tuple[Usage, Usage]] = field(default_factory=dict)
@@ -61,12 +64,22 @@ class LongTrial:
     wanted: int = 1
     results: dict[tuple[str, str], Result] = field(default_factory=dict)
     error: str = ""
+    _early: dict[int, tuple[Usage, Usage]] = field(default_factory=dict)
     _series: dict[tuple[str, str], list[Difference]] = field(default_factory=dict)
 
     @property
     def urgency(self) -> tuple[int, int]:
-        """Lower comes first. The first pair precedes all short runs, so that no worker waits for it at the end."""
-        return 0, self.wanted
+        """Lower comes first. The first pair precedes all short runs, so that no worker waits for it at the end.
+
+        A pair that the running one may make unnecessary only goes to a worker that would be idle.
+        """
+        return (0, self.begun) if self.begun == len(self.pairs) else (3, 0)
+
+    def add_in_turn(self, number: int, pair: tuple[Usage, Usage], tolerances: Mapping[str, float]) -> None:
+        """Take the pairs in the order of their numbers, so that the result does not depend on the workers."""
+        self._early[number] = pair
+        while len(self.pairs) in self._early and len(self.pairs) < self.wanted:
+            self.add(*self._early.pop(len(self.pairs)), tolerances)
 
     def add(self, old: Usage, new: Usage, tolerances: Mapping[str, float]) -> None:
         """Take a pair, and decide whether another is wanted."""
@@ -79,10 +92,11 @@ class LongTrial:
                 self.results[key] = self._result(self._series[key], tolerance, old.has_same_steps(new))
         is_open = any(result.outcome == UNDECIDED for result in self.results.values())
         only_new_stalls = not self.results and not old.stall
+        self.wanted = len(self.pairs)
         if only_new_stalls and len(self.pairs) >= LEAD:
             self.error = f"unlike the base, the change stalled: {new.stall}"
         elif (is_open or only_new_stalls) and len(self.pairs) < PAIRS_MAX:
-            self.wanted += 1
+            self.wanted = max(LEAD, self.wanted + 1)
 
     def _result(self, series: list[Difference], tolerance: float, has_same_steps: bool) -> Result:
         """If both versions took the same steps at the same times, a difference is not due to chance."""
@@ -115,6 +129,20 @@ def findings(trials: Sequence[LongTrial]) -> Iterator[Finding]:
                 details=[f"The largest increase is in {median.source}."] if median.source else [],
                 places=[median.place] if median.place else [],
             )
+
+
+def possible_leaks(trials: Sequence[LongTrial], system: System) -> Iterator[Finding]:
+    """Warn of the new attributes that kept growing, but passed because others of their classes did too."""
+    result = worst(trials).get("memory_growth")
+    if result is None or result.outcome == WORSE:
+        return
+    pairs = (pair for one in trials if one.setup.scenario in (BOUNDED, FAULTY) for pair in one.pairs.values())
+    found = (
+        added_growth(old.sizes, new.sizes, new.limited) for old, new in pairs if not (old.stall or new.stall)
+    )
+    for holder in sorted({holder for holders in found for holder in holders}):
+        text = f"The new attribute {holder} grew throughout a long run. Check by hand that it has a limit."
+        yield Finding(text=text, level="warning", places=uses_of(system, *holder))
 
 
 def undecided(trials: Sequence[LongTrial]) -> str:

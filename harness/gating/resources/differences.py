@@ -12,7 +12,17 @@ from typing import NamedTuple
 from harness.comparing.metrics import METRICS
 from harness.gating.answers import Place
 from harness.gating.resources.leaks import leaks
-from harness.gating.resources.long_runs import BOUNDED, HEAVY, IDLE, RESTART, SINGLE, Usage
+from harness.gating.resources.long_runs import (
+    BOUNDED,
+    FAILOVER,
+    FAULTY,
+    HEAVY,
+    IDLE,
+    RESTART,
+    SINGLE,
+    SNAPSHOTS,
+    Usage,
+)
 from harness.gating.resources.work import Work
 
 WITH_LIMITS = "with small limits"
@@ -47,19 +57,24 @@ def differences(old: Usage, new: Usage, scenario: str) -> Iterator[Difference]:
     """Yield all that both runs have measured."""
     if old.small and new.small:
         yield from _of_work(old, new)
+    if SNAPSHOTS in old.large and SNAPSHOTS in new.large:
+        yield _in_code("work", SNAPSHOTS, old.large[SNAPSHOTS], new.large[SNAPSHOTS], 0)
     if not (old.sizes and new.sizes):
         return
-    yield from _of_sizes(old, new, WITH_LIMITS if scenario == BOUNDED else "with a large state")
-    if scenario == BOUNDED:
+    if scenario != FAULTY:  # there, the sizes depend on which requests a fault has met
+        yield from _of_sizes(old, new, WITH_LIMITS if scenario == BOUNDED else "with a large state")
+    if scenario in (BOUNDED, FAULTY):
+        when = WITH_LIMITS if scenario == BOUNDED else "under repeated faults"
         found = leaks(old.sizes, new.sizes, new.limited)
         source = str(found.suspects[0]) if found.suspects else ""
-        yield Difference("memory_growth", WITH_LIMITS, found.old, found.new, source=source)
+        yield Difference("memory_growth", when, found.old, found.new, source=source)
 
 
 def _of_work(old: Usage, new: Usage) -> Iterator[Difference]:
     operation = min(sum(old.small[when].values()) for when in (SINGLE, HEAVY))
-    # A restart is rare, so it may take about one node's part of all earlier work before an increase matters.
-    floors = {IDLE: IDLE_OPERATIONS * operation, RESTART: old.sizes[-1].operations * operation / 4}
+    # A fault is rare, so it may take about one node's part of all earlier work before an increase matters.
+    fault = old.sizes[-1].operations * operation / 4
+    floors = {IDLE: IDLE_OPERATIONS * operation, RESTART: fault, FAILOVER: fault}
     for when, work in new.small.items():
         yield _in_code("work", f"{when} with a small state", old.small[when], work, floors.get(when, 0))
     for when in sorted(old.large.keys() & new.large.keys()):

@@ -8,13 +8,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Sequence
 from itertools import pairwise
-from statistics import fmean, linear_regression
+from statistics import correlation, fmean, linear_regression
 from typing import NamedTuple
 
 from harness.gating.resources.memory import LIMITED, Holder
 
 FASTER = 2
 """An attribute that grows in both versions counts if it grows this many times as fast in one."""
+STEADY = 0.95
+"""the least correlation of an attribute's size with time, for it to excuse the growth of another"""
 
 
 class Sizes(NamedTuple):
@@ -46,7 +48,7 @@ def leaks(old: Sequence[Sizes], new: Sequence[Sizes], limited: Collection[Holder
         return Leaks(0.0, 0.0, [])
     before, after = old[-1].memory, new[-1].memory
     extended = {holder.owner for holder in suspects if holder not in before}
-    beside = [holder for holder in before if holder.owner in extended and _keeps_growing(old, holder)]
+    beside = [holder for holder in before if holder.owner in extended and _grows_steadily(old, holder)]
     compared = sorted({*suspects, *_faster(old, new), *(before.keys() - after.keys()), *beside})
     return Leaks(sum(_rate(old, one) for one in compared), sum(_rate(new, one) for one in compared), suspects)
 
@@ -62,6 +64,19 @@ def _keeps_growing(run: Sequence[Sizes], holder: Holder) -> bool:
     sizes, length = [one.memory[holder] for one in run], len(run) // 4
     quarters = [fmean(sizes[start : start + length]) for start in range(0, len(run), length)]
     return all(earlier < later for earlier, later in pairwise(quarters))
+
+
+def _grows_steadily(run: Sequence[Sizes], holder: Holder) -> bool:
+    operations, sizes = [one.operations for one in run], [one.memory[holder] for one in run]
+    return _keeps_growing(run, holder) and correlation(operations, sizes) > STEADY
+
+
+def added_growth(old: Sequence[Sizes], new: Sequence[Sizes], limited: Collection[Holder]) -> list[Holder]:
+    """Return the new attributes that grow steadily, unless a growing one of the base has gone."""
+    before, after = old[-1].memory, new[-1].memory
+    if any(_keeps_growing(old, holder) for holder in before.keys() - after.keys()):
+        return []
+    return [one for one in after if one not in before and one not in limited and _grows_steadily(new, one)]
 
 
 def _rate(run: Sequence[Sizes], holder: Holder) -> float:

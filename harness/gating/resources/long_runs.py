@@ -1,9 +1,9 @@
-"""The two long scenarios: work is counted in a state that grows, and leaks show in one that should not."""
+"""The long scenarios: work is counted in a state that grows, and leaks show in one that should not."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -25,12 +25,17 @@ from harness.sim.node import Program, SimNode
 from nodes.wal import SUMMARY, Wal
 
 GROWING, BOUNDED = "growing state", "small limits"
+COMPACTING, FAULTY = "frequent snapshots", "repeated faults"
 SINGLE, HEAVY = "per single write", "per operation under heavy load"
 IDLE, RESTART = "per idle second", "for a restart"
+BACKLOG, FAILOVER = "per write while a node is down", "for a partition of the leader"
+SNAPSHOTS = "per write with small limits"
 SINGLE_WRITES, HEAVY_OPERATIONS = 20, 2 * CLIENTS
 FILLS, FILL_WRITES = 4, 250
 """between the two sizes"""
 ROUNDS, ROUND_OPERATIONS, ROUND_CLIENTS = 16, 36, 4
+FAULT_OPERATIONS = 8
+"""few, so that a leak for each fault is above the floor"""
 EXTENSIONS = 8
 """how often the rounds are repeated while an attribute seems to leak"""
 LITTLE_DATA = {"keys": 4, "ops_per_key": 0, "remove_percent": 65}
@@ -77,7 +82,10 @@ def long_setups(short: Sequence[Setup], base: str, old: SystemUnderTest) -> list
     steady = [setup.spec for setup in short if setup.scenario == "steady load"]
     spec = next((one for one in steady if one.workload != EVER_GROWING), steady[0])
     bounded = _with_small_limits(with_workload(spec, spec.workload, **LITTLE_DATA), base, old)
-    return [Setup(GROWING, spec), Setup(BOUNDED, bounded)]
+    found = [Setup(GROWING, spec), Setup(BOUNDED, bounded)]
+    if bounded.options["config"] != spec.options.get("config", {}):
+        found.append(Setup(COMPACTING, _with_small_limits(spec, base, old)))
+    return [*found, Setup(FAULTY, bounded)] if old.may_fail(spec.nodes) else found
 
 
 def _with_small_limits(spec: RunSpec, base: str, old: SystemUnderTest) -> RunSpec:
@@ -116,10 +124,10 @@ class _LongRun(Run):
         return self._nodes[-1]
 
     async def growing(self) -> None:
-        """Count the work before and after many writes, and then that of a restart with writes to catch up on."""
+        """Count the work before and after many writes, and then that of faults."""
         await self._serve(self.scaled(SINGLE_WRITES))
         await self.sleep(self.recovery_ns)
-        counter = WorkCounter([self._log, *(node.honest_core for node in self._nodes)])
+        counter = self._counter()
         await self._count_work(counter, self.usage.small)
         if self._is_hopeless():
             return
@@ -132,26 +140,67 @@ class _LongRun(Run):
         self.usage.sizes.append(self._sizes())
         await self._count_work(counter, self.usage.large)
         if self.planned.sut.may_fail(self.cluster.size) and not self._is_hopeless():
-            node = self.follower()
-            await self.cluster.kill(node)
-            await self.load(FILL_WRITES, away=[node], only_writes=True)
-            self.usage.large[RESTART] = await self._counted(counter, self._restart(node), 1)
+            await self._count_faults(counter, self.usage.large)
+
+    async def _count_faults(self, counter: WorkCounter, into: dict[str, Work]) -> None:
+        node, writes = self.follower(), self.scaled(SINGLE_WRITES)
+        await self.cluster.kill(node)
+        await self.load(FILL_WRITES, away=[node], only_writes=True)
+        into[BACKLOG] = await self._counted(
+            counter, self.load(writes, GAP_NS, away=[node], only_writes=True), writes
+        )
+        into[RESTART] = await self._counted(counter, self._restart(node), 1)
+        into[FAILOVER] = await self._counted(counter, self._isolate(self.leader(), CLIENTS), 1)
+
+    async def compacting(self) -> None:
+        """Count the work of writes where that includes snapshots of a large state, and the expiry of sessions."""
+        for _ in range(FILLS):
+            self.replace_clients()
+            await self._serve(self.scaled(FILL_WRITES) // 2, only_writes=True)
+        writes = self.scaled(2 * SINGLE_WRITES)
+        load = self._serve(writes, GAP_NS, only_writes=True)
+        self.usage.large[SNAPSHOTS] = await self._counted(self._counter(), load, writes)
 
     async def bounded(self) -> None:
         """Serve clients that come and go."""
+        await self._repeat(self._round)
+
+    async def faulty(self) -> None:
+        """Cut off the leader again and again. No node restarts, because that would free what it has leaked."""
+        await self._repeat(self._faulty_round, is_noisy=True)
+
+    async def _repeat(self, one_round: Callable[[], Awaitable[None]], *, is_noisy: bool = False) -> None:
         for _ in range(ROUNDS):
-            await self._round()
+            await one_round()
             self.usage.sizes.append(self._sizes())
         self.usage.digests.append(self.cluster.world.hash)
         if self._of_base and not self._of_base.stall:
-            await self._follow_leaks(self._of_base.sizes)
+            if is_noisy and not self.usage.has_same_steps(self._of_base):
+                # Chance decides which node lags, and so which of the base's attributes grow.
+                self.usage.limited.update(self._of_base.sizes[-1].memory)
+            await self._follow_leaks(self._of_base.sizes, one_round)
 
     async def _round(self) -> None:
         self.replace_clients()
         await self._serve(self.scaled(ROUND_OPERATIONS), clients=ROUND_CLIENTS)
         await self.sleep(self.recovery_ns)
 
-    async def _follow_leaks(self, of_base: Sequence[Sizes]) -> None:
+    async def _faulty_round(self) -> None:
+        self.replace_clients()
+        await self._isolate(self.leader(self._operations // FAULT_OPERATIONS), ROUND_CLIENTS)
+        self._operations += FAULT_OPERATIONS
+
+    async def _isolate(self, node: str, writes: int) -> None:
+        """Cut off a node, which still gets some ``writes``, while the others go on. Then let it catch up."""
+        cut = await self.cluster.cut(self.links_of(node))
+        if node in self.planned.served:
+            await self.offer(writes, 0, set(self.cluster.nodes) - {node})
+        await self.load(FAULT_OPERATIONS, clients=ROUND_CLIENTS, away=[node])
+        await self.sleep(self.recovery_ns)
+        await self.cluster.release(cut)
+        await self.sleep(self.recovery_ns)
+
+    async def _follow_leaks(self, of_base: Sequence[Sizes], one_round: Callable[[], Awaitable[None]]) -> None:
         """Go on while an attribute seems to leak, because it may be a cache that is not full yet."""
         sizes, limited = self.usage.sizes, self.usage.limited
         later = sizes[-1]
@@ -162,7 +211,7 @@ class _LongRun(Run):
             if is_harmless or later.snapshots > HOPELESS * of_base[-1].snapshots > 0:
                 return
             for _ in range(ROUNDS):
-                await self._round()
+                await one_round()
             earlier, later = later, self._sizes()
             limited.update(one for one in found.suspects if has_levelled_off(sizes, one, earlier, later))
 
@@ -196,11 +245,14 @@ class _LongRun(Run):
         if not self._is_hopeless():
             into[HEAVY] = await self._counted(counter, self._serve(HEAVY_OPERATIONS), HEAVY_OPERATIONS)
 
-    async def _counted(self, counter: WorkCounter, activity: Awaitable[None], per: float) -> Work:
+    async def _counted(self, counter: WorkCounter, activity: Awaitable[object], per: float) -> Work:
         with counter.counting() as work:
             await activity
         self.usage.digests.append(self.cluster.world.hash)
         return {line: units / per for line, units in work.items()}
+
+    def _counter(self) -> WorkCounter:
+        return WorkCounter([self._log, *(node.honest_core for node in self._nodes)])
 
     def _sizes(self) -> Sizes:
         memory: Counter[Holder] = Counter()
@@ -221,5 +273,6 @@ def measure_pair(spec: RunSpec, scenario: str, base: str) -> tuple[Usage, Usage]
 
 def _measure(spec: RunSpec, scenario: str, of_base: Usage | None) -> Usage:
     run = _LongRun(spec, of_base)
-    run.usage.stall = run.perform(run.growing if scenario == GROWING else run.bounded)
+    scenarios = {GROWING: run.growing, COMPACTING: run.compacting, BOUNDED: run.bounded, FAULTY: run.faulty}
+    run.usage.stall = run.perform(scenarios[scenario])
     return run.usage

@@ -37,6 +37,7 @@ _READS_ARGUMENTS = frozenset(
         "OrderedDict",
         "defaultdict",
         "fromkeys",
+        "hash",
     }
     | {"sorted", "sum", "min", "max", "reduce", "join", "copy", "extend", "extendleft", "update", "array"}
     | {"union", "symmetric_difference", "difference_update", "issuperset"}
@@ -49,8 +50,11 @@ _READS_ITS_OBJECT = frozenset(
 _READS_DEEPLY = frozenset({"deepcopy", "to_builtins", "convert"})
 _SEARCHES = frozenset({"index", "remove"})
 _SHIFTS = frozenset({"pop", "insert"})
-_STOPS_EARLY = frozenset({"any", "all"})
-_PRICED = _READS_ARGUMENTS | _READS_ITS_OBJECT | _SEARCHES | _SHIFTS
+_READS_SOME = frozenset({"any", "all", "filter", "filterfalse", "dropwhile", "islice"})
+_MATCHES = frozenset({"intersection", "intersection_update", "isdisjoint", "difference", "issubset"})
+"""these read a whole argument, if it is a sequence"""
+_PRICED = _MATCHES | _READS_SOME | _READS_ARGUMENTS | _READS_ITS_OBJECT | _SEARCHES | _SHIFTS
+_LAZY_MODULES = ("builtins", "itertools")
 _READS_NO_TEXT = frozenset({"getattr", "next", "iter", "cast", "bool", "unpack_from"})
 
 
@@ -92,6 +96,8 @@ class Meter:
     def contains(self, line: int, wanted: object, values: Any) -> bool:
         if isinstance(values, _UNINDEXED):
             self.lines[line] += _search(values, wanted)
+        elif _is_lazy(values) and not isinstance(values, range):
+            values = self._counted(line, values)
         return wanted in values
 
     def compare(self, line: int, name: str, left: object, right: object) -> Any:
@@ -115,8 +121,8 @@ class Meter:
         units = _method_price(name, getattr(function, "__self__", None), args)
         if name in _READS_DEEPLY:
             units += BYTE * held(args[:1]).total()
-        elif name in _STOPS_EARLY and function in (any, all):
-            args = tuple(self._counted(line, one) for one in args)
+        elif name in _READS_SOME and getattr(function, "__module__", "") in _LAZY_MODULES:
+            args = tuple(self._counted(line, one) if isinstance(one, Iterable) else one for one in args)
         elif name in _READS_ARGUMENTS and not (function in (min, max) and args[1:]):
             units += sum(map(_size, args))
             args = tuple(self._counted(line, one) if _is_lazy(one) else one for one in args)
@@ -134,11 +140,13 @@ class Meter:
 
 def _is_lazy(value: object) -> bool:
     """Return whether a value is a range or an iterator of the standard library, such as ``map``."""
-    return type(value).__module__ in ("builtins", "itertools") and isinstance(value, (Iterator, range))
+    return type(value).__module__ in _LAZY_MODULES and isinstance(value, (Iterator, range))
 
 
 def _method_price(name: str, owner: object, args: tuple[Any, ...]) -> float:
     """Return the units for what a method does to its own object."""
+    if name in _MATCHES and args and isinstance(args[0], _UNINDEXED):
+        return _size(args[0]) + _method_price(name, owner, ())
     if name in _READS_ITS_OBJECT:
         return _size(owner)
     if name in _SEARCHES and len(args) == 1 and isinstance(owner, _UNINDEXED):

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from harness.gating.resources import comparison, long_runs
 from harness.gating.resources.comparison import LongTrial
 from harness.gating.resources.leaks import Sizes
-from harness.gating.resources.long_runs import BOUNDED, GROWING, Usage, long_setups, measure_pair
+from harness.gating.resources.long_runs import BOUNDED, FAULTY, GROWING, Usage, long_setups, measure_pair
+from harness.gating.resources.memory import Holder
 from harness.gating.setups import Setup, setups
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -50,7 +51,10 @@ def compare(tmp_path):
         short = setups(spec, base, old, under_test(spec))
         trial = LongTrial(next(one for one in long_setups(short, base, old) if one.scenario == scenario))
         while len(trial.pairs) < trial.wanted:
-            trial.add(*measure_pair(replace(trial.setup.spec, seed=trial.wanted), scenario, base), tolerances)
+            trial.add(
+                *measure_pair(replace(trial.setup.spec, seed=len(trial.pairs) + 1), scenario, base),
+                tolerances,
+            )
         assert trial.results
         assert not comparison.undecided([trial])
         return {finding.key: finding for finding in comparison.findings([trial])}
@@ -90,6 +94,30 @@ def test_a_cache_that_fills_late_is_no_leak(compare):
 def test_each_version_has_its_own_log(compare):
     keeps_segments = "(kind and number <", "(kind == SUMMARY and number <"
     assert list(compare(BOUNDED, keeps_segments, file="nodes/wal.py", system="raft")) == ["disk_bytes"]
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("brief")
+@pytest.mark.parametrize(("kept", "keys"), [("", ["memory_growth"]), ("[-20:]", [])])
+def test_a_leak_for_each_election_is_found(compare, kept, keys):
+    start, election = "        self.pre_votes:", "    def _on_request_vote("
+    remember = f"(self, *args): self.terms = [*self.terms{kept}, (self.term, 1)]; self._vote_on(*args)"
+    edits = (
+        (start, f"        self.terms = []\n{start}"),
+        (election, f"{election[:-1]}{remember}\n    def _vote_on("),
+    )
+    assert list(compare(FAULTY, *edits, file="nodes/raft/core.py", system="raft")) == keys
+
+
+@pytest.mark.parametrize(("limit", "warnings"), [(99, 1), (5, 0)])
+def test_a_leak_beside_a_growing_attribute_gets_a_warning(limit, warnings):
+    large, small = Holder("Replica", "log"), Holder("Replica", "set")
+    old = [Sizes(n, Counter({large: 900 * n}), 0, 0) for n in range(16)]
+    new = [one._replace(memory=one.memory + Counter({small: 16 * min(limit, one.operations)})) for one in old]
+    trial = LongTrial(Setup(BOUNDED, RunSpec(system=str(ROOT / DELTA_SET))))
+    trial.add(Usage(sizes=old), Usage(sizes=new), {})
+    found = comparison.possible_leaks([trial], under_test(trial.setup.spec))
+    assert [bool(one.places) for one in found] == [True] * warnings
 
 
 def disk(size, digest):

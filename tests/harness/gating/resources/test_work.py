@@ -64,6 +64,11 @@ LINEAR = (
     "return max(table.values())",
     "return sum(map(abs, log))",
     "return all(table.values())",
+    "return next(filter((0).__gt__, log), None)",
+    "return next(itertools.islice(table, len(log) - 1, None))",
+    "return -1 in map(abs, log)",
+    "return {-1}.isdisjoint(log)",
+    "return hash(self.frozen)",
     "return super().total",
 )
 CONSTANT = (
@@ -75,6 +80,7 @@ CONSTANT = (
     "return next(iter(table)), next(reversed(log))",
     "return list(itertools.islice(log, 3))",
     "return any(log)",
+    "return next(filter(None, log)), {-1}.isdisjoint(members), -1 in range(len(log))",
     "return self.update(log), self.update(data)",
     "return members & {1}, {1} - members, {1} <= members, log == []",
     "return max(log, [], key=len)",
