@@ -36,6 +36,7 @@ from harness.gating.mutation.question import Mutations, wanted_s
 from harness.gating.real import tested
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.subject import Subject
+from harness.gating.refactorings import without_refactorings
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -48,8 +49,8 @@ DEPLOYMENT_SHARE, PERFORMANCE_SHARE = 0.2, 0.35
 """the most that these questions take of a protocol's budget; the hunt gets all the rest"""
 BASE_CHECKS_SHARE = 0.5
 """the share of the hunt's time that runs under the base's checks, if the change edits them"""
-REJECTED_SHARE = 1 / 3
-"""the share of its time that a hunt gets once the change has failed"""
+REJECTED_SHARE, SUSPECTED_SHARE = 0.08, 0.25
+"""the most that a hunt takes of the budget once the change has failed; the second if an upgrade may have met a bug"""
 SOURCE_LINES_MAX = 20
 
 
@@ -123,6 +124,8 @@ class Gate:
         self._accepting = acceptance.added(self.change)
         self._sections: list[Section] = []
         self._executed: set[Statement] = set()
+        self._risky: dict[Edit, None] = {}
+        """the edits with new logic for the nodes"""
         self._mutations = Mutations()
         self._until = 0.0
         """when the budgets of all protocols end"""
@@ -165,8 +168,12 @@ class Gate:
 
     def _ask_whether_noticed(self, protocols: Sequence[Affected], *, has_real_nodes: bool) -> None:
         if changed := list(dict.fromkeys(edit for protocol in protocols for edit in protocol.edits)):
-            answer = untested.answer(changed, self._executed, required=self.require_tested)
+            answer = untested.answer(
+                changed, self._executed, required=self.require_tested, risky=[*self._risky]
+            )
             self._mutations.add_to(answer, may_pass=self._may_pass())
+            if self._may_pass() and (runs := self._mutations.rare_differences):
+                untested.add_barely_reached(answer, [*self._risky], runs)
         else:
             answer = skipped.not_simulated()
         if not has_real_nodes:
@@ -179,24 +186,25 @@ class Gate:
         """Ask first what is decided early, so that the hunt gets all the time that is left."""
         until = time.monotonic() + self.seconds
         statements = untested.statements(protocol.edits)
-        targets = selection.of_change(
-            protocol.spec, self.change, protocol.edits, has_base=not protocol.is_new
-        )
+        files = self.change.files_of(versions.source_of(protocol.spec))
+        risky = without_refactorings(self.change, selection.of_nodes(protocol.spec, protocol.edits), files)
+        self._risky |= dict.fromkeys(risky)
+        targets = selection.of_change(protocol.spec, self.change, risky, has_base=not protocol.is_new)
         targets = self._mutations.still_open(targets)
         with probing(statements, [target.mutant.trigger for target in targets]) as probes:
             self._compare(protocol)
             left_s = max(until - time.monotonic(), self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE))
             is_complete = not (protocol.shares_edits or protocol.data_files or protocol.generator_inputs)
-            left_s -= self._ask_about_checks(protocol, left_s * BASE_CHECKS_SHARE, is_complete=is_complete)
+            left_s -= self._ask_about_checks(
+                protocol, self._hunt_s(left_s) * BASE_CHECKS_SHARE, is_complete=is_complete
+            )
             if not protocol.edits:
                 self._add(Section(protocol.name, CORRECT, skipped.not_simulated()))
                 return
             began = time.monotonic()
             mutants_s = wanted_s(targets, self.jobs, left_s) if self._may_pass() else 0.0
             left_s -= mutants_s
-            inquiry = self._inquiry(
-                protocol, CORRECT, left_s * (REJECTED_SHARE if self._is_rejected() else 1)
-            )
+            inquiry = self._inquiry(protocol, CORRECT, self._hunt_s(left_s))
             hunter = correctness.hunt(
                 inquiry,
                 self.store,
@@ -206,6 +214,8 @@ class Gate:
             )
             self._executed |= probes.executed()
             sightings = probes.triggers.sightings()
+        if risky and self._may_pass():
+            self._mutations.count_differences(hunter)
         if mutants_s and not (hunter.new or hunter.aborted):
             failed = self._mutations.hunt(
                 self._inquiry(protocol, NOTICED, mutants_s), hunter, targets, sightings
@@ -246,7 +256,10 @@ class Gate:
         self._ask(
             protocol, DEPLOYABLE, self.seconds * (DEPLOYMENT_SHARE if protocol.edits else 1), can_deploy
         )
-        if protocol.edits:
+        if not self._may_pass():
+            why = "Costs were not compared, because the change has already failed."
+            self._add(Section(protocol.name, SLOWER, Answer(summary=why, skipped=True)))
+        elif protocol.edits:
             is_slower = partial(performance.answer, tolerances=self.tolerances)
             self._ask(protocol, SLOWER, self.seconds * PERFORMANCE_SHARE, is_slower)
         else:
@@ -261,6 +274,12 @@ class Gate:
 
     def _may_pass(self) -> bool:
         return all(section.answer.verdict != "invalid" for section in self._sections)
+
+    def _hunt_s(self, left_s: float) -> float:
+        """Return the time for a hunt. After a failure it only looks for a cause."""
+        if self._may_pass():
+            return left_s
+        return min(left_s, self.seconds * (REJECTED_SHARE if self._is_rejected() else SUSPECTED_SHARE))
 
     def _is_rejected(self) -> bool:
         """Return whether the change has failed for a known reason. A failed upgrade may be a bug for the hunt."""

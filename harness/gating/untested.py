@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 
 from harness.campaigns.hunt_coverage import ranges
 from harness.gating.answers import Answer, Finding, Place
+from harness.gating.decision import ANNOTATIONS_MAX
 from harness.gating.edits import TOP_LEVEL, Edit
 from harness.sim.probes import Statement
 from nemeses.phrases import count
@@ -18,11 +19,19 @@ def statements(changed: Sequence[Edit]) -> list[Statement]:
 
 
 def answer(
-    changed: Sequence[Edit], executed: Collection[Statement], *, required: bool, run: str = "simulated run"
+    changed: Sequence[Edit],
+    executed: Collection[Statement],
+    *,
+    required: bool,
+    run: str = "simulated run",
+    risky: Sequence[Edit] | None = None,
 ) -> Answer:
-    """List the changed statements that are not among ``executed``. If they are ``required``, that is a failure."""
+    """List the changed statements that are not among ``executed``. If they are ``required``, that is a failure.
+
+    Otherwise only those of the ``risky`` edits get a warning, which by default are all.
+    """
     findings = []
-    for edit in changed:
+    for edit in changed if required or risky is None else risky:
         missed = [span for span in edit.statements if (edit.file, span[0]) not in executed]
         if missed and edit.function != TOP_LEVEL:
             lines = sorted({line for first, last in missed for line in range(first, last + 1)})
@@ -40,6 +49,18 @@ def answer(
     reached = sum(statement in executed for statement in wanted)
     summary = f"The runs executed {reached} of {count(len(wanted), 'changed statement')}."
     return Answer(summary=summary, findings=findings)
+
+
+def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None:
+    """Use the remaining annotations for the functions of a change that differed from the base in few ``runs``."""
+    marked = {(place.file, place.first) for finding in answer.findings for place in finding.places}
+    for edit in risky:
+        lines = {(edit.file, line) for first, last in edit.statements for line in range(first, last + 1)}
+        if edit.function and lines and not lines & marked and len(answer.findings) < ANNOTATIONS_MAX:
+            text = f"Check {edit.function} by hand: only {count(runs, 'run')} reached a difference from the base."
+            places = [Place(edit.file, *span) for span in _joined(edit.statements)]
+            answer.findings.append(Finding(text=text, level="warning", places=places))
+            answer.skipped = False
 
 
 def _joined(spans: Sequence[tuple[int, int]]) -> list[tuple[int, int]]:

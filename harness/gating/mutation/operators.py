@@ -14,7 +14,7 @@ from typing import Literal, NamedTuple
 from harness.gating.edits import Function
 from harness.sim.triggers import Trigger, When, span_of
 
-Kind = Literal["condition", "wait", "bound", "statement", "boundary", "negation"]
+Kind = Literal["condition", "wait", "bound", "statement", "constant", "boundary", "negation"]
 """The first four drop something. A negation comes last, because its failure says the least."""
 SHIFTED: dict[type[ast.cmpop], ast.cmpop] = {
     ast.Lt: ast.LtE(),

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from harness.gating.answers import Answer, Finding, Inquiry, Place
-from harness.gating.correctness import ChangeHunter
+from harness.gating.correctness import DIFFERING_MIN, ChangeHunter
 from harness.gating.decision import ANNOTATIONS_MAX
 from harness.gating.mutation.operators import quoted
 from harness.gating.mutation.outcomes import Outcome, State, tally
@@ -20,6 +20,8 @@ SHARE = 0.25
 START_S, USUAL_S, CPU_S = 3.0, 5.0, 10.0
 """the time that is set aside for starting workers and for each mutant, and the most CPU time that one gets"""
 DETAILS_MAX = 3
+RARE_SHARE = 0.01
+"""a change that differs from the base in a smaller share of the runs needs a reviewer"""
 
 
 def wanted_s(targets: Sequence[Target], jobs: int, hunt_s: float) -> float:
@@ -35,6 +37,16 @@ class Mutations:
         self.change_differs = False
         """false while the change has been compared with the base, and has always acted the same"""
         self._has_mutants = False
+        self._differing = self._runs = 0
+
+    def count_differences(self, hunter: ChangeHunter) -> None:
+        self._differing += hunter.scheduler.differing
+        self._runs = max(self._runs, hunter.scheduler.runs)
+
+    @property
+    def rare_differences(self) -> int:
+        """How many runs of the change differed from the base, if these were few; otherwise 0."""
+        return self._differing if self._differing < max(DIFFERING_MIN, RARE_SHARE * self._runs) else 0
 
     def still_open(self, targets: Sequence[Target]) -> list[Target]:
         """Leave out the mutants that the hunt of another protocol has noticed."""
@@ -52,6 +64,9 @@ class Mutations:
         """Hunt mutants after ``hunter`` has passed the change. Return the runs that the change itself failed."""
         self.change_differs |= bool(hunter.scheduler.differing) or not hunter.origins.base_is_complete
         failures = {*hunter.short.failures, *hunter.old}
+        # No run records a constant, which may be evaluated on import.
+        constants = (target.mutant.trigger for target in targets if target.mutant.kind == "constant")
+        sightings = {**sightings, **{one: Sightings(is_reached=True, is_met=True) for one in constants}}
         space = hunter.scheduler.space
         hunts = MutantHunts(space, hunter.short, failures, sightings, inquiry.seed, CPU_S, inquiry.until)
         for target, outcome in hunts.run(targets, inquiry.jobs).items():
@@ -62,7 +77,7 @@ class Mutations:
         """Complete an answer that lists the statements that never ran."""
         if not (self.outcomes and may_pass):
             why = (
-                "The change has nothing to mutate."
+                "The change has no new logic to mutate."
                 if not self._has_mutants
                 else "Only a pass is measured by mutation."
             )
@@ -87,6 +102,9 @@ class Mutations:
         by_line: dict[Place, list[Target]] = {}
         for target in sorted(concerns, key=lambda one: concerns[one][0]):
             by_line.setdefault(target.place, []).append(target)
+        # Each function gets its first warning before any gets a second.
+        firsts = {targets[0].mutant.function: place for place, targets in reversed(by_line.items())}
+        lines = sorted(by_line.items(), key=lambda line: line[0] not in firsts.values())
         return [
             Finding(
                 text=f"Check {targets[0].mutant.function} by hand: {concerns[targets[0]][1]}.",
@@ -96,7 +114,7 @@ class Mutations:
                 ],
                 places=[place],
             )
-            for place, targets in list(by_line.items())[:ANNOTATIONS_MAX]
+            for place, targets in lines[:ANNOTATIONS_MAX]
         ]
 
     def _concern(self, target: Target) -> tuple[int, str] | None:
@@ -106,15 +124,28 @@ class Mutations:
         # If the change acted like the base in the runs in which the mutant did not, it lacks this mistake.
         differed = outcome.state == State.DIFFERED and (self.change_differs or not outcome.differs_in_replay)
         if target.base is not None:
-            if differed or outcome.state in (State.UNREACHED, State.UNTRIGGERED):
-                return 0, f"the change removes {code}, and the gate could not have noticed if that is needed"
-            if outcome.state == State.NOT_TRIED:
-                return 3, f"the change removes {code}, and the gate has not tried whether that is needed"
-        elif outcome.state == State.UNTRIGGERED and mutant.kind == "condition":
+            is_cleared = outcome.state == State.DIFFERED and not differed
+            return None if is_cleared else _of_removed(code, outcome.state, is_deleted=target.is_deleted)
+        if (
+            mutant.kind == "constant"
+        ):  # one that acted differently and survived shows that the value has a margin
+            is_unseen = outcome.state == State.NO_DIFFERENCE
+            return (1, f"no run told {code} from {mutant.replacement}") if is_unseen else None
+        if target.restores_base and outcome.state in (State.UNTRIGGERED, State.NO_DIFFERENCE):
+            return 0, f"no run told {code} from the base's {quoted(mutant.replacement)}"
+        if outcome.state == State.UNTRIGGERED and mutant.kind == "condition":
             return 1, f"{code} was never {mutant.trigger.when}, so no run tested that case"
-        elif differed:
-            return 2, "a mistake here changed what the nodes did, but no check failed"
+        return (2, "a mistake here changed what the nodes did, but no check failed") if differed else None
+
+
+def _of_removed(code: str, state: State, *, is_deleted: bool) -> tuple[int, str] | None:
+    """Code that was only rewritten has its own mutants, so it takes more to warn of it."""
+    if state == State.NOTICED or (state in (State.NO_DIFFERENCE, State.NOT_TRIED) and not is_deleted):
         return None
+    if state == State.NOT_TRIED:
+        return 3, f"the change removes {code}, and the gate has not tried whether that is needed"
+    rank = 3 if state == State.NO_DIFFERENCE else 0
+    return rank, f"the change removes {code}, and the gate could not have noticed if that is needed"
 
 
 def _described(target: Target) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -13,6 +14,7 @@ from typing import NamedTuple, get_args
 from harness.gating.answers import Place
 from harness.gating.change import Change
 from harness.gating.edits import Edit, Statement, by_function, edits
+from harness.gating.mutation.constants import exaggerations
 from harness.gating.mutation.operators import Kind, Mutant, mutants_of
 from harness.planning import versions
 from harness.planning.checks import FIELDS, Checks
@@ -32,6 +34,10 @@ class Target(NamedTuple):
     place: Place
     base: Path | None = None
     """for code that the change has removed: the directory of the base, which is mutated instead"""
+    is_deleted: bool = False
+    """whether that code has gone without a replacement"""
+    restores_base: bool = False
+    """whether the mutant undoes a shift of a boundary"""
 
 
 def of_protocol(spec: RunSpec) -> list[Target]:
@@ -51,15 +57,22 @@ def of_change(spec: RunSpec, change: Change, changed: Sequence[Edit], *, has_bas
     Every line gets its first mutant before any gets a second, because the time may not suffice for all.
     """
     root = versions.root_of(versions.source_of(spec))  # which may be a submodule
-    mutable = [edit for edit in _mutable(spec, changed) if Path(edit.file).is_relative_to(root)]
-    files = dict.fromkeys(Path(edit.file) for edit in mutable)
-    written = {text for file in files for text in _written(file, mutable)}
+    shared = {ROOT.joinpath(*name.split(".")).with_suffix(".py") for name in versions.SHARED}
+    paths = (Path(edit.file) for edit in changed if edit.file.endswith(".py"))
+    files = dict.fromkeys(
+        one for one in paths if one.is_file() and one.is_relative_to(root) and one not in shared
+    )
+    mutable = [edit for edit in of_nodes(spec, changed) if edit.function]
+    written = {text for file in files for text in _written(file, change.edits([file]))}
     found: list[Target] = []
     for file in files:
         own = {edit.function: edit for edit in mutable if Path(edit.file) == file}
         if has_base and change.before(file):
-            found += (Target(*one, change.old(root)) for one in _removed(change, file, own, written))
-        found += map(_in_place, _changed(change, file, own))
+            found += _removed(change, root, file, own, written)
+        found += _changed(change, file, own)
+    if constants := [one for file in files for one in exaggerations(file, change.before(file))]:
+        used = _names(Checks(as_declared(spec)).protocol.definitions)
+        found += (_in_place(one) for one in constants if _name(Path(one.trigger.file), one.function) in used)
     found.sort(key=lambda target: get_args(Kind).index(target.mutant.kind))
     seen: Counter[Place] = Counter()
     turns = {}
@@ -69,18 +82,12 @@ def of_change(spec: RunSpec, change: Change, changed: Sequence[Edit], *, has_bas
     return sorted(turns, key=turns.__getitem__)
 
 
-def _mutable(spec: RunSpec, changed: Sequence[Edit]) -> list[Edit]:
-    """Leave out the edits to checks, to planted bugs, and to the modules that all versions in a process share."""
+def of_nodes(spec: RunSpec, changed: Sequence[Edit]) -> list[Edit]:
+    """Leave out the edits to checks and to planted bugs."""
     system = as_declared(spec)
     checks = Checks(system).reach([getattr(system, name) for name in FIELDS])
     excluded = _names(checks.definitions) | _planted(spec)
-    shared = {ROOT.joinpath(*name.split(".")).with_suffix(".py") for name in versions.SHARED}
-    return [
-        edit
-        for edit in changed
-        if edit.function and Path(edit.file).is_file() and Path(edit.file) not in shared
-        if _name(Path(edit.file), edit.function) not in excluded
-    ]
+    return [edit for edit in changed if _name(Path(edit.file), edit.function) not in excluded]
 
 
 def _planted(spec: RunSpec) -> set[Name]:
@@ -109,13 +116,22 @@ def _is_within(line: int, spans: Iterable[tuple[int, int]]) -> bool:
     return any(first <= line <= last for first, last in spans)
 
 
-def _changed(change: Change, file: Path, own: dict[str, Edit]) -> Iterator[Mutant]:
+def _changed(change: Change, file: Path, own: dict[str, Edit]) -> Iterator[Target]:
     old, new = by_function(change.before(file), str(file)), by_function(file.read_bytes(), str(file))
     moved = {name: _reordered(old.get(name, []), new.get(name, [])) for name in own}
     for mutant in mutants_of(file, own):
         guards = moved[mutant.function] if mutant.kind == "condition" else []
         if _is_within(mutant.line, (*own[mutant.function].changed, *guards)):
-            yield mutant
+            yield _in_place(mutant)._replace(restores_base=_restores(mutant, old.get(mutant.function, [])))
+
+
+def _restores(mutant: Mutant, old: Sequence[Statement]) -> bool:
+    if mutant.kind != "boundary":
+        return False
+    new, shifted = (
+        ast.dump(ast.parse(code, mode="eval").body) for code in (mutant.original, mutant.replacement)
+    )
+    return any(shifted in one.syntax and new not in one.syntax for one in old)
 
 
 def _reordered(old: Sequence[Statement], new: Sequence[Statement]) -> list[tuple[int, int]]:
@@ -139,8 +155,8 @@ def _written(file: Path, changed: Sequence[Edit]) -> Iterator[str]:
 
 
 def _removed(
-    change: Change, file: Path, own: dict[str, Edit], written: set[str]
-) -> Iterator[tuple[Mutant, Place]]:
+    change: Change, root: Path, file: Path, own: dict[str, Edit], written: set[str]
+) -> Iterator[Target]:
     """Yield the mutants of the base that drop what the change has dropped or rewritten, but not just moved."""
     before, after = change.before(file), file.read_bytes()
     gone = {edit.function: edit.changed for edit in edits(str(file), after, before)}
@@ -152,10 +168,17 @@ def _removed(
         if name not in new or not _is_within(mutant.line, gone.get(name, ())):
             continue
         line, is_deleted = _counterpart(mutant.line, old[name], new[name])
+        is_deleted = is_deleted or _has_lost_names(mutant, written)
         drops = mutant.kind in ("condition", "bound") or (mutant.kind == "statement" and is_deleted)
         is_lost_wait = mutant.kind == "wait" and name in lost_waits
         if is_lost_wait or (drops and written.isdisjoint(_with_operands(mutant))):
-            yield mutant, Place(str(file), line, line)
+            yield Target(mutant, Place(str(file), line, line), change.old(root), is_deleted or is_lost_wait)
+
+
+def _has_lost_names(mutant: Mutant, written: set[str]) -> bool:
+    """Return whether the old code uses an attribute, ``min`` or ``max``, and nothing in the new code does."""
+    names = re.findall(r"\.\w+\b(?!\()|(?<=self)\.\w+|\b(?:min|max)\(", mutant.original)
+    return not all(any(name in text for text in written) for name in names)
 
 
 def _waits(mutants: Iterable[Mutant]) -> Counter[str]:

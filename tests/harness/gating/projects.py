@@ -6,6 +6,7 @@ import json
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -96,5 +97,5 @@ def slowdown(monkeypatch):
     monkeypatch.setattr(performance, "answer", slower)
     monkeypatch.setattr(deployment, "answer", lambda *_, **__: Answer(summary="Skipped."))
     monkeypatch.setattr(selection, "of_change", lambda *_, **__: [])
-    monkeypatch.setattr(correctness, "hunt", lambda *_, **__: None)
+    monkeypatch.setattr(correctness, "hunt", lambda *_, **__: Mock(scheduler=Mock(differing=0, runs=0)))
     monkeypatch.setattr(correctness, "answer", lambda *_, **__: Answer(summary="Skipped."))

@@ -117,6 +117,37 @@ def test_a_moved_guard_is_mutated_at_its_new_place(tmp_path):
     }
 
 
+def warnings_of(targets, state):
+    mutations, answer = question.Mutations(), Answer(summary="")
+    mutations.outcomes = dict.fromkeys(targets, Outcome(state, ""))
+    mutations.add_to(answer, may_pass=True)
+    return answer.findings
+
+
+@pytest.mark.parametrize(("value", "further"), [(20, 80), (8, 2)])
+def test_a_changed_constant_is_moved_further(tmp_path, value, further):
+    source = CORRECT.replace("writes += 1", "writes += STEP") + "STEP = 3 * 10\nUNUSED = 3 * 10\n"
+    [target] = targets_of(tmp_path, source, source.replace("3 * 10", f"3 * {value}"))
+    assert f"STEP = 3 * ({further})" in target.mutant.source().decode()
+    assert warnings_of([target], State.NO_DIFFERENCE)
+    assert not warnings_of([target], State.DIFFERED)
+
+
+@pytest.mark.parametrize(("condition", "warnings"), [("msg_id <= -5", 1), ("int(msg_id) < -5", 0)])
+def test_a_shifted_boundary_that_no_run_met_gets_a_warning(tmp_path, condition, warnings):
+    source = CORRECT.replace(COUNT, GUARD + COUNT)
+    targets = targets_of(tmp_path, source, source.replace("msg_id < -5", condition))
+    shifts = [one for one in targets if one.mutant.kind == "boundary"]
+    assert len(warnings_of(shifts, State.UNTRIGGERED)) == warnings
+
+
+@pytest.mark.parametrize(("after", "warnings"), [("", 1), ("; self.seen = set()", 0)])
+def test_a_reset_that_was_lost_beside_another_edit_gets_a_warning(tmp_path, after, warnings):
+    before = CORRECT.replace(COUNT, f"{COUNT}        self.seen.clear()\n")
+    targets = targets_of(tmp_path, before, CORRECT.replace("writes += 1", f"writes += 0 + 1{after}"))
+    assert len(warnings_of(targets, State.NO_DIFFERENCE)) == warnings
+
+
 def test_an_invariant_is_not_mutated(tmp_path):
     checked = "def few(cores):\n    return len(cores) < 99\n\n\nSYSTEM = System(invariants=(few,),"
     assert targets_of(tmp_path, CORRECT, CORRECT.replace("SYSTEM = System(", checked)) == []
