@@ -38,6 +38,8 @@ from nodes.systems import SYSTEMS
 
 Totals = dict[str, Counter[str]]
 """recipe -> column -> value"""
+FIRST_BATCH_S = 3
+"""about how long a hunt makes only short runs"""
 COUNTS = ("runs", "failed", "bugs", "first", "only")
 
 
@@ -72,7 +74,7 @@ def hunt(system: str, bug: str, seconds: float, seed: int) -> Totals:
     totals: Totals = defaultdict(Counter)
     finders: list[str] = []
     while (total_s := sum(spent_s.values())) < seconds:
-        runs = long if spent_s[long] <= LONG_SHARE * total_s else short
+        runs = long if total_s > FIRST_BATCH_S and spent_s[long] <= LONG_SHARE * total_s else short
         recipe, failed, cpu_s = next(runs)
         spent_s[runs] += cpu_s
         totals[recipe].update(runs=1, failed=int(failed), cpu_s=cpu_s)

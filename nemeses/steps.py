@@ -71,7 +71,7 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     peer: str = ""
     """the receiver of a message, or the other side of a partition"""
     name: str = ""
-    """the name of a timer, or the type of a message"""
+    """the name of a timer, or the type of a message with the value of any ``Literal`` field, as in ``vote:commit``"""
     number: Count = 0
     """the seed of a request, the microseconds of ``run``, or how many newer messages of the type are passed over"""
     when: str = ""

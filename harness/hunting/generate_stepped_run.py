@@ -1,8 +1,8 @@
 """Generates a run of the search by steps (harness/sim/rounds/) from a seed.
 
 One fault, ``step:rounds``, spans the main phase and sends its requests. Ordinary faults beside it make nodes
-Byzantine, skew their clocks and change the members. At its end, any set of nodes whose loss the system tolerates may
-stop for good. The others then run normally, and must serve.
+Byzantine, skew their clocks, wipe a disk and change the members. At its end, any set of nodes whose loss the system
+tolerates may stop for good. The others then run normally, and must serve.
 """
 
 from __future__ import annotations
@@ -14,6 +14,9 @@ from msgspec.structs import replace
 from harness.hunting.generate_dense_run import conflicting_options, sensitive_workload
 from harness.hunting.generate_short_run import (
     CHANGING_PPM,
+    LEAVE,
+    LOST_DISK,
+    NODES_MIN,
     SPARES,
     cluster_size,
     keeps_sessions,
@@ -22,7 +25,7 @@ from harness.hunting.generate_short_run import (
 from harness.hunting.recipe import Draft
 from harness.hunting.space import SearchSpace
 from harness.planning.random_streams import Stream
-from harness.planning.rounds import ending_at, with_rounds
+from harness.planning.rounds import ending_at, rounds_of, with_rounds
 from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.planning.system_under_test import SystemUnderTest
@@ -34,16 +37,17 @@ from nemeses.fault import Fault
 from nemeses.steps import ROUNDS
 from nemeses.types.clock import within_drift
 
-LENGTHS = (4, 12, 16, 20)
-"""lengths of the main phase, in recovery times. Progress is checked at its end, and a later fault can end a stall"""
-LENGTHS_WITH_INVARIANTS = (3, 6, 9, 14)
+LENGTHS = (5, 7, 9, 11)
+"""lengths of the main phase, in recovery times"""
+LENGTHS_WITH_INVARIANTS = (2, 3, 4, 6)
 """the same if a faulty step shows before it harms a client. Shorter runs try more settings"""
 BRANCH_LENGTHS = (0, 0, 2, 4)
 """the same for what follows a branch"""
 BATCH_US = 70
 """Messages arrive one tick apart, so a batch of this length has up to four."""
 BYZANTINE_PPM, CLOCK_PPM, HAND_OVER_PPM, RETRY_PPM = 600_000, 250_000, 250_000, 500_000
-PERMANENT_PPM = 500_000
+DEPARTURE_PPM = 500_000
+PERMANENT_PPM = 700_000
 
 
 def may_be_stepped(draft: Draft) -> bool:
@@ -54,7 +58,7 @@ def may_be_stepped(draft: Draft) -> bool:
 
 def stepped_ppm(draft: Draft) -> int:
     """Return the share of these runs. Beside invariants, the other recipes make cheaper runs."""
-    return 550_000 if _has_invariants(draft.space.system) else 700_000
+    return 650_000 if _has_invariants(draft.space.system) else 850_000
 
 
 def _has_invariants(system: SystemUnderTest) -> bool:
@@ -83,12 +87,15 @@ def stepped_run(draft: Draft, draws: Stream) -> RunSpec:
         time_limit=limit_ms / 1000,
         quiet=0.0,
         rate=1000 / limit_ms,  # the steps send the requests
-        concurrency="4n",
+        concurrency="8n",
         op_timeout=round(max(answer_s, draws.choice((1, 2)) * recovery_s), 3),
         options=options,
     )
     spec.faults = list(_Faults(space, spec, draws).drawn())
-    return _with_permanent_failures(spec, system, draws)
+    spec = _with_permanent_failures(spec, system, draws)
+    if not (last := spec.faults[-1]).permanent:
+        return spec
+    return with_rounds(spec, parameters={"dispensable": spec.node_names().index(last.target[0])})
 
 
 def branched_run(space: SearchSpace, parent: RunSpec, at_us: int, draws: Stream) -> RunSpec:
@@ -97,9 +104,10 @@ def branched_run(space: SearchSpace, parent: RunSpec, at_us: int, draws: Stream)
     Some end within a millisecond, so that nodes fail for good before the others can repair the state.
     """
     end_ms = at_us // 1_000 + 2 + parent.short_ns // MS * draws.choice(BRANCH_LENGTHS)
-    spec = with_rounds(
-        parent, stop_ms=end_ms, parameters={"branch_us": at_us, "branch": draws.below(1 << 32)}
-    )
+    rounds = rounds_of(parent)
+    assert rounds is not None
+    parameters = {**rounds.parameters, "branch_us": at_us, "branch": draws.below(1 << 32)}
+    spec = with_rounds(parent, stop_ms=end_ms, parameters=parameters)
     spec.time_limit = end_ms / 1000
     return _with_permanent_failures(ending_at(spec, end_ms), space.system, draws)
 
@@ -128,6 +136,8 @@ class _Faults:
             yield from self._clocks()
         if self._spec.spares:
             yield from self._in_turn(MEMBERSHIP, draws.between(1, 4), self._members)
+        elif len(self._members) >= NODES_MIN and draws.chance(DEPARTURE_PPM):
+            yield from self._departure()
         if draws.chance(HAND_OVER_PPM):
             yield from self._in_turn("request:hand-over", draws.between(2, 6), self._members)
         if draws.chance(RETRY_PPM) and keeps_sessions(self._system, self._config):
@@ -151,6 +161,16 @@ class _Faults:
                 turn * turn_ms + delay_ms, max(1, length_ms - 1), nodes, self._draws, self._recovery_ms
             )
             yield from shape.series(family, shape, slot)
+
+    def _departure(self) -> Iterator[Fault]:
+        """Let a node lose its disk or leave, if the system tolerates that. More faults follow its return."""
+        draws = self._draws
+        if names := list(filter(self._space.has, (LOST_DISK, LEAVE))):
+            family, _, shape = draws.choice(names).partition(":")
+            start_ms = draws.between(self._limit_ms // 8, self._limit_ms // 2)
+            stop_ms = start_ms + 1 + draws.below(self._recovery_ms) // draws.choice((1, 8))
+            target = (draws.choice(self._members),)
+            yield Fault(start_ms=start_ms, stop_ms=stop_ms, family=family, shape=shape, target=target)
 
     def _clocks(self) -> list[Fault]:
         faults = list(self._in_turn("clock", self._draws.between(1, 2), self._members))

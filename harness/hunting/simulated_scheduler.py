@@ -38,6 +38,8 @@ MEASURED = 20
 """code coverage is measured in one of this many batches"""
 FIRST_MEASURED = 4
 """the first of these in a hunt that only time limits. Measuring halves the speed, and most failures come earlier"""
+LAST_BATCH_S = 30
+"""A batch that begins with less time left may be the last, so it is measured if none has been."""
 KEPT = 3
 """how many failed short runs of each kind are repeated with files; the others are only counted"""
 UNLIMITED_JOBS = 1 << 30
@@ -66,6 +68,7 @@ class SimulatedScheduler(Scheduler):
         self._continued: dict[str, range] = {}
         """the name of a batch in progress -> the seeds of its series after it"""
         self._batches = 0
+        self._first_measured = FIRST_MEASURED
         self._kept: Counter[tuple[str, bool]] = Counter()
         self._arcs: code_coverage.Arcs = {}
         self._measured = 0
@@ -94,12 +97,11 @@ class SimulatedScheduler(Scheduler):
         return work
 
     def new_work(self, search_s: float) -> Planned | Batch | None:
-        del search_s  # a simulated job takes too little time to matter
         if self._postponed and self._short_s:
             return self._postponed.pop()
         if self._long_is_due():
             return self._planned(long_run(self.space, self._seed + self._long_begun))
-        return self._batch() if self._has_short_runs_left() else None
+        return self._batch(search_s) if self._has_short_runs_left() else None
 
     def _has_short_runs_left(self) -> bool:
         return bool(self._series) or self._short_max is None or self._short_begun < self._short_max
@@ -113,20 +115,21 @@ class SimulatedScheduler(Scheduler):
         spent_s = self._long_begun * self._long_s / self.long_ended if self.long_ended else math.inf
         return spent_s * (1 - LONG_SHARE) < self._short_s * LONG_SHARE
 
-    def _batch(self) -> Batch:
+    def _batch(self, search_s: float) -> Batch:
         """Return the next batch of a series that waits, or the first of a new one."""
         seeds, frontier = self._series.popleft() if self._series else (self._new_series(), None)
         name = f"{SHORT} runs from seed {seeds[0]}"
         self._continued[name] = seeds[BATCH:]
         self._batches += 1
-        first_measured = FIRST_MEASURED if self._short_max is None else 1
+        if self._short_max is not None or search_s < LAST_BATCH_S:
+            self._first_measured = min(self._first_measured, self._batches)
         work = partial(
             execute_short_runs.batch,
             self.space,
             seeds[:BATCH],
             frontier,
             first=self._bounds.first and not self._kept,  # after an unwanted failure, more will come
-            measure=self._goal.base is None and self._batches % MEASURED == first_measured,
+            measure=self._goal.base is None and self._batches % MEASURED == self._first_measured,
             base=self._goal.base,
         )
         return Batch(name, work, self.space.base)

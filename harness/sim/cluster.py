@@ -31,8 +31,9 @@ from harness.sim.node import PANIC, Program, SimNode
 from harness.sim.node_log import DiskLatency
 from harness.sim.outgoing_links import OutgoingLinks
 from harness.sim.rounds.manual_cluster import ManualCluster, Parts
+from harness.sim.rounds.moves import Setting
 from harness.sim.rounds.player import CLIENT_DELAY_NS, Player, Script
-from harness.sim.rounds.search import Branch, Search, Setting
+from harness.sim.rounds.search import Branch, Search
 from harness.sim.step_faults import Armed, Traps
 from harness.sim.storm_limit import Pace, limit
 from harness.sim.tasks import EXPIRED, SimMailbox, Task, Tasks, Wake, wait
@@ -164,12 +165,15 @@ class SimCluster:
             system.roles.leader,
             recovery_us,
             lambda: stops_early and self.invariants.violated,
+            lambda node: node not in self.members,
+            [node for group in system.groups if not group.may_fail for node in group.nodes],
         )
         self._manual: ManualCluster | None = None
         """the nodes while they run in rounds"""
         self.examples: dict[str, dict[str, Any]] = {}
         """type of request -> the first one that a client sent"""
         self._armed: list[Armed] = []
+        self._batch_ns = BATCH_US.of(spec) * 1_000
         self._drain_ns = max(DRAIN_NS, int((spec.recovery_s or 0.0) * SECOND))
         mixed = None if spec.upgrade_from is None else MixedVersions(self.world, spec, system, self._nodes)
         self._mixed = mixed
@@ -223,7 +227,7 @@ class SimCluster:
                 disk,
                 self._reply,
                 timers_first=WAKE.of(spec) == "timers-first",
-                batch_ns=BATCH_US.of(spec) * 1_000,
+                batch_ns=self._batch_ns,
                 traps=self._traps,
                 measured=not spec.short_ns,
             )
@@ -558,16 +562,24 @@ class SimCluster:
 
     @contextmanager
     def in_rounds(self, fault: Fault) -> Iterator[list[Step]]:
-        parts = Parts(self.world, self._nodes, self._in_force, self._prompts.prompt, self.restart)
+        parts = Parts(
+            self.world, self._nodes, self._in_force, self._prompts.prompt, self.restart, self._batch_ns
+        )
         streams = self.world.streams
         branch = None
         if "branch_us" in fault.parameters:
             draws = streams.stream("branch", str(fault.parameters.get("branch", 0)))
             branch = Branch(int(fault.parameters["branch_us"]), draws)
-        search = partial(Search, self._setting, streams.stream("rounds"), branch)
+        setting = self._setting
+        if "dispensable" in fault.parameters:
+            position = int(fault.parameters["dispensable"]) % len(self.nodes)
+            setting = setting._replace(dispensable=self.nodes[position])
+        search = partial(Search, setting, streams.stream("rounds"), branch)
         steps = fault.steps
         player = Player(parts, search if steps is None else lambda _: Script(steps))
         self._manual = player.cluster
+        if self._leader is not None and setting.leader is not None:
+            self._manual.roles[self._leader] = setting.leader
         try:
             yield player.taken
         finally:

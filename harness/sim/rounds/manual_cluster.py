@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping
+from functools import cache
 from itertools import product
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Literal, NamedTuple, Protocol, get_origin
 
+import msgspec
+
+from checkers.runs.stats import ANSWERS
 from harness.planning.random_streams import Stream, mix
 from harness.sim.event_loop import World
 from harness.sim.manual_nodes import ManualNodes
@@ -55,6 +59,8 @@ class Parts(NamedTuple):
     network: ActiveFaults
     prompt: Clients
     restart: Callable[[str], None]
+    batch_ns: int
+    """for how long a node collects its inputs before it handles them"""
 
 
 class ManualCluster(ManualNodes[SimNode]):
@@ -72,6 +78,10 @@ class ManualCluster(ManualNodes[SimNode]):
         self.cut: frozenset[tuple[str, str]] = frozenset()
         self.stalled: dict[str, list[Delivery]] = {}
         """the nodes whose disks stall, with their waiting syncs"""
+        self.exposed: set[str] = set()
+        """the nodes that have sent something since their last sync, while they had more to sync"""
+        self.replies = 0
+        """how many requests the nodes have served"""
         self.roles: dict[str, str] = {}
         self.steps = 0
         self.run_until_ns = 0
@@ -81,7 +91,6 @@ class ManualCluster(ManualNodes[SimNode]):
         self.stride_ns = US
         self._parts = parts
         self._on_work = on_work
-        self._kinds: dict[type, Kind] = {}
         self._actions: dict[Action, Callable[[Step], bool]] = {
             "write": self._request,
             "read": self._request,
@@ -113,10 +122,12 @@ class ManualCluster(ManualNodes[SimNode]):
     # --- what the nodes do --------------------------------------------------------------------------------
 
     def _sent(self, link: SimLink, message: Any) -> None:
-        kind = self._kinds.get(type(message))
-        if kind is None:
-            kind = self._kinds[type(message)] = GETS, tag_of(type(message))
+        of_message: type = type(message)
+        kind, subtype = _kind_of(of_message)
+        if subtype:
+            kind = GETS, f"{kind[1]}:{getattr(message, subtype)}"
         if self.nodes[link.src].has_unsynced:
+            self.exposed.add(link.src)
             self.passed.append(((SENT_UNSYNCED, kind[1]), link.src, ""))
         if not self.queue:
             self._on_work()
@@ -128,9 +139,11 @@ class ManualCluster(ManualNodes[SimNode]):
         self.queue.append((SYNC, node, "", complete))
 
     def replied(self, node: str, body: dict[str, Any]) -> None:
-        if body.get("type") != "error":
+        if body.get("type") != "error" or body.get("code") in ANSWERS:
+            self.replies += 1
             self.passed.append(((REPLIED, ""), node, ""))
             if self.nodes[node].has_unsynced:
+                self.exposed.add(node)
                 self.passed.append(((SENT_UNSYNCED, "a reply"), node, ""))
 
     def traced(self, node: str, kind: str, data: dict[str, Any]) -> None:
@@ -158,6 +171,7 @@ class ManualCluster(ManualNodes[SimNode]):
     def deliver(self, delivery: Delivery) -> None:
         kind, node, sender, content = delivery
         if kind is SYNC:
+            self.exposed.discard(node)
             content()
         else:
             self.delivered.setdefault(kind[1], []).append(delivery)
@@ -229,9 +243,18 @@ class ManualCluster(ManualNodes[SimNode]):
         if not self.crash(step.node, power_loss=step.do == "power-loss"):
             return False
         self.stalled.pop(step.node, None)
+        self.exposed.discard(step.node)
         self.roles.pop(step.node, None)
         self._parts.restart(step.node)
         return True
+
+
+@cache
+def _kind_of(message_type: type) -> tuple[Kind, str]:
+    """Return the kind of a message's arrival, and its first ``Literal`` field, which often names a phase."""
+    fields = msgspec.structs.fields(message_type) if issubclass(message_type, msgspec.Struct) else ()
+    subtype = next((field.name for field in fields if get_origin(field.type) is Literal), "")
+    return (GETS, tag_of(message_type)), subtype
 
 
 def _position(messages: list[Delivery], step: Step) -> int | None:

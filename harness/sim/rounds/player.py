@@ -55,6 +55,9 @@ class Player:
         self._source = source(self.cluster)
         self._world = parts.world
         self._origin_ns = parts.world.time
+        self._batch_ns = parts.batch_ns
+        self._handled_ns = 0
+        """by this time, the nodes have handled all that was delivered"""
         self._deliveries = 0
         """since the last step or timer"""
         self._is_in_round = True
@@ -84,9 +87,16 @@ class Player:
             return
         self._is_waiting = False
         world = self._world
-        next_ns = world.time if self._continue_round() else self._begin_round()
+        next_ns: int | None
+        if self._continue_round():
+            next_ns = world.time
+        elif world.time < self._handled_ns:
+            next_ns = self._handled_ns
+        else:
+            next_ns = self._begin_round()
         if next_ns == world.time:
             next_ns = world.time + TICK_NS
+            self._handled_ns = next_ns + self._batch_ns
         else:
             self._is_waiting = True
         if next_ns is not None:

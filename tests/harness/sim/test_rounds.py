@@ -6,7 +6,6 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from checkers.faults import faults
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
 from harness.hunting.generate_short_run import usual_short_run
@@ -20,38 +19,11 @@ from harness.planning.random_streams import Stream, Streams
 from harness.planning.rounds import ending_at, rounds_of, with_rounds
 from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec
-from harness.running.run import Recording, execute
+from harness.running.run import execute
 from harness.shrinking.search import shown, shrink
 from harness.shrinking.steps import written_down
-from nemeses.fault import Fault
-from nemeses.steps import AT_ONCE, Step, recorded_steps
-
-S = 1_000_000
-ELECT = Step(S, "fire", "n0", name="election")
-WRITE = Step(S + 10_000, "write", "n0")
-
-
-def scripted(*steps, **fields):
-    fault = Fault(start_ms=0, stop_ms=3000, family="step", shape="rounds", target="all", steps=steps)
-    return RunSpec(
-        nodes=3,
-        faults=[replace(fault, **fields)],
-        time_limit=3,
-        rate=0.001,
-        recovery_s=0.6,
-        op_timeout=0.5,
-        options={"short": True, "retries": False},
-    )
-
-
-def recorded(spec, *observers):
-    recording = Recording(make_plan(spec), None)
-    recording.make(None, *observers)
-    return recording
-
-
-def taken(recording):
-    return [step for fault in faults(recording.history) for step in recorded_steps(fault.evidence)]
+from nemeses.steps import AT_ONCE, Step
+from tests.harness.sim.rounds import ELECT, WRITE, S, recorded, scripted, taken
 
 
 def events(kind, *steps):

@@ -1,0 +1,245 @@
+"""Episodes: sequences of rounds that follow a fault through to where its harm would show.
+
+A node's wrong state is harmless until the cluster depends on that node, and independent rounds mostly repair it
+first. An episode is a generator. It plans a round, yields, and then sees what the round did.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+
+from harness.sim.rounds.manual_cluster import Kind
+from harness.sim.rounds.moves import Moves
+from nemeses.steps import Action
+
+Episode = Iterator[None]
+
+
+class Episodes:
+    """The episodes of one search."""
+
+    def __init__(self, moves: Moves) -> None:
+        self._moves = moves
+        self._cluster = moves.cluster
+        self._setting = moves.setting
+        self.strides = 4
+        """in how many jumps a recovery time passes"""
+        self.delayed: tuple[Kind, str] | None = None
+        """the type and receiver of the messages that the episode holds back"""
+        self.is_fair = False
+        """whether progress is being tested, which no further fault may disturb"""
+        self.is_stuck = False
+        """whether that test has failed"""
+
+    def go_on_without(self, absent: str, favoured: str = "") -> Episode:
+        """Cut off a node until the others have served a write. It then meets what it has missed."""
+        moves = self._moves
+        moves.isolate(absent)
+        yield
+        if moves.leaders([absent]) or self._setting.leader is None:
+            for _ in range(moves.draws.choice((0, 0, 1, 1, 1, 3))):
+                moves.send("write", absent)
+            yield
+        if moves.percent(25):
+            moves.crash(moves.draws.choice((absent, absent, *moves.names)))
+            yield
+        if absent in self._setting.essential:
+            yield from self._meanwhile(absent)
+            yield from self._take_back(absent)
+            return
+        early = {id(delivery) for held in self._cluster.held.values() for delivery in held}
+        if not (yield from self.serve(absent, favoured)):
+            yield from self.require_progress(absent)
+            return
+        if self._setting.leader is None:  # the write may have been acknowledged before it spreads
+            yield from self._pass_time(moves.others(absent), self._setting.recovery_us // self.strides)
+        yield from self._read_at_absent(absent, early)
+        if moves.percent(30):
+            yield from self._get_ahead(absent)
+        if moves.percent(35):
+            yield from self.rely_on(absent)
+        else:
+            yield from self._take_back(absent)
+
+    def rely_on(self, node: str) -> Episode:
+        """Make the cluster depend on what a node remembers: cut off another one, and let this one take over."""
+        moves = self._moves
+        others = [other for other in moves.others(node) if other not in self._setting.essential]
+        peers = [other for other in others if (node, other) not in self._cluster.cut] or others
+        if peers:
+            favoured = node if moves.percent(70) else moves.draws.choice(others)
+            yield from self.go_on_without(moves.member(moves.leaders(peers) or peers), favoured)
+        else:
+            yield from self._meanwhile(node)
+
+    def delay(self) -> Episode:
+        """Hold back the next message, and perhaps its copies, until other events have overtaken it."""
+        moves = self._moves
+        late = self._cluster.queue[0]
+        kind, receiver, sender, _ = late
+        moves.hold()
+        self.delayed = (kind, receiver) if moves.percent(60) else None
+        yield
+        yield from self._meanwhile(moves.draws.choice((sender, receiver)))
+        self.delayed = None
+        moves.flood(lambda delivery: delivery is late, ["release"])
+        yield
+        if moves.percent(40):
+            yield from self.rely_on(receiver)
+
+    def fall_behind(self) -> Episode:
+        """Let a follower miss so much that it must catch up."""
+        moves = self._moves
+        leaders = moves.leaders(moves.names)
+        absent = moves.member([node for node in moves.names if node not in leaders] or leaders)
+        moves.isolate(absent)
+        if (yield from self.serve(absent)):
+            yield from self._get_ahead(absent)
+        yield from self._take_back(absent)
+
+    def lose_writes(self, node: str) -> Episode:
+        """Let the others act on what a node sends while its disk stalls. Then take what it has not synced."""
+        moves = self._moves
+        moves.add("stall", node)
+        spared = {node, *moves.leaders(moves.names), *self._setting.essential}
+        others = [other for other in moves.names if other not in spared]
+        if others and not self._cluster.cut and moves.percent(60):
+            moves.isolate(moves.member(others))  # so that quorums need the node
+        yield
+        for _ in range(moves.draws.choice((0, 1, 2))):
+            if moves.percent(50):
+                moves.flood(lambda delivery: delivery[1] == node, ["repeat"], latest=True)
+                yield
+            else:
+                yield from self._pass_time(moves.draws.shuffle(moves.names), self._setting.recovery_us // 12)
+            self._request_without("", moves.draws.choice(("write", "read")))
+            yield
+        if node not in self._cluster.exposed:
+            moves.add("sync", node)
+            return
+        moves.focus = node
+        moves.add("power-loss", node)
+        yield from self.rely_on(node)
+
+    def recover(self) -> Episode:
+        """Let a cluster that serves nobody recover, because further faults would all meet the same state."""
+        self._moves.add("heal")
+        if not (yield from self.serve("")):
+            yield from self.require_progress("")
+
+    def serve(self, absent: str, favoured: str = "") -> Generator[None, None, bool]:
+        """Let just enough time pass for the other nodes to serve a write. Return whether they did."""
+        moves = self._moves
+        ticking = moves.draws.shuffle(moves.others(absent) if moves.percent(70) else moves.names)
+        ticking.sort(key=lambda node: node != favoured)
+        if favoured and self._setting.leader is not None and moves.percent(50):
+            yield from self._pass_time([favoured], self._setting.recovery_us // 2)
+        replies = None
+        for _ in range(3 * self.strides // 2 + 1):
+            if self._setting.leader is None or moves.leaders(moves.others(absent)):
+                if replies is None:
+                    replies = yield from self._first_requests(absent)
+                elif self._cluster.replies == replies and moves.percent(60):
+                    self._request_without(absent)
+                    yield
+                if self._cluster.replies > replies:
+                    return True
+            for node in self._cluster.stalled:
+                if moves.percent(40):
+                    moves.add("sync", node)
+            yield from self._pass_time(ticking, self._setting.recovery_us // self.strides)
+        return False
+
+    def require_progress(self, absent: str) -> Episode:
+        """Run fairly. If no write is served, end the search: a fault could end the stall before it is checked."""
+        moves = self._moves
+        for node in self._cluster.stalled:
+            moves.add("sync", node)
+        if absent != self._setting.dispensable:
+            moves.add("heal")
+            if absent:
+                return
+        self.is_fair = True
+        replies = self._cluster.replies
+        for _ in range(6):
+            moves.add("run", number=self._setting.recovery_us // 2)
+            yield
+            self._request_without(absent)
+            yield
+            if self._cluster.replies > replies:
+                self.is_fair = False
+                return
+        self.is_stuck = True
+
+    def _first_requests(self, absent: str) -> Generator[None, None, int]:
+        """Write, perhaps after a read, since a write may hide what is missing. Return the replies before it."""
+        if self._moves.percent(30):
+            self._request_without(absent, "read")
+            yield
+        replies = self._cluster.replies
+        self._request_without(absent)
+        yield
+        return replies
+
+    def _meanwhile(self, node: str) -> Episode:
+        """Let requests, timeouts and a restart of ``node`` happen, in any order."""
+        moves = self._moves
+        for event in moves.draws.shuffle(("write", "write", "read", "time", "time", "crash"))[:4]:
+            if event == "time":
+                length_us = self._setting.recovery_us * moves.draws.choice((1, 4, 10)) // 8
+                yield from self._pass_time(moves.draws.shuffle(moves.names), length_us)
+            elif event == "crash":
+                moves.crash(node)
+            else:
+                self._request_without("", "write" if event == "write" else "read")
+            yield
+
+    def _read_at_absent(self, absent: str, early: set[int]) -> Episode:
+        """Read at a node that is out of date, before and after the ``early`` messages tell it that all is well."""
+        moves = self._moves
+        if not (moves.leaders([absent]) or moves.percent(50)):
+            return
+        moves.send("read", absent)
+        yield
+        moves.flood(lambda delivery: delivery[1] == absent and id(delivery) in early, ["release"])
+        if moves.percent(50):
+            moves.flood(lambda delivery: delivery[1] == absent, ["repeat"])
+        if moves.planned:
+            moves.send("read", absent)
+            yield
+
+    def _get_ahead(self, absent: str) -> Episode:
+        """Write enough for a snapshot, and perhaps wait until the others have given the node up."""
+        moves = self._moves
+        for _ in range(moves.draws.choice((1, 3, 5))):
+            self._request_without(absent)
+        if moves.percent(40):
+            moves.add("run-without", absent, number=self._setting.recovery_us)
+        yield
+
+    def _take_back(self, absent: str) -> Episode:
+        moves = self._moves
+        moves.focus = absent
+        moves.add("heal")
+        if moves.percent(60):
+            moves.flood(lambda delivery: absent in delivery[1:3], ["release"])
+        yield
+        for _ in range(moves.draws.choice((0, 1, 2))):
+            yield from self._pass_time([*moves.others(absent), absent], self._setting.recovery_us // 8)
+        if moves.percent(30):
+            yield from self.rely_on(absent)
+
+    def _pass_time(self, nodes: list[str], length_us: int) -> Episode:
+        """Jump, and then fire the timers that are due, one node after the other."""
+        moves = self._moves
+        moves.now_us += length_us
+        for node in nodes:
+            moves.fire(node)
+            yield
+
+    def _request_without(self, absent: str, action: Action = "write") -> None:
+        moves = self._moves
+        served = [node for node in self._setting.served if node != absent and self._cluster.nodes[node].up]
+        if served:
+            leaders = moves.leaders(served) if moves.percent(85) else ()
+            moves.send(action, moves.member(leaders or served))

@@ -1,0 +1,118 @@
+"""The moves and episodes of the search by steps, one at a time on a simulated Raft."""
+
+import pytest
+from msgspec.structs import replace
+
+from harness.sim import cluster as simulator
+from harness.sim.rounds.episodes import Episodes
+from harness.sim.rounds.moves import Moves
+from nemeses.steps import Step
+from tests.harness.sim.rounds import ELECT, S, recorded, scripted, taken
+
+
+@pytest.fixture
+def play(monkeypatch):
+    """Return a function that plays ``story(moves, episodes)`` to its end, on a cluster that serves."""
+
+    def played(story, seed=1, **fields):
+        ended = []
+
+        class Directed:
+            def __init__(self, setting, draws, _branch, cluster):
+                self.moves = Moves(setting._replace(dispensable="n2"), draws, cluster)
+                self.planned = self.moves.planned
+                self.rounds = self.whole(Episodes(self.moves))
+
+            def whole(self, episodes):
+                yield from episodes.recover()
+                yield from story(self.moves, episodes)
+                ended.append(True)
+
+            def plan(self, now_us):
+                self.moves.now_us = now_us + 100
+                any(self.planned for _ in self.rounds)
+
+            def interrupts(self, *_):
+                return False
+
+        monkeypatch.setattr(simulator, "Search", Directed)
+        spec = scripted(steps=None, stop_ms=30_000)
+        recording = recorded(replace(spec, seed=seed, time_limit=30, concurrency="8n", **fields))
+        assert ended
+        return taken(recording)
+
+    return played
+
+
+@pytest.mark.parametrize("batch_us", [0, 70])
+def test_the_others_serve_without_the_leader(play, batch_us):
+    def story(moves, episodes):
+        [old] = moves.leaders(moves.names)
+        moves.isolate(old)
+        assert (yield from episodes.serve(old))
+        assert moves.leaders(moves.others(old))
+
+    play(story, options={"short": True, "retries": False, "batch_us": batch_us})
+
+
+def test_a_round_lasts_until_the_nodes_have_handled_their_batches(play):
+    def story(moves, _):
+        replies = moves.cluster.replies
+        moves.send("write", *moves.leaders(moves.names))
+        yield
+        assert moves.cluster.replies == replies + 1
+
+    play(story, options={"short": True, "batch_us": 500})
+
+
+def test_relying_on_a_follower_cuts_off_the_leader(play):
+    leaders = []
+
+    def story(moves, episodes):
+        leaders.extend(moves.leaders(moves.names))
+        yield from episodes.rely_on(moves.others(*leaders)[0])
+
+    cuts = [step.node for step in play(story) if step.do == "cut"]
+    assert cuts[:1] == leaders
+
+
+@pytest.mark.parametrize("has_quorum", [True, False])
+def test_the_search_ends_only_if_a_fair_stretch_serves_nothing(play, has_quorum):
+    def story(moves, episodes):
+        moves.add("cut", "n2" if has_quorum else "n1 n2", "n0 n1")
+        yield from episodes.require_progress("n2")
+        assert episodes.is_stuck != has_quorum
+
+    play(story)
+
+
+def test_a_flood_repeats_several_types_of_messages_once_for_each_link(play):
+    def story(moves, _):
+        moves.flood(lambda delivery: delivery[1] == "n0")
+        yield
+
+    repeated = [(step.node, step.peer, step.name) for step in play(story) if step.do == "repeat"]
+    assert len(set(repeated)) == len(repeated)
+    assert {peer for _, peer, _ in repeated} == {"n0"}
+    assert len({name for *_, name in repeated}) > 1
+
+
+def test_the_phases_of_one_type_of_message_are_told_apart(play):
+    def story(moves, _):
+        assert {"statement:prevote", "statement:precommit"} <= set(moves.cluster.delivered)
+        yield
+
+    play(story, system="bft", nodes=4)
+
+
+@pytest.mark.parametrize(("resting", "leaders"), [("n0", 2), ("n1", 1)])
+def test_a_resting_node_fires_no_timer(resting, leaders):
+    steps = [Step(S + 10_000, "run-without", resting, number=S // 4)] * 6
+    elected = []
+
+    def observe(_, time, node, kind, data):
+        if time < 3e9 and kind == "role" and data["role"] == "leader":
+            elected.append(node)
+
+    recorded(scripted(ELECT, *steps), observe)
+    assert len(elected) == leaders
