@@ -40,12 +40,13 @@ from harness.gating.refactorings import without_refactorings
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
+from harness.sim.environment import seldom_collecting
 from harness.sim.probes import Statement, probing
 from harness.storage.store import Store, slug
 from nodes.systems import SYSTEMS
 from splitbrain_loader.names import ROOT
 
-DEPLOYMENT_SHARE, PERFORMANCE_SHARE = 0.2, 0.35
+DEPLOYMENT_SHARE, PERFORMANCE_SHARE = 0.2, 0.4
 """the most that these questions take of a protocol's budget; the hunt gets all the rest"""
 BASE_CHECKS_SHARE = 0.5
 """the share of the hunt's time that runs under the base's checks, if the change edits them"""
@@ -187,7 +188,10 @@ class Gate:
         until = time.monotonic() + self.seconds
         statements = untested.statements(protocol.edits)
         files = self.change.files_of(versions.source_of(protocol.spec))
-        risky = without_refactorings(self.change, selection.of_nodes(protocol.spec, protocol.edits), files)
+        with seldom_collecting():  # syntax trees have many objects, and no cycles
+            risky = without_refactorings(
+                self.change, selection.of_nodes(protocol.spec, protocol.edits), files
+            )
         self._risky |= dict.fromkeys(risky)
         targets = selection.of_change(protocol.spec, self.change, risky, has_base=not protocol.is_new)
         targets = self._mutations.still_open(targets)

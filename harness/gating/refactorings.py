@@ -21,6 +21,8 @@ COMMANDS = frozenset(
     {"pop", "popleft", "popitem", "setdefault", "next", "heappop", "heappushpop", "heapreplace", "below"}
 )
 """library functions that have both a result and an effect"""
+Bodies = Mapping[Function, Sequence[ast.AST]]
+"""function -> all its nodes"""
 Key = tuple[str, str]
 """a file, and the qualified name of a function in it"""
 
@@ -52,7 +54,8 @@ class _Version:
 
     def defined(self, file: str) -> set[str]:
         module = self.modules[file]
-        imported = (one.asname or one.name for one in ast.walk(module) if isinstance(one, ast.alias))
+        imports = walk(one for one in module.body if not isinstance(one, Function | ast.ClassDef))
+        imported = (one.asname or one.name for one in imports if isinstance(one, ast.alias))
         return {*defined_names(module), *imported}
 
 
@@ -71,6 +74,8 @@ def without_refactorings(change: Change, changed: Sequence[Edit], files: Iterabl
     That excludes the functions whose logic is as it was, and the statements that were moved into a new function.
     """
     edited = sorted({edit.file for edit in changed if edit.function})
+    if not edited:
+        return list(changed)
     before = {file: ast.parse(change.before(Path(file))) for file in edited}
     after = {file: _parsed(Path(file)) for file in edited}
     others = [_parsed(file) for file in files if file.suffix == ".py" and str(file) not in edited]
@@ -108,9 +113,9 @@ def _parsed(file: Path) -> ast.Module:
 
 
 def _same(old: _Version, new: _Version, others: Sequence[ast.Module]) -> set[Key]:
-    nodes = list(walk([*old.modules.values(), *new.modules.values(), *others]))
-    defined = [node for node in nodes if isinstance(node, Function)]
-    commands, fixed = _commands(defined), _fixed(nodes, defined)
+    modules = [*old.modules.values(), *new.modules.values(), *others]
+    defined = {one: list(ast.walk(one)) for module in modules for _, one in functions(module)}
+    commands, fixed = _commands(defined), _fixed(defined)
     shared = (old.names & new.names) | _lasting_names(others)
     before, after = (
         {
@@ -141,11 +146,11 @@ def _with_helpers(same: set[Key], new: _Version, helpers: Mapping[str, Function]
     return same
 
 
-def _commands(defined: Sequence[Function]) -> set[str]:
+def _commands(defined: Bodies) -> set[str]:
     """Return the names of the functions that may have an effect, directly or through a call."""
-    found = {*COMMANDS, *(one.name for one in defined if any(map(_is_effect, ast.walk(one))))}
+    found = {*COMMANDS, *(one.name for one in defined if any(map(_is_effect, defined[one])))}
     calls = [
-        (one.name, {name_of(n.func) for n in ast.walk(one) if isinstance(n, ast.Call)}) for one in defined
+        (one.name, {name_of(n.func) for n in defined[one] if isinstance(n, ast.Call)}) for one in defined
     ]
     while more := {name for name, called in calls if called & found} - found:
         found |= more
@@ -158,9 +163,10 @@ def _is_effect(node: ast.AST) -> bool:
     return isinstance(node, ast.Expr | ast.Raise | ast.Global | ast.AugAssign) and not is_docstring(node)
 
 
-def _fixed(nodes: Sequence[ast.AST], defined: Sequence[Function]) -> set[str]:
+def _fixed(defined: Bodies) -> set[str]:
     """Return the attributes that only constructors assign, and that are no properties."""
-    later = walk(one for one in defined if one.name != "__init__")
+    nodes = (node for body in defined.values() for node in body)
+    later = (node for one in defined if one.name != "__init__" for node in defined[one])
     assigned = {node.attr for node in later if isinstance(node, ast.Attribute) and _is_effect(node)}
     decorated = {one.name for one in defined if one.decorator_list}
     return {node.attr for node in nodes if isinstance(node, ast.Attribute)} - assigned - decorated

@@ -7,6 +7,8 @@ definition that the nodes use too, such as a message or a limit, belongs to the 
 from __future__ import annotations
 
 import ast
+import operator
+from collections import deque
 from functools import cached_property
 from types import FunctionType
 from typing import Any
@@ -31,6 +33,7 @@ FIELDS = (
 """the checks: invariants, checkers, promises, and the faults and delays that are tolerated"""
 DEPTH_MAX = 8
 """how deeply nested values are compared, because they may contain themselves"""
+_protocols: deque[tuple[tuple[object, ...], Reach]] = deque(maxlen=2)
 
 
 class Checks:
@@ -41,9 +44,14 @@ class Checks:
 
     @cached_property
     def protocol(self) -> Reach:
-        """What the nodes and their clients execute."""
+        """What the nodes and their clients execute. The latest are kept, because a gate asks several times."""
         system = self.system
-        return Reach((system.build, system.messages, system.records, system.sign, system.translate))
+        roots = system.build, system.messages, system.records, system.sign, system.translate
+        for known, reach in _protocols:
+            if all(map(operator.is_, known, roots)):
+                return reach
+        _protocols.append((roots, Reach(roots)))
+        return _protocols[-1][1]
 
     def reach(self, value: object) -> Reach:
         """Return what a check uses, apart from the protocol."""

@@ -55,6 +55,7 @@ def of_change(spec: RunSpec, change: Change, changed: Sequence[Edit], *, has_bas
     """Return the mutants of the changed statements, and of the guards that the change has moved or removed.
 
     Every line gets its first mutant before any gets a second, because the time may not suffice for all.
+    ``changed`` must have only edits ``of_nodes``.
     """
     root = versions.root_of(versions.source_of(spec))  # which may be a submodule
     shared = {ROOT.joinpath(*name.split(".")).with_suffix(".py") for name in versions.SHARED}
@@ -62,7 +63,7 @@ def of_change(spec: RunSpec, change: Change, changed: Sequence[Edit], *, has_bas
     files = dict.fromkeys(
         one for one in paths if one.is_file() and one.is_relative_to(root) and one not in shared
     )
-    mutable = [edit for edit in of_nodes(spec, changed) if edit.function]
+    mutable = [edit for edit in changed if edit.function]
     written = {text for file in files for text in _written(file, change.edits([file]))}
     found: list[Target] = []
     for file in files:

@@ -91,7 +91,8 @@ def targets_of(tmp_path, before, after):
         (tmp_path / name).mkdir()
         (tmp_path / name / "protocol.py").write_text(source)
     file, change = tmp_path / "new/protocol.py", Change(tmp_path / "new", tmp_path / "old")
-    return of_change(RunSpec(system=str(file)), change, change.edits([file]), has_base=True)
+    spec = RunSpec(system=str(file))
+    return of_change(spec, change, selection.of_nodes(spec, change.edits([file])), has_base=True)
 
 
 def test_a_removed_guard_is_mutated_in_the_base_and_shown_at_the_gap(tmp_path):
