@@ -37,12 +37,19 @@ def public_key(private: str) -> str:
 
 
 def sign(private: str, message: bytes) -> str:
-    signature = _private(private).sign(message).hex()
-    if len(message) <= REMEMBERED_BYTES:
-        if len(_made_here) == REMEMBERED:
-            _made_here.clear()
-        _made_here.add((public_key(private), signature, message))
+    if len(message) > REMEMBERED_BYTES:
+        return _sign.__wrapped__(private, message)
+    signature = _sign(private, message)
+    if len(_made_here) == REMEMBERED:
+        _made_here.clear()
+    _made_here.add((public_key(private), signature, message))
     return signature
+
+
+@lru_cache(maxsize=REMEMBERED)
+def _sign(private: str, message: bytes) -> str:
+    """Signatures are deterministic, and the simulated runs of one process sign many equal votes."""
+    return _private(private).sign(message).hex()
 
 
 def is_signed(public: str, signature: str, message: bytes) -> bool:
