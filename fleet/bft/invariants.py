@@ -1,4 +1,4 @@
-"""What the simulator checks after each step of a validator, beyond nodes/bft/invariants.py."""
+"""What the simulator checks after each step of a validator, beyond nodes/bft/invariants/."""
 
 from __future__ import annotations
 

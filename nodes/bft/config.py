@@ -61,9 +61,10 @@ def small(draws: Draws, _config: Mapping[str, Any]) -> dict[str, Any]:
     return {
         "batch_max": draws.choice((2, 2, 16)),
         "snapshot_heights": draws.choice((1, 1, 2, 3)),
-        "chunk_chars": draws.choice((64, 200, 1 << 20, 1 << 20)),
+        "chunk_chars": draws.choice((64, 200, 64, 1 << 20)),
         "page_heights": draws.choice((1, 2, 4, 16)),
-        **unusual(draws, chain=("other-chain.1",)),
+        **unusual(draws, chain=("other-chain.1",), wait_ms=(1, 20)),
+        "snapshot_bytes": draws.choice((150, 600, 400_000)),
     }
 
 

@@ -10,7 +10,8 @@ It chooses a tactic for each height:
 
 With any tactic it makes up its proposals and their times, and offers its snapshot to peers that lag. It also edits
 the lists in some of its messages: it duplicates, drops or swaps elements, or inserts one that it saw earlier. A
-client colludes with it, and signs requests that every honest host would reject.
+client colludes with it, and signs requests that every honest host would reject. Between its votes it sends near
+misses (forgery.py) and votes for rounds that nobody has reached, none of which may move an honest node.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ import msgspec
 from msgspec.structs import replace
 
 from nodes.bft.core import Tendermint
+from nodes.bft.forgery import WRONG_STATE, false_content, near_miss
 from nodes.bft.messages import (
     NO_ROUND,
     PRECOMMIT,
@@ -51,7 +53,6 @@ FOLLOW, DIVIDE, BABBLE = "follow", "divide", "babble"
 HEIGHTS = (0, 0, 0, 0, 0, 0, 1, -1)
 ROUNDS = (0, 0, 0, 0, 1, 1, 2, -1, -2)
 """distances of an arbitrary message from the node's own height and round"""
-WRONG_STATE = "5" * 64
 REMEMBERED = 32
 """the number of proposed requests that it keeps for replays"""
 MALFORMED: tuple[tuple[int, dict[str, Any]], ...] = (
@@ -60,6 +61,10 @@ MALFORMED: tuple[tuple[int, dict[str, Any]], ...] = (
     (1, {"signature": ""}),
     (1, {"type": "unknown"}),
     (1, {"type": "cas"}),
+    (1, {"type": []}),
+    (1, {"key": []}),
+    (1, {"type": "txn", "txn": [["r"]]}),
+    (1, {"type": "add"}),
 )
 """(``msg_id``, fields) that make a read malformed: a huge number, a reserved or missing field, a wrong type"""
 
@@ -122,6 +127,8 @@ class Improviser:
         if not isinstance(message, Statement):
             return [replace(word, message=self._tampered(message)) if self._one_in(4) else word]
         sent = self._lure(word.to)
+        if self._one_in(4):
+            sent += [Send(word.to, false) for false in self._provocations()]
         tactic = self._at(message.height).tactic
         if tactic == DIVIDE:
             return [*sent, *self._divide(word)]
@@ -204,6 +211,22 @@ class Improviser:
         offer = self._core.ledger.offer()
         return [Send(peer, offer)] if offer is not None and self._reached.get(peer, 0) <= offer.height else []
 
+    def _provocations(self) -> Sequence[Message]:
+        """Return a near miss of something that the node knows, or both votes for a later round."""
+        pick, core = self._liar.pick, self._core
+        known: list[Sequence[Any]] = [
+            [*core.tally.said(core.round, PREVOTE), *core.tally.said(core.round, PRECOMMIT)],
+            [*core.proposals.values()],
+            [*core.proofs.values()],
+            core.ledger.decisions[-1:],
+            [offer] if (offer := core.ledger.offer()) else [],
+            [Requests(core.pool.next(1))],
+        ]
+        if not self._one_in(8):
+            return [near_miss(self._liar, pick(pick([some for some in known if some])))]
+        height, round_ = core.height + pick(HEIGHTS), core.round + pick((1, 2, 5))
+        return [Statement(self._liar.name, kind, height, round_, None) for kind in (PREVOTE, PRECOMMIT)]
+
     def _propose(self, word: Send) -> list[Effect]:
         """Send all peers but one the same made-up proposal, with the proof of its valid round if there is one."""
         height, round_ = word.message.statement.height, word.message.statement.round
@@ -215,7 +238,14 @@ class Improviser:
         said = known.proposals[round_]
         proofs = [c for c in self._certificates(height) if (c.kind, c.round) == (PREVOTE, said.valid_round)]
         proposal = Proposal(said, *known.values[str(said.value)])
-        return [replace(word, message=message) for message in (*proofs, proposal)]
+        first = [self._false_proposal(word.message)] if self._one_in(6) else []
+        return [replace(word, message=message) for message in (*first, *proofs, proposal)]
+
+    def _false_proposal(self, true: Proposal) -> Proposal:
+        """Sign a value with one flaw, or send it under the hash of the true one."""
+        content = false_content(self._liar, content_of(true), [*self._core.pool])
+        said = replace(true.statement, value=value_of(*content), valid_round=NO_ROUND, signature="")
+        return Proposal(true.statement if self._one_in(4) else said, *content)
 
     def _proposal(self, height: int, round_: int, requests: Batch, state: str = "") -> Proposal:
         """Make up a proposal: of a value with an earlier quorum, or of any value with any valid round."""

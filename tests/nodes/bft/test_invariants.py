@@ -34,22 +34,10 @@ from nodes.bft.messages import (
 )
 from nodes.bft.rules import MS, PROPOSE, RULES, Rules
 from nodes.bft.state_sync import StateSync
-from nodes.bft.system import SYSTEM, sign
+from nodes.bft.system import sign
 from nodes.kernel import Persist, Receive, Send, SetTimer, Start, Timer, Trace
 from tests.nodes.bft.chain import NOW, Chain, nothing, write
-
-
-def checked_chain(**config):
-    invariants = [make() for make in SYSTEM.step_invariants]
-
-    class Checked(Member):
-        def handle(self, event, now):
-            effects = super().handle(event, now)
-            for invariant in invariants:
-                invariant(self._id, self, event, effects, now)
-            return effects
-
-    return Chain(member=Checked, **config)
+from tests.nodes.bft.checked import checked_chain, grow, lagging
 
 
 def scenario():
@@ -78,7 +66,7 @@ def unsynced(self, message, _after=None, broadcast=Rules._broadcast):
         (
             Ledger,
             "_execute",
-            lambda ledger, _: {"id": id(ledger)},
+            lambda ledger, command, execute=Ledger._execute: execute(ledger, command) | {"id": id(ledger)},
             "an earlier response",
         ),
         (Allowance, "spend", lambda *_: True, "twice in one tick"),
@@ -102,21 +90,6 @@ def test_only_the_timer_of_a_step_times_a_round_out(timer, must_grow):
     effects = [Trace("decide", {"height": 1, "round": 1}), SetTimer(PROPOSE, unchanged_ns, unchanged_ns)]
     with pytest.raises(AssertionError) if must_grow else nullcontext():
         timeouts("n0", member, Receive("n1", None), effects, NOW)
-
-
-def lagging(heights, **config):
-    """Return a chain whose node n0 has missed all heights, and gets only the messages that a test gives it."""
-    chain = checked_chain(lost=lambda _src, dst, _: dst == "n0", **config)
-    grow(chain, heights)
-    return chain
-
-
-def grow(chain, heights):
-    for _ in range(heights):
-        number = chain.heights()["n1"]
-        chain.ask("c", number, write(number), "n1", "n2", "n3")
-        for timer in ("propose", PRECOMMIT):
-            chain.pass_time(timer, "n1", "n2", "n3")
 
 
 def reordered_decisions():

@@ -1,0 +1,137 @@
+"""Checks how a lagging node asks for decisions and chunks, and how its peers respond."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from nodes.bft.invariants.observed import encode
+from nodes.bft.messages import (
+    PRECOMMIT,
+    Certificate,
+    Chunk,
+    ChunkRequest,
+    Offer,
+    Statement,
+    Status,
+)
+from nodes.bft.transfers import LARGE_BYTES
+from nodes.kernel import Effect, Now, Receive, Send, Start, Timer
+
+
+class Responses:
+    """A peer gets each decision, snapshot offer and chunk once per tick at most, however often it asks."""
+
+    tolerates_byzantine = True
+
+    def __init__(self) -> None:
+        self._sent: dict[str, set[tuple[str, str, int, int]]] = {}
+
+    def __call__(self, node: str, _member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
+        if type(event) is Start or (type(event) is Timer and event.name == "status"):
+            self._sent[node] = set()
+        for effect in effects:
+            if type(effect) is Send and (
+                type(m := effect.message) in (Offer, Chunk)
+                or (type(m) is Certificate and m.kind == PRECOMMIT)
+            ):
+                what = type(m).__name__.lower()
+                response = effect.to, what, m.height, getattr(m, "number", 0)
+                assert response not in self._sent[node], (
+                    f"the node sent the same {what} to {effect.to} twice in one tick (height {m.height})"
+                )
+                self._sent[node].add(response)
+
+
+class _Lag(msgspec.Struct):
+    """What one process has received and has asked for."""
+
+    height: int
+    decided: set[int] = set()
+    """the heights within a page of its own whose decisions it has received"""
+    values: tuple[str, ...] = ()
+    """the values for its height whose content it has"""
+    fetching: int = 0
+    """the height of the snapshot whose chunks it last requested"""
+    owing: dict[str, int] = {}
+    """peer -> the chunk of that snapshot that it was last asked for and has not sent"""
+    asked: set[str] = set()
+    served: set[str] = set()
+    """the peers that have got its status, and those that have got a decision or a chunk, since the last tick"""
+
+
+class CatchUp:
+    """A lagging node uses what it receives and never depends on f peers alone. Its peers serve what they have."""
+
+    tolerates_byzantine = True
+
+    def __init__(self) -> None:
+        self._lags: dict[str, _Lag] = {}
+
+    def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
+        core, ticks = member.core, type(event) is Timer and event.name == "status"
+        if type(event) is Start:
+            self._lags[node] = _Lag(core.height)
+        lag, f = self._lags[node], core.liars_max
+        if ticks:
+            lag.asked, lag.served = set(), set()
+        for one in event if type(event) is list else (event,):
+            if type(one) is Receive and type(one.message) in (Certificate, Chunk):
+                self._receive(lag, member, one.src, one.message)
+        for effect in effects:
+            if type(effect) is Send and (kind := type(m := effect.message)) is not Statement:
+                if kind is Status:
+                    lag.asked.add(effect.to)
+                elif kind in (Certificate, Chunk):
+                    lag.served.add(effect.to)
+                elif kind is ChunkRequest:
+                    assert not ticks or m.height >= lag.height, (
+                        "the node requested a snapshot for a height that it had already passed"
+                    )
+                    if m.height != lag.fetching:
+                        lag.fetching, lag.owing = m.height, {}
+                    lag.owing[effect.to] = m.number
+        if type(event) is Receive and type(m := event.message) is Status and m.height > core.height:
+            assert event.src in lag.asked or len(lag.asked) > f, (
+                f"{event.src} reported a later height, but the node had sent its status neither to it nor to "
+                "f+1 peers in this tick"
+            )
+        elif type(event) is Receive and type(m) is ChunkRequest and event.src not in lag.served:
+            held = filter(None, (*core.ledger.certified, core.ledger.pending))
+            chunks = [
+                s.chunks[m.number] for s in held if s.height == m.height and 0 <= m.number < len(s.chunks)
+            ]
+            # A large chunk is not repeated while it may be on its way.
+            assert not chunks or len(encode(Chunk(m.height, m.number, chunks[0]))) >= LARGE_BYTES, (
+                f"the node did not send a requested chunk of its snapshot for height {m.height}"
+            )
+        elif ticks and lag.fetching >= core.height:
+            assert len(lag.owing) > f, (
+                "the node was waiting for snapshot chunks from at most `f` peers, so Byzantine peers could have "
+                "stalled the download"
+            )
+        if lag.decided:
+            assert core.height not in lag.decided, (
+                f"the node had received the decision for height {core.height}, but was still at that height"
+            )
+            lag.decided = {height for height in lag.decided if height > core.height}
+        lag.height, lag.values = core.height, tuple(core.values)
+
+    @staticmethod
+    def _receive(lag: _Lag, member: Any, src: str, m: Certificate | Chunk) -> None:
+        if isinstance(m, Chunk):
+            # A late chunk for an earlier request leaves the latest request pending.
+            if (m.height, m.number) == (lag.fetching, lag.owing.get(src)):
+                del lag.owing[src]
+        elif (
+            m.kind == PRECOMMIT
+            # The content of a bare certificate is not used, even if a Byzantine peer has left it in.
+            and (not m.bare or (m.height == lag.height and m.value in lag.values))
+            and 0 <= m.height - lag.height <= member.core.config.page_heights
+            and 3 * len(m.signatures) > 2 * len(member.core.members)
+            # The signatures are not what is checked here.
+            and (member._verified_votes(m) if m.bare else member._verified(m)) is not None  # noqa: SLF001
+        ):
+            lag.decided.add(m.height)

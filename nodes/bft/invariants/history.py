@@ -1,0 +1,151 @@
+"""Checks that a node takes, certifies, logs, lends and prunes snapshots, and can recover all that it has decided."""
+
+# ruff: noqa: PT018  each assertion is one rule with one message
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from nodes.bft.core import HELD_BYTES
+from nodes.bft.invariants.observed import Observed
+from nodes.bft.ledger import CERTIFICATE_BYTES
+from nodes.bft.messages import (
+    PRECOMMIT,
+    Certificate,
+    Checkpoint,
+    ChunkRequest,
+    Decided,
+    Locked,
+    Proposal,
+    chunk_digest,
+    content_of,
+    digest_of,
+    size_of,
+    value_of,
+)
+
+RECOUNTED = 8
+"""the size of the history is recounted while it has at most this many decisions"""
+
+
+def certifies(proof: Certificate, height: int, digests: Sequence[str], quorum: int) -> bool:
+    """Return whether a certificate with authentic votes proves a snapshot."""
+    return (
+        proof.kind == PRECOMMIT
+        and len(proof.signatures) >= quorum
+        and proof.state == digest_of(height, digests)
+    )
+
+
+def _cost(decided: Certificate) -> int:
+    return size_of(decided.batch) + CERTIFICATE_BYTES
+
+
+class History:
+    """The duties of one process towards its log and its ledger."""
+
+    def __init__(self, seen: Observed) -> None:
+        self._seen, self._core = seen, seen.core
+        self._logged = self._checkpoint = 0
+        """the height that a replay of its log reaches, and that of the snapshot with which the log begins"""
+        self._batches: set[tuple[int, str]] = set()
+        """(height, value) of the locks in its log"""
+        self._requested: set[int] = set()
+        """the heights of the snapshots that peers have asked for"""
+        self._loans: dict[str, tuple[int, int]] = {}
+        """peer -> the height of the snapshot that it certainly still needs, and the cost of the later decisions"""
+
+    def log(self, record: Any, *, is_new: bool) -> None:
+        """Note a record that the process has written or recovered."""
+        if type(record) is Locked:
+            self._batches.add((record.certificate.height, record.certificate.value))
+        elif type(record) is Checkpoint:
+            self._logged = self._checkpoint = record.height
+            self._batches.clear()
+            assert certifies(
+                record.proof, record.height, [*map(chunk_digest, record.chunks)], self._seen.quorum
+            ), f"the node logged a snapshot for height {record.height} that no quorum had certified"
+        elif type(record) is Decided and (decided := record.certificate).height == self._logged + 1:
+            self._logged += 1
+            if is_new and not decided.batch and (decided.height, decided.value) not in self._batches:
+                assert value_of(*content_of(decided)) == decided.value, (
+                    f"the node logged the decision for height {decided.height}, but never its batch"
+                )
+
+    def receive_request(self, peer: str, m: ChunkRequest) -> None:
+        ledger = self._core.ledger
+        self._requested.add(m.height)
+        if peer in self._loans and self._loans[peer][0] == m.height:
+            return
+        self._loans.pop(peer, None)
+        if self._core.height == self._seen.height and any(one.height == m.height for one in ledger.certified):
+            self._loans[peer] = m.height, sum(_cost(d) for d in ledger.decisions if d.height > m.height)
+
+    def receive_height(self, peer: str, height: int) -> None:
+        if peer in self._loans and height > self._loans[peer][0]:
+            del self._loans[peer]
+
+    def propose(self, m: Proposal) -> None:
+        """The first round names a snapshot that is due. An early one waits until all peers can follow it."""
+        ledger, seen = self._core.ledger, self._seen
+        versions = [status.version for status in seen.statuses.values()]
+        is_upgraded = len(versions) == len(seen.peers) and min(versions, default=1) >= 1
+        if not m.state:
+            assert m.statement.round or not (ledger.pending or (is_upgraded and ledger.is_overgrown)), (
+                f"the node's proposal for height {m.statement.height} did not name the snapshot that was due"
+            )
+        elif ledger.pending is None:
+            assert ledger.is_overgrown and (0 not in versions or ledger.history_bytes >= HELD_BYTES), (
+                "the node proposed an early snapshot that was not due, or that a peer could not follow"
+            )
+
+    def settle(self) -> None:
+        """Check the ledger after a start or a change of height."""
+        ledger = self._core.ledger
+        self._batches = {lock for lock in self._batches if lock[0] > ledger.height}
+        assert ledger.height == self._logged, (
+            f"the node's ledger was at height {ledger.height}, but its log led to height {self._logged}"
+        )
+        heights = [checkpoint.height for checkpoint in ledger.certified]
+        pruned = ledger.height - len(ledger.decisions)
+        assert pruned <= min(heights, default=0) and all(
+            d.height == pruned + 1 for d in ledger.decisions[:1]
+        ), "the node lacked decisions that follow its oldest snapshot"
+        if len(heights) > 1:
+            assert pruned >= heights[-2] or pruned in self._requested, (
+                f"the node kept the decisions from height {pruned + 1}, which precede its last two snapshots"
+            )
+        if self._core.height != self._seen.height and ledger.decisions and ledger.decisions[-1].state:
+            assert (
+                heights
+                and ledger.certified[-1].proof.height == ledger.height
+                and self._checkpoint == heights[-1]
+            ), f"the node did not keep and log the snapshot that height {ledger.height} certified"
+        self._check_schedule()
+        self._check_loans()
+
+    def _check_schedule(self) -> None:
+        ledger, config = self._core.ledger, self._core.config
+        latest = ledger.certified[-1] if ledger.certified else None
+        since = ledger.height - (latest.proof.height if latest else 0)
+        assert (ledger.pending is not None) == (since >= config.snapshot_heights), (
+            f"the node had {'a' if ledger.pending else 'no'} new snapshot {since} heights after a certification"
+        )
+        if ledger.pending is None and since <= RECOUNTED:
+            size = sum(size_of(d.batch) for d in ledger.decisions[-since:]) if since > 0 else 0
+            most = max(config.snapshot_bytes, sum(map(len, latest.chunks)) // 2 if latest else 0)
+            assert size == most or ledger.is_overgrown == (size > most), (
+                f"the node misjudged whether a snapshot was due after {size} bytes; the limit was {most}"
+            )
+
+    def _check_loans(self) -> None:
+        core, ledger = self._core, self._core.ledger
+        loans, self._loans = self._loans, {}
+        if core.height != self._seen.height + 1 or not ledger.decisions:
+            return
+        for peer, (height, before) in loans.items():
+            if (cost := before + _cost(ledger.decisions[-1])) < 2 * core.config.snapshot_bytes:
+                self._loans[peer] = height, cost
+                assert ledger.chunk(height, 0) is not None and ledger.decisions[0].height <= height + 1, (
+                    f"the node discarded the snapshot for height {height} or its sequel while {peer} downloaded it"
+                )
