@@ -22,7 +22,6 @@ OLDER = (
     "harness/campaigns/gate.py:judge",
     "nodes/gossip/invariants.py:step",
     "nodes/raft/invariants/steps.py:__call__",
-    "nodes/raft/invariants/steps.py:_received",
     "tests/checkers/collections/test_kafka.py:again",
     "tests/checkers/txn/scrambling.py:scrambled",
 )

@@ -1,4 +1,4 @@
-"""Invariants of forwarded requests, sessions, the time by which both expire, and responses (thesis 6.2 to 6.4)."""
+"""Invariants of requests, sessions, the time by which both expire, and responses (thesis 6.2 to 6.4)."""
 
 from __future__ import annotations
 
@@ -6,25 +6,45 @@ from collections.abc import Sequence
 from typing import Any
 
 from nodes import kernel
-from nodes.kernel import Send
+from nodes.kernel import Reply, Request, Send
 from nodes.raft import changes
-from nodes.raft.config import MS
+from nodes.raft.config import LARGE_BYTES, MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants.observed import Cluster, Node, Reign, is_alone, remember
+from nodes.raft.invariants import (
+    large_messages,
+    membership,
+    refusals,
+)
+from nodes.raft.invariants.observed import (
+    Node,
+    Reign,
+    is_alone,
+    remember,
+    sent,
+)
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import Entry, Forward
-from nodes.raft.service import TRANSFER
+from nodes.raft.messages import (
+    Entries,
+    Forward,
+    Forwarded,
+)
+from nodes.raft.service import MEMBERS, TRANSFER, size_of
 
 UNSERVED = (kernel.TIMEOUT, kernel.NOT_SUPPORTED, kernel.TEMPORARILY_UNAVAILABLE, kernel.MALFORMED_REQUEST)
 """the error codes that do not come from the state machine"""
 
 
-def appended(node: Node, reign: Reign, entries: Sequence[Entry]) -> None:
+def appended(node: Node, reign: Reign, record: Entries, alone: bool) -> None:
     core = node.core
-    for entry in entries:
+    if core.lacks_state:
+        raise ViolationError("SameState", f"{core.id} appended an entry, although it had no state")
+    if alone and record.entries[0].body is not None:
+        _may_accept(core, reign, record.first)
+    for entry in record.entries:
         time, at_ns = reign.stamp
         passed = (core.now_ns - at_ns) // MS
-        if not time <= entry.time <= time + passed + 1:
+        least = time if reign.unbinding_round or not node.version else max(time, time + passed - 1)
+        if not least <= entry.time <= time + passed + 1:
             why = (
                 f"{core.id} moved the log's timestamp from {time} ms to {entry.time} ms, although the "
                 f"elapsed time was {passed} ms"
@@ -35,20 +55,76 @@ def appended(node: Node, reign: Reign, entries: Sequence[Entry]) -> None:
             node.started.add((entry.client, entry.msg_id))
 
 
-def sent_forward(node: Node, send: Send, _: Sequence[Any]) -> None:
-    m: Any = send.message
-    core, key = node.core, (m.client, m.client_msg_id)
-    if not m.since or (key in node.arrivals and (m.term, m.since) not in node.arrivals[key]):
-        why = (
-            f"{core.id} forwarded request {m.client}:{m.client_msg_id} with a missing or incorrect arrival "
-            "time (measured by the leader's clock)"
+def _may_accept(core: Raft, reign: Reign, index: int) -> None:
+    """Check that a leader had no reason to reject the write that it has appended at ``index``."""
+    if reign.successor and core.successor:
+        raise ViolationError(
+            "HandOverEnds", f"{core.id} accepted a write during its transfer to {core.successor}"
         )
-        raise ViolationError("CopiesExpire", why)
-    if _has_effect(core, m.body):
-        node.started.add(key)
+    if (
+        index > core.commit + 1
+        and (size := core.log.bytes_between(core.commit, index - 1)) > core.config.waiting_bytes_max
+    ):
+        raise ViolationError("FlowLimited", f"{core.id} accepted a write while {size} bytes were uncommitted")
 
 
-def accepted_copy(core: Raft, m: Forward) -> None:
+def requested(node: Node, request: Request, effects: Sequence[Any], alone: bool) -> None:
+    """Note a client's request, which a node that does not lead must forward or reject."""
+    key = request.client, request.msg_id
+    if (
+        alone
+        and node.leader
+        and len(effects) == 1
+        and type(effects[0]) is Reply
+        and "code" in effects[0].body
+    ):
+        refusals.declined(node, request, effects[0].body)
+    if node.reign is not None:
+        _arrived(node, node.reign, key, request.body, None)
+        return
+    remember(node.arrivals, key, set()).add(node.beat)
+    if key in node.relayed:
+        node.relayed[key].arrived_ns = node.core.now_ns
+    if not is_handled(key, effects):
+        raise ViolationError(
+            "WorkFinished", f"{node.core.id} neither forwarded nor rejected request {key[0]}:{key[1]}"
+        )
+
+
+def is_handled(key: tuple[str, int], effects: Sequence[Any]) -> bool:
+    """Return whether a step forwards the request (client, msg_id), or responds to it."""
+    for e in effects:
+        if (
+            type(e) is Send
+            and type(e.message) is Forward
+            and (e.message.client, e.message.client_msg_id) == key
+        ):
+            return True
+        if type(e) is Reply and (e.client, e.msg_id) == key:
+            return True
+    return False
+
+
+def got_forward(node: Node, src: str, m: Forward, effects: Sequence[Any], alone: bool) -> None:
+    core = node.core
+    if node.reign is not None:
+        _arrived(node, node.reign, (m.client, m.client_msg_id), m.body, src)
+        if alone and core.log.last_index > node.last_index:
+            _accepted_copy(core, m)
+        elif (
+            alone
+            and len(effects) == 1
+            and (answer := sent(effects, src, Forwarded))
+            and "code" in answer.reply
+        ):
+            refusals.declined(node, m, answer.reply)
+    elif alone and core.leader and sent(effects, core.leader, Forward):
+        raise ViolationError(
+            "CopiesExpire", f"{core.id} forwarded request {m.client}:{m.client_msg_id} of {src} as a new one"
+        )
+
+
+def _accepted_copy(core: Raft, m: Forward) -> None:
     entry = core.log[core.log.last_index]
     # The client may retry for half of a session, and each of its attempts may be forwarded.
     most = max(core.config.session_ms // 2, 2 * core.config.heartbeat_ms)
@@ -61,15 +137,25 @@ def accepted_copy(core: Raft, m: Forward) -> None:
         raise ViolationError("CopiesExpire", why)
 
 
-def arrived(
-    cluster: Cluster, reign: Reign, client: str, msg_id: int, body: dict[str, Any], origin: str | None
+def _arrived(
+    node: Node, reign: Reign, key: tuple[str, int], body: dict[str, Any], origin: str | None
 ) -> None:
-    remember(reign.routes, (client, msg_id), set()).add(origin)
-    remember(reign.requests, (client, msg_id), []).append((body, reign.round, cluster.commit))
+    remember(reign.routes, key, set()).add(origin)
+    remember(reign.requests, key, []).append((body, reign.round, node.cluster.commit))
+    if body.get("type") == TRANSFER:
+        reign.asked_ns = node.core.now_ns
 
 
-def sent_forwarded(node: Node, send: Send, _: Sequence[Any]) -> None:
+def sent_forwarded(node: Node, send: Send, events: Sequence[Any]) -> None:
     m: Any = send.message
+    if (
+        node.reign is not None
+        and len(events) == 1
+        and size_of(m.reply) > LARGE_BYTES
+        and send.to in node.members
+        and send.to in node.core.members
+    ):
+        large_messages.sends(node, send)
     answered(node, m.client, m.client_msg_id, m.reply, send.to)
 
 
@@ -77,7 +163,7 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
     core, reign, key = node.core, node.reign, (client, msg_id)
     copies = reign.requests.get(key) if reign is not None else None
     if reply.get("code") == kernel.TEMPORARILY_UNAVAILABLE and (
-        key in node.started or (origin and copies and _has_effect(core, copies[0][0]))
+        key in node.started or (origin and copies and has_effect(core, copies[0][0]))
     ):
         why = (
             f"{core.id} reported that request {client}:{msg_id} had failed, although the request had "
@@ -85,8 +171,13 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
         )
         raise ViolationError("RefusalIsFinal", why)
     node.started.discard(key)
+    if origin is None:
+        node.relayed.pop(key, None)
     if reign is not None and key in reign.routes:
         reign.routes[key].discard(origin)
+        reign.owed.pop(key, None)
+        if not reign.routes[key]:
+            del reign.routes[key]
     if reign is None or not copies:
         return
     body, last_round, commit = copies[0]
@@ -108,15 +199,37 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
                 "client's session"
             )
             raise ViolationError("SessionKept", why)
-        reign.served.append(key)
+        if key in reign.routes:
+            reign.served.append(key)
         return
+    if body["type"] == MEMBERS and core.commit == node.commit:
+        membership.listed(core, reply["members"])
+    _read(node, reign, key, last_round, commit)
+
+
+def served(core: Raft, reign: Reign) -> None:
+    """After a step, check that no copy of a write that it responded to is still waiting."""
+    while reign.served:
+        client, msg_id = reign.served.pop()
+        if (client, msg_id) in reign.routes:
+            why = (
+                f"{core.id} did not send the response to {client}:{msg_id} through every node that "
+                "received the request"
+            )
+            raise ViolationError("RoutesAnswered", why)
+
+
+def _read(node: Node, reign: Reign, key: tuple[str, int], last_round: int, commit: int) -> None:
+    """Check a read that arrived after the heartbeat round ``last_round``, when the cluster was at ``commit``."""
+    core, (client, msg_id) = node.core, key
+    commit = max(commit, core.term_start - 1)  # a new leader cannot tell how much of its log is committed
     if core.commit < commit:
         raise ViolationError(
             "ReadConfirmed",
             f"{core.id} served the read {client}:{msg_id} at index {core.commit}, although index {commit} "
-            "had already been committed",
+            "may already have been committed",
         )
-    if is_alone(core, core.members) or is_alone(core, node.members):
+    if reign.confirmed > last_round or is_alone(core, core.members) or is_alone(core, node.members):
         return
     reign.confirm(core, core.members)
     if core.members is not node.members:
@@ -134,6 +247,6 @@ def _age_ms(core: Raft, index: int) -> int:
     return core.sessions.now - (core.log[index].time if index > core.log.start else 0)
 
 
-def _has_effect(core: Raft, body: dict[str, Any]) -> bool:
+def has_effect(core: Raft, body: dict[str, Any]) -> bool:
     """Return whether a request is a write or a transfer. A membership change is neither: it can commit an error."""
     return body["type"] == TRANSFER or not (body["type"] in changes.FIELDS or core._is_read(body))

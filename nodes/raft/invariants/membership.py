@@ -1,4 +1,4 @@
-"""Invariants of the members, their addresses and their protocol versions (thesis 4)."""
+"""Invariants of the members, their changes and their addresses (thesis 4)."""
 
 from __future__ import annotations
 
@@ -6,11 +6,22 @@ from collections.abc import Sequence
 from typing import Any
 
 from nodes.kernel import Trace
+from nodes.raft import changes
 from nodes.raft.config import MS
+from nodes.raft.configurations import Change, Configuration
 from nodes.raft.core import LEADER, Raft
-from nodes.raft.invariants.observed import Cluster, Node, Reign, names
+from nodes.raft.invariants import (
+    leases,
+    versions,
+)
+from nodes.raft.invariants.observed import (
+    Cluster,
+    Node,
+    Reign,
+    names,
+    timeouts_since,
+)
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import HeartbeatReply
 
 
 def reconfigured(node: Node, alone: bool) -> None:
@@ -25,29 +36,117 @@ def reconfigured(node: Node, alone: bool) -> None:
                 "configurations; at most one voter may change, and at most one configuration be uncommitted"
             )
             raise ViolationError("OneChange", why)
-        healthy = [name for name in after if reign.is_healthy(core, name)]
+        lag_ns = 2 * (core.config.election_ms_max + 2 * core.config.heartbeat_ms) * MS
+        healthy = [n for n in after if reign.is_healthy(core, n) and reign.peers[n].stalled_ns <= lag_ns]
         if alone and len(after) < len(before) and 2 * len(healthy) <= len(after):
             why = (
-                f"{core.id} reduced the voters to {after}, of which only {healthy} were responsive and "
+                f"{core.id} reduced the voters to {after}, of which only {healthy} were responsive, kept up and "
                 "had usable snapshots"
             )
             raise ViolationError("QuorumKept", why)
+        if alone and core.members.change is not None:
+            versions.uses(core, "a membership change")
+            _stepped(core, reign, node.members, core.members.change)
+            _tells_outcome(core, reign, node.members, core.members.change)
         reign.confirm(core, node.members)
+        reign.reconfigured_ns, reign.reconfigured_round = core.now_ns, reign.round
+        for name in core.members.learners:
+            reign.peers[name].stalled_ns = 0
+        reign.owed.clear()
     if core.id in node.members and core.id not in core.members:
         node.cluster.left.add(core.id)
     node.members = core.members
+    if reign is not None and alone:
+        leases.confirmed(node, reign)
+
+
+def _stepped(core: Raft, reign: Reign, before: Configuration, change: Change) -> None:
+    """Check that a leader may take this step of a change."""
+    after, request, earlier = core.members, (change.client, change.msg_id), before.under_way
+    learner = reign.peers[change.joins]
+    joined, left = after.voters.keys() - before.voters, before.voters.keys() - after.voters
+    if earlier is not None and (earlier.client, earlier.msg_id) != request:
+        wrong = "began while another change was unfinished"
+    elif earlier is None and change.client and core.sessions.has_seen(*request):
+        wrong = "was executed again"
+    elif reign.successor and core.successor:
+        wrong = "went on during a leadership transfer"
+    elif not after.voters or left - {change.leaves} or joined - before.learners.keys():
+        wrong = f"turned {names(before)} into {names(after)}"
+    elif left and change.joins and change.joins not in after.voters:
+        wrong = f"removed {change.leaves} before {change.joins} had a vote"
+    elif joined and reign.copy_of(core, change.joins) < _logged_at(core, before):
+        wrong = f"gave {change.joins} a vote before it had caught up"
+    elif (
+        before.learners.keys() - after.learners - joined
+        and learner.chunk is None
+        and timeouts_since(core, reign.reconfigured_ns) < changes.PATIENCE / 2
+    ):
+        wrong = f"gave up on {change.joins} too early"
+    else:
+        return
+    raise ViolationError("ChangeInSteps", f"at {core.id}, {change.kind} {wrong}")
+
+
+def _logged_at(core: Raft, members: Configuration) -> int:
+    """Return the index of a configuration's entry; 1 if it was compacted."""
+    log = core.log
+    return next((index for index in range(log.last_index, log.start, -1) if log[index].members == members), 1)
+
+
+def _tells_outcome(core: Raft, reign: Reign, before: Configuration, change: Change) -> None:
+    """Check that the response to a change, if it has one yet, says what has happened."""
+    after = core.members
+    code = change.reply and change.reply.get("code")
+    is_possible = change.joins not in before and (not change.leaves or change.leaves in before)
+    is_done = change.leaves not in after and (not change.joins or change.joins in after.voters)
+    if code:
+        book, copies = core.configurations.book, reign.requests.get((change.client, change.msg_id))
+        has_address = not book or change.joins in book or (copies and "address" in copies[0][0])
+        lacks_address = change.joins and not has_address
+        is_last = not change.joins and len(before.voters) == 1
+        is_true = (
+            after.voters == before.voters
+            and not after.learners
+            and bool(not is_possible or lacks_address or is_last)
+        )
+    else:
+        is_true = is_done == (change.reply is not None) and (is_possible or before.under_way is not None)
+    if not is_true:
+        why = f"at {core.id}, {change.kind} turned {names(before)} into {names(after)} and responded {change.reply}"
+        raise ViolationError("ChangeInSteps", why)
+
+
+def reported_removal(node: Node, peer: str, index: int) -> None:
+    """Check a notice of removal. Its receiver stops campaigning, so the sender must not need its snapshot."""
+    core = node.core
+    at, members = core.configurations.at(core.commit)
+    if index > core.commit or core.lacks_state or not at or (at <= index and peer in members):
+        raise ViolationError(
+            "RemovalIsTrue",
+            f"{core.id} told {peer} that it was removed by index {index}, without having applied such a change",
+        )
 
 
 def latest_members(core: Raft) -> None:
     log, members = core.log, core.members
-    logged = (log[index].members for index in range(log.last_index, log.start, -1))
-    latest = next(filter(None, logged), None) or core.configurations.at(log.start)[1]
-    if names(members) != names(latest):
+    at = next((index for index in range(log.last_index, log.start, -1) if log[index].members), log.start)
+    latest = (at > log.start and log[at].members) or core.configurations.at(log.start)[1]
+    if max(core.configurations.latest[0], core.commit) != max(at, core.commit):
+        raise ViolationError(
+            "LatestMembers",
+            f"{core.id} dated its last configuration to index {core.configurations.latest[0]}, unlike its log",
+        )
+    if members is not latest and names(members) != names(latest):
         why = (
             f"{core.id} used the configuration (voters, learners) = {names(members)}, but the latest one "
             f"in its log was {names(latest)}"
         )
         raise ViolationError("LatestMembers", why)
+    if set(core.peers) < {*members.voters, *members.learners} - {core.id}:
+        raise ViolationError(
+            "LatestMembers", f"{core.id} had only the peers {core.peers} in {names(members)}"
+        )
     if core.quorum != len(members.voters) // 2 + 1:
         why = f"{core.id} treated {core.quorum} nodes as a majority of {sorted(members.voters)}"
         raise ViolationError("LatestMembers", why)
@@ -70,21 +169,9 @@ def may_change_members(core: Raft, effects: Sequence[Any]) -> bool:
     return core.unsettled or any(type(e) is Trace and e.kind == "members" for e in effects)
 
 
-def responded(core: Raft, reign: Reign, peer: str, m: HeartbeatReply, alone: bool) -> None:
-    reign.answered[peer], reign.active_ns[peer] = max(m.round, reign.answered.get(peer, 0)), core.now_ns
-    if not core.version and peer in core.peers:
-        reign.versions.setdefault(peer, m)
-    if alone and core.version < min(m.agreed, core.last_version) and peer in core.peers:
-        why = f"{core.id} stayed at protocol version {core.version}, although {peer} used version {m.agreed}"
-        raise ViolationError("VersionAgreed", why)
-
-
-def stays_at_first_version(core: Raft, reign: Reign) -> None:
-    """Check that a leader has a reason not to upgrade: some member may run the first release."""
-    voters, versions = core.members.voters, reign.versions
-    fresh = sum(core.fresh if n == core.id else n in versions and versions[n].fresh for n in voters)
-    waited = core.now_ns - reign.since_ns > core.config.election_ms_max * MS
-    if waited and core.last_version and 2 * fresh > len(voters) and all(m.version for m in versions.values()):
-        raise ViolationError(
-            "VersionAgreed", f"{core.id} did not upgrade a new cluster from protocol version 0"
-        )
+def listed(core: Raft, listing: dict[str, dict[str, str]]) -> None:
+    """Check that the response to ``members`` shows the committed configuration."""
+    members = core.configurations.at(core.commit)[1]
+    expected = dict.fromkeys(members.voters, "voter") | dict.fromkeys(members.learners, "learner")
+    if {name: member["state"] for name, member in listing.items()} != expected:
+        raise ViolationError("ReadConfirmed", f"{core.id} listed the members {listing}; expected {expected}")

@@ -2,16 +2,54 @@
 
 from __future__ import annotations
 
-from collections import deque
-from typing import Any
+from collections import defaultdict, deque
+from collections.abc import Sequence
+from typing import Any, TypeVar
 
+import msgspec
+
+from nodes.kernel import Send
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.configurations import Configuration
 from nodes.raft.core import Raft
-from nodes.raft.messages import HeartbeatReply
+from nodes.raft.messages import HeartbeatReply, InstallSnapshot
+
+M = TypeVar("M")
 
 KEPT_MAX = 2_000
 """how many states and unanswered requests are remembered"""
+
+
+class Peer(msgspec.Struct, gc=False):
+    """What a leader has sent to one peer and received from it."""
+
+    acknowledged: int = 0
+    hint: int = 0
+    """the highest index that it has acknowledged, and the highest after which it has asked for entries"""
+    round: int = 0
+    """the last heartbeat round that it responded to"""
+    active_ns: int = LONG_AGO
+    damaged_ns: int = LONG_AGO
+    """when it last voted or responded to a heartbeat, and when it last reported that it has no state"""
+    was_damaged: bool = False
+    excused_ns: int = LONG_AGO
+    """until when a large message explains its silence"""
+    stalled_ns: int = 0
+    """for how long it has lagged without storing anything, not counting the leader's own pauses"""
+    report: HeartbeatReply | None = None
+    """its first response to a heartbeat"""
+    neglected: int = 0
+    needy_ns: int = 0
+    """at how many ticks it responded and lagged since it last got or stored anything, and the first's time"""
+    counted_round: int = 0
+    """only a response to a later round counts towards ``neglected``"""
+    chunk: InstallSnapshot | None = None
+    """the chunk that it was sent last"""
+    needs_other_chunk: bool = False
+    useless_chunks: int = 0
+    """whether it has since reported that it has or cannot use that chunk, and how often it got it again anyway"""
+    joins: bool = False
+    """whether it can join chunks that are cut"""
 
 
 class Reign:
@@ -19,16 +57,15 @@ class Reign:
 
     def __init__(self, core: Raft) -> None:
         self.term = core.term
-        self.acknowledged: dict[str, int] = {}
-        """peer -> the last index that it acknowledged"""
+        self.peers = defaultdict(Peer, {name: Peer(active_ns=core.now_ns) for name in sorted(core.votes)})
         self.stored = 0
         """the last index of the writes of this term that are durable"""
         self.began: deque[tuple[int, int]] = deque()
         """(heartbeat round, when it was sent), from the confirmed round on"""
-        self.answered: dict[str, int] = {}
-        """peer -> the last round that it responded to"""
         self.round = self.confirmed = 0
         """the last round that was sent, and the last one that a majority responded to"""
+        self.unbinding_round = 0
+        """the last round at version 0, in which a response does not keep a follower from voting"""
         self.handed_over = False
         self.requests: dict[tuple[str, int], list[tuple[dict[str, Any], int, int]]] = {}
         """(client, msg_id) -> (body, ``round``, the cluster's commit index) at the arrival of each waiting copy"""
@@ -36,38 +73,88 @@ class Reign:
         """(client, msg_id) -> the peers that wait for the response, and None for the client itself"""
         self.served: list[tuple[str, int]] = []
         """the writes that were responded to in this step"""
-        self.since_ns = core.now_ns
-        self.active_ns = dict.fromkeys(core.votes, core.now_ns)
-        self.damaged_ns: dict[str, int] = {}
-        """peer -> when it last voted or responded to a heartbeat, and when it last reported that it has no state"""
-        self.versions: dict[str, HeartbeatReply] = {}
-        """peer -> its first response, while the cluster is at version 0"""
+        self.since_ns = self.reconfigured_ns = self.ticked_ns = core.now_ns
+        self.reconfigured_round = 0
         self.successor = ""
+        self.asked_ns = self.chosen_ns = self.told_ns = LONG_AGO
+        """when it last had a reason for a transfer, chose a successor, and told one to take over"""
+        self.trip = (0, core.term_start)
+        """the last round and the last index when the present round trip began (obligations.py)"""
+        self.owed: dict[tuple[str, int] | None, int] = {}
+        """(client, msg_id), or None for the next step of a change -> how many round trips began while it was due"""
         self.stamp = max(core.log[core.term_start - 1].time, core.sessions.now), core.now_ns
         """the time in the last entry, and the leader's clock at that entry"""
 
     def is_healthy(self, core: Raft, name: str) -> bool:
         recently_ns = core.now_ns - core.config.election_ms_max * MS
-        active_ns, damaged_ns = self.active_ns.get(name, LONG_AGO), self.damaged_ns.get(name, LONG_AGO)
-        return name == core.id or damaged_ns < recently_ns <= active_ns
+        peer = self.peers[name]
+        return name == core.id or (
+            peer.damaged_ns < recently_ns <= peer.active_ns and core.followers[name].transfer is None
+        )
+
+    def keeps_up(self, core: Raft, name: str) -> bool:
+        """Return whether a member is beyond doubt: it is healthy, has the whole log, and has never been damaged."""
+        if name == core.id:
+            return self.stored == core.log.last_index
+        peer = self.peers[name]
+        is_current = peer.round > self.reconfigured_round and peer.acknowledged == core.log.last_index
+        return is_current and not peer.was_damaged and self.is_healthy(core, name)
+
+    def copy_of(self, core: Raft, name: str) -> int:
+        """Return the last index that a member is known to have stored in this term."""
+        return self.stored if name == core.id else self.peers[name].acknowledged
 
     def confirm(self, core: Raft, members: Configuration) -> None:
         """Note the last round that a majority of ``members`` has responded to."""
-        voters, answered = members.voters, self.answered
-        rounds = sorted([self.round if name == core.id else answered.get(name, 0) for name in voters])
-        self.confirmed = max(self.confirmed, rounds[(len(rounds) - 1) // 2])
+        own, peers = core.id, self.peers
+        rounds = [self.round if name == own else peers[name].round for name in members.voters]
+        self.confirmed = max(self.confirmed, majority_of(rounds))
         while self.began and self.began[0][0] < self.confirmed:
             self.began.popleft()
 
     def lease_end_ns(self, core: Raft) -> int:
         """Return the time by the leader's clock from which another leader may exist (6.4.1)."""
         config = core.config
-        if config.reads != "lease" or self.handed_over or not self.confirmed:
+        if config.reads != "lease" or self.handed_over or self.confirmed <= self.unbinding_round:
             return LONG_AGO
         lasts_ns = (
             config.election_ms_min * MS * (1_000_000 - config.drift_ppm) // (1_000_000 + config.drift_ppm)
         )
         return self.began[0][1] + lasts_ns + 2  # rounded up
+
+
+class Relayed(msgspec.Struct, gc=False):
+    """A request that a follower has forwarded and not responded to, with the times of its arrival and last copy."""
+
+    body: dict[str, Any]
+    arrived_ns: int
+    sent_ns: int
+
+
+class Summary(msgspec.Struct):
+    """A snapshot on disk: its own ``records``, and the ``others`` since it began."""
+
+    records: list[Any]
+    others: list[Any]
+
+
+class Disk:
+    """What one process has written."""
+
+    def __init__(self, core: Raft) -> None:
+        self.hard = self.durable_hard = core.term, core.vote
+        """the term and vote that were written last, and those that are durable"""
+        self.version = core.version
+        self.last_index = core.log.last_index
+        self.hard_token = self.stored = 0
+        self.hard_writes: deque[tuple[int, tuple[int, str | None]]] = deque()
+        self.log_writes: deque[tuple[int, int, int, int]] = deque()
+        """(token, first index, last index, the node's term) of the writes that are not yet durable"""
+        self.is_compacting = False
+        self.summary: Summary | None = None
+        """the last snapshot, if it is one of those that are read back"""
+        self.compacted = core.commit, core.log.bytes_at(max(core.commit, core.log.start))
+        """the commit index at the last snapshot, and the log's cumulative size there"""
 
 
 class Node:
@@ -78,13 +165,8 @@ class Node:
         cluster.founders.update(core.configurations._founders)
         self.term, self.vote, self.role = core.term, core.vote, core.role
         self.commit, self.last_index, self.members = core.commit, core.log.last_index, core.members
-        self.machine = core.machine
-        self.hard = self.durable_hard = core.term, core.vote
-        """the term and vote that were written last, and those that are durable"""
-        self.hard_token = self.stored = 0
-        self.hard_writes: deque[tuple[int, tuple[int, str | None]]] = deque()
-        self.log_writes: deque[tuple[int, int, int, int]] = deque()
-        """(token, first index, last index, the node's term) of the writes that are not yet durable"""
+        self.machine, self.log, self.leader = core.machine, core.log, core.leader
+        self.disk = Disk(core)
         self.timers: set[str] = set()
         self.heard_ns = core.now_ns
         """when it started, or last got a message from a leader"""
@@ -100,6 +182,17 @@ class Node:
         """the writes and transfers that it has appended or forwarded, and not responded to"""
         self.chunk = (0, 0, 0)
         """(term, index, number) of the last chunk of a snapshot that it acknowledged"""
+        self.chunks: dict[tuple[int, int], int] = {}
+        """(term, index) of a snapshot -> up to which number its chunks have arrived in order"""
+        self.relayed: dict[tuple[str, int], Relayed] = {}
+        self.supporters: tuple[type, int, set[str]] | None = None
+        """``Vote`` or ``PreVote``, the term that it last asked for, and whose consent has arrived since"""
+        self.removed_at = 0
+        """the highest index in a notice of its removal, since it last heard a leader"""
+        self.busy_ns = LONG_AGO
+        """until when the large messages that were announced by it or to it may take"""
+        self.announced: set[str] = set()
+        """the peers to which it has announced a large message that it has not sent yet"""
 
 
 class Cluster:
@@ -116,10 +209,30 @@ class Cluster:
         self.founders: set[str] = set()
         self.left: set[str] = set()
         """the nodes that have seen their own removal"""
+        self.snapshots: dict[object, int] = {}
+        """circumstances -> how many snapshots began in them"""
         self.summaries: dict[int, object] = {}
         self.states: dict[int, object] = {}
         self.configurations: dict[int, object] = {}
         """commit index -> a summary of the state, a checksum of all of it, and the members"""
+
+
+def sent(effects: Sequence[Any], to: str, kind: type[M]) -> M | None:
+    """Return a step's first message of a kind to the node ``to``."""
+    for effect in effects:
+        if type(effect) is Send and type(effect.message) is kind and effect.to == to:
+            return effect.message
+    return None
+
+
+def timeouts_since(core: Raft, then_ns: int) -> float:
+    """Return the time since ``then_ns``, in units of ``election_ms_max``."""
+    return (core.now_ns - then_ns) / (core.config.election_ms_max * MS)
+
+
+def majority_of(values: list[int]) -> int:
+    """Return the highest number that a majority of ``values`` reach."""
+    return sorted(values)[(len(values) - 1) // 2]
 
 
 def is_alone(core: Raft, members: Configuration) -> bool:

@@ -5,50 +5,74 @@ from __future__ import annotations
 from typing import Any
 
 from nodes.kernel import Persist, Send
+from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants import clients, leases, membership, snapshots
-from nodes.raft.invariants.observed import Cluster, Node
+from nodes.raft.invariants import (
+    clients,
+    leases,
+    membership,
+    snapshots,
+)
+from nodes.raft.invariants.observed import (
+    KEPT_MAX,
+    Cluster,
+    Node,
+)
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import Entries, HardState
+from nodes.raft.messages import (
+    Entries,
+    HardState,
+)
 
 
-def written(node: Node, write: Persist) -> None:
-    core = node.core
+def written(node: Node, write: Persist, alone: bool) -> None:
+    core, disk = node.core, node.disk
     if write.compacts:
-        for record in write.records:
-            if (members := getattr(record, "members", None)) is not None and not members.voters:
-                raise ViolationError("LatestMembers", f"{core.id} stored a configuration without voters")
-        if write.compacts == "begins":
-            snapshots.same_state(node.cluster, core)
-            if core.snapshots.incoming is None:  # its own snapshot replaces the one that it was receiving
-                node.chunk = 0, 0, 0
-        elif write.compacts == "ends" and write.records:  # a leader's snapshot replaces the log
-            node.log_writes.append((write.token, 0, 0, 0))
+        snapshots.written(node, write, alone)
         return
+    if disk.summary is not None:
+        disk.summary.others += write.records
+        if len(disk.summary.others) > KEPT_MAX:
+            disk.summary = None
     for record in write.records:
         if type(record) is Entries:
             first, entries = record.first, record.entries
-            node.log_writes.append((write.token, first, first + len(entries) - 1, core.term))
+            last = first + len(entries) - 1
+            if first > disk.last_index + 1 or (
+                last < disk.last_index and last < node.cluster.matched.get((core.id, disk.hard[0]), 0)
+            ):
+                raise ViolationError(
+                    "LogKept",
+                    f"{core.id} wrote the entries {first} to {last}, which left a gap or dropped acknowledged ones",
+                )
+            disk.last_index = last
+            disk.log_writes.append((write.token, first, last, core.term))
             if first <= node.last_index or [entry for entry in entries if entry.members]:
                 membership.latest_members(core)
             if node.reign is not None and entries[0].term == node.reign.term:
-                clients.appended(node, node.reign, entries)
+                clients.appended(node, node.reign, record, alone)
         elif type(record) is HardState:
-            node.hard, node.hard_token = (record.term, record.vote), write.token
-            node.hard_writes.append((write.token, node.hard))
+            disk.hard, disk.hard_token = (record.term, record.vote), write.token
+            disk.version = record.version
+            disk.hard_writes.append((write.token, disk.hard))
 
 
 def synced(node: Node, token: int) -> None:
     """Note the term and vote that a restart must find, even if the node never gets ``Stored``."""
-    while node.hard_writes and node.hard_writes[0][0] <= token:
-        node.durable_hard = node.hard_writes.popleft()[1]
+    disk = node.disk
+    while disk.hard_writes and disk.hard_writes[0][0] <= token:
+        disk.durable_hard = disk.hard_writes.popleft()[1]
 
 
 def stored(node: Node, token: int) -> None:
-    node.stored, reign = token, node.reign
-    synced(node, token)
-    while node.log_writes and node.log_writes[0][0] <= token:
-        _, _, last, term = node.log_writes.popleft()
+    core, disk, reign = node.core, node.disk, node.reign
+    disk.stored = token
+    if disk.hard_writes:
+        synced(node, token)
+    if disk.is_compacting:
+        snapshots.goes_on(core, token)
+    while disk.log_writes and disk.log_writes[0][0] <= token:
+        _, _, last, term = disk.log_writes.popleft()
         if reign is not None and term == reign.term:
             reign.stored = last
 
@@ -56,14 +80,15 @@ def stored(node: Node, token: int) -> None:
 def promised(node: Node, send: Send, vote: tuple[int, str] | None) -> None:
     """Check that a message waits until its term, and the ``vote`` if there is one, are durable."""
     m: Any = send.message
+    disk = node.disk
     if (
-        node.hard[0] != m.term
-        or (vote and node.hard != vote)
-        or node.hard_token > (send.after or node.stored)
+        disk.hard[0] != m.term
+        or (vote and disk.hard != vote)
+        or disk.hard_token > (send.after or disk.stored)
     ):
         why = (
             f"{node.core.id} sent a message ({type(m).__name__}, term {m.term}) without waiting for a "
-            f"durable record of that term{' and vote' if vote else ''}; it last wrote (term, vote) = {node.hard}"
+            f"durable record of that term{' and vote' if vote else ''}; it last wrote (term, vote) = {disk.hard}"
         )
         raise ViolationError("DurableFirst", why)
 
@@ -73,7 +98,7 @@ def started(cluster: Cluster, core: Raft, before: Node | None) -> Node:
     node = Node(cluster, core)
     if before is None:
         return node
-    term, vote = before.durable_hard
+    term, vote = before.disk.durable_hard
     if core.term < term or (core.term == term and vote not in (None, core.vote)):
         why = (
             f"{core.id} had stored term {term} (voted for {vote}), but restarted in term {core.term} "
@@ -81,12 +106,25 @@ def started(cluster: Cluster, core: Raft, before: Node | None) -> Node:
         )
         raise ViolationError("VoteKept", why)
     had, has = ((log.last_index, log.last_term) for log in (before.core.log, core.log))
-    if not before.log_writes and had != has:
+    if not before.disk.log_writes and had != has:
         why = (
             f"the durable log of {core.id} ended at index {had[0]} (term {had[1]}), but after a restart "
             f"it ended at index {has[0]} (term {has[1]})"
         )
         raise ViolationError("LogKept", why)
+    kept = min([had[0], *(first - 1 for _, first, _, _ in before.disk.log_writes)])
+    if has[0] < kept:
+        raise ViolationError(
+            "LogKept", f"{core.id} had stored entry {kept}, but after a restart its log ended at {has[0]}"
+        )
+    if not before.disk.hard_writes and core.version < before.version:
+        raise ViolationError(
+            "VersionAgreed", f"{core.id} forgot protocol version {before.version} in a restart"
+        )
+    if core.commit < core.log.start:
+        raise ViolationError("LogKept", f"{core.id} restarted with a gap between its state and its log")
+    if before.bound_ns != LONG_AGO:  # a node cannot tell for how long it was down
+        before.bound_ns = core.now_ns + core.config.election_ms_min * MS
     if core.config.reads == "lease" and before.bound_ns > core.now_ns:
         node.bound_ns = before.bound_ns
         leases.bound(node)

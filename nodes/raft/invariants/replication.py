@@ -6,11 +6,91 @@ from collections.abc import Sequence
 from typing import Any
 
 from nodes.kernel import Send
-from nodes.raft.core import LEADER, Raft
-from nodes.raft.invariants import membership, persistence, snapshots
-from nodes.raft.invariants.observed import Node, Reign, remember
+from nodes.raft.config import LARGE_BYTES
+from nodes.raft.core import FOLLOWER, LEADER, Raft
+from nodes.raft.invariants import (
+    elections,
+    large_messages,
+    persistence,
+    refusals,
+    snapshots,
+)
+from nodes.raft.invariants.observed import (
+    Node,
+    Reign,
+    majority_of,
+    remember,
+    sent,
+)
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import Append, Appended
+from nodes.raft.messages import (
+    Append,
+    Appended,
+)
+
+
+def sent_append(node: Node, send: Send, events: Sequence[Any]) -> None:
+    """Check the limits on a batch of entries, and on the bytes in flight before it."""
+    m: Any = send.message
+    core, reign = node.core, node.reign
+    if reign is None or m.term != reign.term:
+        return
+    peer, log, config, prev, count = reign.peers[send.to], core.log, core.config, m.prev_index, len(m.entries)
+    peer.neglected, peer.counted_round = 0, reign.round
+    if not count or prev < log.start:
+        return
+    size = log.bytes_between(prev, prev + count)
+    if size > LARGE_BYTES:
+        large_messages.sends(node, send)
+    if count > 1 and (count > config.append_entries_max or size > config.append_bytes_max):
+        raise ViolationError(
+            "FlowLimited", f"{core.id} sent {send.to} too much in one message: {count} entries, {size} bytes"
+        )
+    if prev > peer.acknowledged and len(events) == 1:
+        arrived = max(
+            peer.acknowledged, core.followers[send.to].match or core.term_start - 1, peer.hint, log.start
+        )
+        if prev > arrived and (size := log.bytes_between(arrived, prev)) > config.inflight_bytes_max:
+            raise ViolationError(
+                "FlowLimited", f"{core.id} sent {send.to} more entries while {size} bytes were unacknowledged"
+            )
+
+
+def got_append(node: Node, src: str, m: Append, effects: Sequence[Any], alone: bool) -> None:
+    """Check that the response to entries brings the leader nearer to a match."""
+    if not elections.heard(node, src, m.term, alone):
+        return
+    core, answer, prev = node.core, sent(effects, src, Appended), m.prev_index
+    if answer is None:
+        is_useful = core.token > node.disk.stored or (
+            not m.entries and prev <= node.cluster.matched.get((core.id, m.term), 0)
+        )
+    elif answer.ok:
+        is_useful = answer.index >= prev + len(m.entries) or answer.index > prev
+    else:
+        is_useful = answer.index < prev and prev >= core.log.start and not core.log.has(prev, m.prev_term)
+    if not is_useful:
+        why = f"{core.id} responded to {len(m.entries)} entries after index {prev} with the useless {answer}"
+        raise ViolationError("RepairAdvances", why)
+    if answer is not None and answer.ok and answer.lacks_state != core.lacks_state:
+        raise ViolationError("RepairAdvances", f"{core.id} misinformed {src} about whether it has a state")
+
+
+def got_appended(node: Node, src: str, m: Appended, effects: Sequence[Any], alone: bool) -> None:
+    core, reign = node.core, node.reign
+    if reign is None:
+        return
+    peer = reign.peers[src]
+    if m.term == reign.term:
+        if m.ok:
+            if m.index > peer.acknowledged:
+                peer.acknowledged, peer.neglected, peer.stalled_ns = m.index, 0, 0
+        else:
+            peer.hint = max(peer.hint, m.index, m.rejected - 1)
+            if alone and src in node.members:
+                _repairs(core, src, m, effects)
+    if alone and src in core.followers and core.followers[src].match > peer.acknowledged:
+        counted_copies(core, reign)
 
 
 def sent_appended(node: Node, send: Send, _: Sequence[Any]) -> None:
@@ -20,8 +100,8 @@ def sent_appended(node: Node, send: Send, _: Sequence[Any]) -> None:
     core, index, key = node.core, m.index, (node.core.id, m.term)
     if index > node.cluster.matched.get(key, 0):
         node.cluster.matched[key] = index
-    durable = send.after or node.stored
-    for token, first, _last, _term in node.log_writes:
+    durable = send.after or node.disk.stored
+    for token, first, _last, _term in node.disk.log_writes:
         if token > durable and first <= index:
             raise ViolationError(
                 "DurableFirst",
@@ -41,17 +121,21 @@ def sent_appended(node: Node, send: Send, _: Sequence[Any]) -> None:
                 f"log of leader {leader.id} at that index"
             )
             raise ViolationError("MatchIsTrue", why)
+    if index > node.disk.last_index:
+        raise ViolationError(
+            "DurableFirst", f"{core.id} acknowledged entry {index} without having written it"
+        )
 
 
-def repairs(core: Raft, peer: str, m: Appended, effects: Sequence[Any]) -> None:
+def _repairs(core: Raft, peer: str, m: Appended, effects: Sequence[Any]) -> None:
     """Check that a leader goes back after a rejection, unless the follower has acknowledged that entry since."""
     progress = core.followers[peer]
-    sent = [e.message for e in effects if type(e) is Send and e.to == peer and type(e.message) is Append]
+    appends = [e.message for e in effects if type(e) is Send and e.to == peer and type(e.message) is Append]
     earliest = core.log.start if core.lacks_state else 0  # it has no snapshot to send for earlier entries
     # The follower's hint only saves time. Any point before the rejected entry leads to a match.
     latest = max(m.index, m.rejected - 1, progress.match, earliest)
-    resumes = min([progress.next - 1, *(append.prev_index for append in sent)])
-    if progress.repair_round is not None and not sent:
+    resumes = min([progress.next - 1, *(append.prev_index for append in appends)])
+    if progress.repair_round is not None and not appends:
         resumes = min(resumes, progress.repair_prev)  # large entries are on their way from there
     if m.rejected > progress.match and resumes > latest:
         why = (
@@ -64,7 +148,7 @@ def repairs(core: Raft, peer: str, m: Appended, effects: Sequence[Any]) -> None:
 def counted_copies(core: Raft, reign: Reign) -> None:
     """Check that a leader counts only the copies that were reported to it in its own term."""
     for peer, progress in core.followers.items():
-        if progress.match > reign.acknowledged.get(peer, 0):
+        if progress.match > reign.peers[peer].acknowledged:
             why = (
                 f"{core.id} counted entry {progress.match} as replicated on {peer}, although {peer} had "
                 "not acknowledged it"
@@ -78,6 +162,23 @@ def counted_copies(core: Raft, reign: Reign) -> None:
         raise ViolationError("MatchIsTrue", f"{why} in term {core.term}")
 
 
+def _first_commit(node: Node) -> None:
+    """Check that the first node to commit an entry is a leader, to which a majority has reported its copies."""
+    core, reign = node.core, node.reign
+    node.cluster.commit = core.commit
+    if reign is not None and core.members is node.members:
+        copies = [reign.copy_of(core, name) for name in core.members.voters]
+        if core.commit > majority_of(copies):
+            raise ViolationError(
+                "MatchIsTrue",
+                f"{core.id} committed entry {core.commit}, but its voters had stored only up to {copies}",
+            )
+    elif node.role is FOLLOWER:
+        raise ViolationError(
+            "CommitIsMatched", f"{core.id} committed entry {core.commit} before any leader had"
+        )
+
+
 def committed(node: Node, events: Sequence[Any]) -> None:
     core, commit = node.core, node.core.commit
     if node.reign is not None:
@@ -89,10 +190,10 @@ def committed(node: Node, events: Sequence[Any]) -> None:
     ):
         why = f"{core.id} committed entry {commit} without having acknowledged it to the leader of term {core.term}"
         raise ViolationError("CommitIsMatched", why)
-    node.cluster.commit = max(node.cluster.commit, commit)
+    if commit > node.cluster.commit:
+        _first_commit(node)
     if core.machine is not node.machine:
-        snapshots.same_state(node.cluster, core)
-        membership.latest_members(core)
+        snapshots.installed(node, events)
     elif commit > core.log.start:
         entry, sessions = core.log[commit], core.sessions
         if entry.body and entry.time == sessions.now and not sessions.has_seen(entry.client, entry.msg_id):
@@ -101,9 +202,15 @@ def committed(node: Node, events: Sequence[Any]) -> None:
                 "client's session"
             )
             raise ViolationError("SessionKept", why)
-        if node.version and node.role is not LEADER and node.reign is None:
-            snapshots.bounded(core)
-    summary = core.machine.figures, core.sessions.now
+        if entry.body and node.reign is not None and commit == node.commit + 1:
+            refusals.applied(node, entry)
+        if entry.time > sessions.now:
+            raise ViolationError(
+                "TimeFlows", f"{core.id} applied entry {commit} without advancing to its time"
+            )
+        if node.version:
+            snapshots.bounded(node, events)
+    summary = core.machine.figures, core.sessions.now, core.log[commit].term
     if remember(node.cluster.summaries, commit, summary) != summary:
         raise ViolationError(
             "SameState",

@@ -8,60 +8,212 @@ from zlib import crc32
 
 import msgspec
 
-from nodes.kernel import Send
-from nodes.raft.core import Raft
-from nodes.raft.invariants.observed import Cluster, Node, names, remember
+from nodes.kernel import Persist
+from nodes.machine import Machine
+from nodes.raft.configurations import Configuration
+from nodes.raft.core import LEADER, Raft
+from nodes.raft.invariants import (
+    membership,
+)
+from nodes.raft.invariants.observed import (
+    Cluster,
+    Node,
+    Summary,
+    names,
+    remember,
+)
 from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.log import recover
+from nodes.raft.messages import (
+    Beginning,
+    Snapshot,
+)
+from nodes.sessions import Sessions
 
 _encode = msgspec.msgpack.Encoder().encode
 
 
-def sent_snapshot(node: Node, send: Send, _: Sequence[Any]) -> None:
-    m: Any = send.message
+def written(node: Node, write: Persist, alone: bool) -> None:
+    """Check a write that belongs to a snapshot."""
+    core, disk = node.core, node.disk
+    for record in write.records:
+        if (members := getattr(record, "members", None)) is not None and not members.voters:
+            raise ViolationError("LatestMembers", f"{core.id} stored a configuration without voters")
+        if members is not None or (type(record) is Snapshot and record.number == 1):
+            describes_commit(core, record)
+    if write.compacts == "begins":
+        _begins(node, write, alone)
+    elif write.compacts == "goes on":
+        if disk.summary is not None:
+            disk.summary.records += write.records
+    elif write.compacts == "ends":
+        if write.records:  # a leader's snapshot replaces the log
+            disk.log_writes.append((write.token, 0, 0, 0))
+            disk.last_index, node.chunk = max(core.log.last_index, write.records[0].index), (0, 0, 0)
+        if disk.summary is not None:
+            disk.summary.others += write.records
+            if alone:
+                _recovers(node, disk.summary, has_state=not core.lacks_state and core.commit > 0)
+        closed(core)
+    disk.is_compacting = write.compacts != "ends"
+
+
+def _begins(node: Node, write: Persist, alone: bool) -> None:
+    """Check the beginning of a snapshot. Only some are read back, because that costs as much as a restart."""
+    core, disk = node.core, node.disk
+    is_own = core.snapshots.incoming is None
+    if is_own:  # it replaces the one that the node was receiving
+        node.chunk = 0, 0, 0
+    is_settled = alone and core.machine is node.machine
+    if is_settled and disk.summary is not None and not disk.is_compacting and core.configurations.latest[0]:
+        disk.summary.others += write.records
+        _recovers(node, disk.summary)  # the new snapshot may never be finished
+    disk.summary, disk.compacted = None, (core.commit, core.log.bytes_at(core.commit))
+    has_tail, is_changing = core.commit < core.log.last_index, core.commit < core.configurations.latest[0]
+    kind = is_own, core.role, has_tail, is_changing, core.lacks_state, core.configurations.latest[0] > 0
+    count = node.cluster.snapshots[kind] = node.cluster.snapshots.get(kind, 0) + 1
+    same_state(node.cluster, core)
+    if count.bit_count() == 1:
+        disk.summary = Summary([], list(write.records))
+        if is_settled:
+            _recovers(node, disk.summary)  # all that is left if the snapshots get damaged
+
+
+def _recovers(node: Node, summary: Summary, *, has_state: bool = False) -> None:
+    """Check what a restart would find in the records that replace all earlier ones."""
+    core, disk = node.core, node.disk
+    found = recover([*summary.records, *summary.others], core.machine_type, core.config.session_ms)
+    has, had = (
+        (found.term, found.vote, found.version, found.log.last_index),
+        (*disk.hard, disk.version, disk.last_index),
+    )
+    if has != had:
+        raise ViolationError(
+            "LogKept",
+            f"{core.id} would restart with (term, vote, version, last index) = {has}; expected {had}",
+        )
+    state, (at, members) = found.state, found.members
+    applied = found.log.start if state is None else state.index
+    if has_state and state is None:
+        raise ViolationError(
+            "SameState", f"{core.id} finished a snapshot from which a restart would get no state"
+        )
+    if at > applied or (
+        members is None and core.members.change and 0 < core.configurations.latest[0] <= applied
+    ):
+        raise ViolationError(
+            "LatestMembers", f"{core.id} would restart without the members at index {applied}"
+        )
+    if state is not None:
+        if not found.log.has(state.index, state.term):
+            raise ViolationError(
+                "LogKept", f"{core.id} would restart with a log that does not continue its snapshot"
+            )
+        state.machine.loaded(state.sessions.now)
+        _same_data(node.cluster, core, state.index, state.machine, state.sessions)
+    if members is not None:
+        _same_members(node.cluster, core, at, members)
+
+
+def describes_commit(core: Raft, record: Snapshot | Beginning) -> None:
+    """Check that a record for the commit index has the term and the members of that index."""
+    at, members = core.configurations.at(core.commit)
+    if record.index == core.commit and (
+        record.term != core.log[core.commit].term
+        or (at and record.members != members and names(record.members or Configuration({})) != names(members))
+    ):
+        raise ViolationError(
+            "LatestMembers",
+            f"{core.id}'s snapshot at index {record.index} had the term or the members of another index",
+        )
+
+
+def installed(node: Node, events: Sequence[Any]) -> None:
+    """Check that a leader's snapshot takes nothing away: a leader may have counted the entries that follow it."""
+    core, log = node.core, node.core.log
+    if len(events) == 1 and (
+        core.commit < node.commit
+        or (node.log.has(core.commit, log[core.commit].term) and log.last_index < node.last_index)
+    ):
+        raise ViolationError(
+            "LogKept", f"{core.id} lost entries that followed the snapshot at index {core.commit}"
+        )
+    if core.lacks_state:
+        raise ViolationError(
+            "RepairAdvances", f"{core.id} installed a snapshot, but still counted as damaged"
+        )
+    same_state(node.cluster, core)
+    membership.latest_members(core)
+    node.log, node.disk.compacted = log, (core.commit, log.bytes_at(core.commit))
+
+
+def goes_on(core: Raft, stored: int) -> None:
+    """Check that an unfinished snapshot waits for a write or for a chunk. Until it ends, the old log stays."""
+    if stored >= core.token and core.snapshots.incoming is None:
+        raise ViolationError("WorkFinished", f"{core.id} stopped writing its snapshot before the end")
+
+
+def closed(core: Raft) -> None:
+    """Check that no abandoned snapshot stays open. It would keep a copy of every value that is overwritten."""
+    peers = core.peers if core.role is LEADER else ()
+    used = (core.snapshots.saving is not None) + sum(
+        core.followers[name].transfer is not None for name in peers
+    )
+    if len(core.sessions._readers) > used:
+        raise ViolationError(
+            "LogBounded", f"{core.id} kept a snapshot open that it was neither saving nor sending"
+        )
+
+
+def bounded(node: Node, events: Sequence[Any]) -> None:
+    """Check sessions, and applied entries in memory and on disk. They go in batches, so they may exceed a limit."""
     core = node.core
-    if m.piece.index > core.commit:
-        why = (
-            f"{core.id} sent a snapshot taken at index {m.piece.index}, but had applied entries only up "
-            f"to index {core.commit}"
-        )
-        raise ViolationError("SameState", why)
-    if m.piece.number == 1:
-        same_state(node.cluster, core)
-
-
-def sent_snapshot_arrived(node: Node, send: Send, _: Sequence[Any]) -> None:
-    m: Any = send.message
-    if not m.number:
+    log, config, commit = core.log, core.config, core.commit
+    entries_max, bytes_max, end = 2 * config.log_entries_max, 2 * config.log_bytes_max, log.bytes_at(commit)
+    expired_ms = core.sessions.now - 2 * config.session_ms
+    if expired_ms > 0 and core.sessions and next(iter(core.sessions.values()))[2] < expired_ms:
+        raise ViolationError("LogBounded", f"{core.id} kept a session for more than twice its lifetime")
+    if commit <= entries_max and end <= bytes_max:
         return
-    if (m.term, m.index) == node.chunk[:2] and m.number < node.chunk[2]:
-        why = (
-            f"{node.core.id} went back from chunk {node.chunk[2]} to chunk {m.number} while receiving the "
-            f"snapshot at index {m.index}"
+    needed = commit
+    if node.role is LEADER or node.reign is not None:  # it may keep what a follower lacks
+        positions = (
+            p.match if p.transfer is None else min(p.match, p.transfer.index) for p in core.followers.values()
         )
-        raise ViolationError("RepairAdvances", why)
-    node.chunk = m.term, m.index, m.number
-
-
-def bounded(core: Raft) -> None:
-    """Check the applied entries in memory. They are dropped in batches, so they may exceed a limit somewhat."""
-    log, config = core.log, core.config
-    entries, size = core.commit - log.start, log.bytes_between(log.start, core.commit)
-    if entries > 2 * config.log_entries_max or size > 2 * config.log_bytes_max:
+        needed = max(log.start, min([commit, *positions])) if len(events) == 1 and node.reign else log.start
+    entries, size = needed - log.start, log.bytes_between(log.start, needed)
+    if entries > entries_max or size > bytes_max:
         why = f"{core.id} kept too many applied log entries in memory ({entries} entries, {size} bytes)"
         raise ViolationError("LogBounded", why)
+    held = core.snapshots
+    entries, size = commit - node.disk.compacted[0], end - node.disk.compacted[1]
+    is_busy = held.saving is not None or (held.incoming is not None and held.incoming.index > commit)
+    if (entries > entries_max or size > bytes_max) and size > held.bytes and not is_busy and len(events) == 1:
+        raise ViolationError(
+            "LogBounded",
+            f"{core.id} took no snapshot, although its log had grown by {entries} entries, {size} bytes",
+        )
 
 
 def same_state(cluster: Cluster, core: Raft) -> None:
     """Compare the whole state with any earlier one at this index. Called where a snapshot is made or loaded."""
     if core.lacks_state or not core.commit:
         return
-    sessions, at = core.sessions, core.commit
-    live = [item for item in sessions.items() if sessions.has_seen(item[0], item[1][0])]
-    state = crc32(_encode((core.machine.figures, core.machine.tables, sessions.now, live)))
+    _same_data(cluster, core, core.commit, core.machine, core.sessions)
+    _same_members(cluster, core, core.commit, core.configurations.at(core.commit)[1])
+
+
+def _same_data(cluster: Cluster, core: Raft, at: int, machine: Machine, sessions: Sessions) -> None:
+    oldest = sessions.now - core.config.session_ms
+    live = [item for item in sessions.items() if item[1][2] >= oldest]
+    state = crc32(_encode((machine.figures, machine.tables, sessions.now, live)))
     if remember(cluster.states, at, state) != state:
         why = f"{core.id}'s data or sessions at index {at} differed from those seen earlier at that index"
         raise ViolationError("SameState", why)
-    members = names(core.configurations.at(at)[1])
+
+
+def _same_members(cluster: Cluster, core: Raft, at: int, configuration: Configuration) -> None:
+    members = names(configuration)
     if members[0] and (known := remember(cluster.configurations, at, members)) != members:
         why = (
             f"{core.id} had the configuration (voters, learners) = {members} at index {at}, but "

@@ -20,11 +20,11 @@ from nodes.description import builder
 from nodes.kernel import Receive, Reply, Request, Send, Start, Trace
 from nodes.raft import bugs
 from nodes.raft.core import Raft, RaftConfig
-from nodes.raft.invariants import RaftState, ViolationError
+from nodes.raft.invariants import ViolationError
 from nodes.raft.messages import Forwarded, RequestPreVote, SnapshotArrived, Vote
 from nodes.sessions import Sessions
 from nodes.systems import SYSTEMS
-from tests.nodes.raft.paper.members import Timed
+from tests.nodes.raft.paper.members import Checked
 from tests.sample_size import seeds
 
 SEEDS_MAX = 100
@@ -281,19 +281,6 @@ def test_a_leader_need_not_follow_the_hint_in_a_rejection(monkeypatch):
     for seed in range(20):
         Recording(make_plan(short_run(space, seed)), None).make(None, observe)
     assert failed == []
-
-
-class Checked(Timed):
-    """A cluster whose steps the invariants check."""
-
-    def __init__(self, *arguments, **settings):
-        self.check = RaftState()
-        super().__init__(*arguments, **settings)
-
-    def feed(self, member, event):
-        effects = member.core.handle(event, self.now)
-        self.check(member.name, member.core, event, effects, self.now)
-        self.perform(member, effects)
 
 
 def sessions_after_one_commit(apart_ms):

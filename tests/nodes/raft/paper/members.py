@@ -18,6 +18,7 @@ from nodes.kernel import (
     Timer,
 )
 from nodes.raft.core import Raft
+from nodes.raft.invariants import RaftState
 from nodes.raft.messages import Entries, Entry, HardState, Vote
 from nodes.systems import build_raft
 from tests.nodes.raft.interaction.driver import Conversation
@@ -208,3 +209,16 @@ class Timed(Cluster):
     def answers(self, client):
         """Return the type of each reply to a client, or its code if it is an error."""
         return [r.body.get("code", r.body["type"]) for r in self.replies if r.client == client]
+
+
+class Checked(Timed):
+    """A cluster whose steps the invariants check."""
+
+    def __init__(self, *arguments, **settings):
+        self.check = RaftState()
+        super().__init__(*arguments, **settings)
+
+    def feed(self, member, event):
+        effects = member.core.handle(event, self.now)
+        self.check(member.name, member.core, event, effects, self.now)
+        self.perform(member, effects)

@@ -1,0 +1,50 @@
+"""Invariants of large messages, which hold up the heartbeats behind them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from nodes.kernel import Send, SetTimer
+from nodes.raft.config import MS
+from nodes.raft.core import Raft
+from nodes.raft.invariants.observed import (
+    Node,
+    timeouts_since,
+)
+from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.messages import (
+    Heartbeat,
+)
+
+
+def expects(node: Node, pause_ms: int) -> None:
+    node.busy_ns = max(node.busy_ns, node.core.now_ns) + pause_ms * MS
+
+
+def announces(node: Node, to: str, pause_ms: int) -> None:
+    node.announced.add(to)
+    peer = node.reign.peers[to] if node.reign is not None else None
+    if peer is not None and peer.round and 0 < timeouts_since(node.core, peer.active_ns) < 1:
+        peer.excused_ns = max(peer.excused_ns, peer.active_ns + pause_ms * MS)
+    expects(node, pause_ms)
+
+
+def sends(node: Node, send: Send) -> None:
+    """Check that a message of more than ``LARGE_BYTES`` was announced."""
+    if send.to not in node.announced:
+        raise ViolationError(
+            "LargeAnnounced",
+            f"{node.core.id} sent {send.to} a large {type(send.message).__name__} without announcing it",
+        )
+    node.announced.remove(send.to)
+
+
+def waits(core: Raft, m: Heartbeat, effects: Sequence[Any]) -> None:
+    """Check that a follower gives the message that ``m`` announces its time."""
+    timers = [e for e in effects if type(e) is SetTimer and e.name == "election"]
+    if not timers or timers[-1].delay_ns_min < m.pause_ms * MS:
+        raise ViolationError(
+            "LargeAnnounced",
+            f"{core.id} did not postpone its election by the {m.pause_ms} ms that were announced",
+        )
