@@ -7,22 +7,10 @@ from typing import Any
 
 from nodes.kernel import Send
 from nodes.raft.config import LARGE_BYTES
-from nodes.raft.invariants import (
-    elections,
-    large_messages,
-    snapshots,
-)
-from nodes.raft.invariants.observed import (
-    Node,
-    remember,
-    sent,
-)
+from nodes.raft.invariants import elections, large_messages, snapshots
+from nodes.raft.invariants.observed import Node, remember, sent
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import (
-    Appended,
-    InstallSnapshot,
-    SnapshotArrived,
-)
+from nodes.raft.messages import Appended, InstallSnapshot, SnapshotArrived
 
 
 def sent_chunk(node: Node, send: Send, events: Sequence[Any]) -> None:

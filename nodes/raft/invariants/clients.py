@@ -10,24 +10,10 @@ from nodes.kernel import Reply, Request, Send
 from nodes.raft import changes
 from nodes.raft.config import LARGE_BYTES, MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants import (
-    large_messages,
-    membership,
-    refusals,
-)
-from nodes.raft.invariants.observed import (
-    Node,
-    Reign,
-    is_alone,
-    remember,
-    sent,
-)
+from nodes.raft.invariants import large_messages, membership, refusals
+from nodes.raft.invariants.observed import Node, Reign, is_alone, remember, sent
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import (
-    Entries,
-    Forward,
-    Forwarded,
-)
+from nodes.raft.messages import Entries, Forward, Forwarded
 from nodes.raft.service import MEMBERS, TRANSFER, size_of
 
 UNSERVED = (kernel.TIMEOUT, kernel.NOT_SUPPORTED, kernel.TEMPORARILY_UNAVAILABLE, kernel.MALFORMED_REQUEST)

@@ -8,20 +8,8 @@ from typing import Any
 from nodes.kernel import Persist, Receive, Send, SetTimer, Stored, Trace
 from nodes.raft.config import MS
 from nodes.raft.core import CANDIDATE, FOLLOWER, LEADER, Raft
-from nodes.raft.invariants import (
-    leases,
-    membership,
-    persistence,
-    replication,
-)
-from nodes.raft.invariants.observed import (
-    Cluster,
-    Node,
-    Reign,
-    is_alone,
-    sent,
-    timeouts_since,
-)
+from nodes.raft.invariants import leases, membership, persistence, replication
+from nodes.raft.invariants.observed import Cluster, Node, Reign, is_alone, sent, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.messages import (
     Append,

@@ -7,18 +7,10 @@ from typing import Any
 
 from nodes.kernel import Reply, Send
 from nodes.raft.config import LARGE_BYTES, MS
-from nodes.raft.invariants import (
-    clients,
-    large_messages,
-)
-from nodes.raft.invariants.observed import (
-    Node,
-    Relayed,
-)
+from nodes.raft.invariants import clients, large_messages
+from nodes.raft.invariants.observed import Node, Relayed
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import (
-    Forwarded,
-)
+from nodes.raft.messages import Forwarded
 from nodes.raft.service import size_of
 
 

@@ -7,20 +7,10 @@ from typing import Any
 
 from nodes.kernel import Send
 from nodes.raft.core import Raft
-from nodes.raft.invariants import (
-    leases,
-    versions,
-)
-from nodes.raft.invariants.observed import (
-    Node,
-    Reign,
-    timeouts_since,
-)
+from nodes.raft.invariants import leases, versions
+from nodes.raft.invariants.observed import Node, Reign, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import (
-    RequestVote,
-    TakeOver,
-)
+from nodes.raft.messages import RequestVote, TakeOver
 
 
 def chosen(core: Raft, reign: Reign, alone: bool) -> None:

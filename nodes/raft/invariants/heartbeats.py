@@ -16,17 +16,9 @@ from nodes.raft.invariants import (
     persistence,
     versions,
 )
-from nodes.raft.invariants.observed import (
-    KEPT_MAX,
-    Node,
-    sent,
-)
+from nodes.raft.invariants.observed import KEPT_MAX, Node, sent
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import (
-    Heartbeat,
-    HeartbeatReply,
-    SnapshotArrived,
-)
+from nodes.raft.messages import Heartbeat, HeartbeatReply, SnapshotArrived
 
 
 def sent_heartbeat(node: Node, send: Send, _: Sequence[Any]) -> None:

@@ -8,14 +8,9 @@ from typing import Any
 from nodes.kernel import Send, SetTimer
 from nodes.raft.config import MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants.observed import (
-    Node,
-    timeouts_since,
-)
+from nodes.raft.invariants.observed import Node, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import (
-    Heartbeat,
-)
+from nodes.raft.messages import Heartbeat
 
 
 def expects(node: Node, pause_ms: int) -> None:

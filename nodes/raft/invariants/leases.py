@@ -5,11 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from nodes.raft.core import Raft
-from nodes.raft.invariants.observed import (
-    Node,
-    Reign,
-    is_alone,
-)
+from nodes.raft.invariants.observed import Node, Reign, is_alone
 from nodes.raft.invariants.violation import ViolationError
 
 

@@ -10,17 +10,8 @@ from nodes.raft import changes
 from nodes.raft.config import MS
 from nodes.raft.configurations import Change, Configuration
 from nodes.raft.core import LEADER, Raft
-from nodes.raft.invariants import (
-    leases,
-    versions,
-)
-from nodes.raft.invariants.observed import (
-    Cluster,
-    Node,
-    Reign,
-    names,
-    timeouts_since,
-)
+from nodes.raft.invariants import leases, versions
+from nodes.raft.invariants.observed import Cluster, Node, Reign, names, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
 
 

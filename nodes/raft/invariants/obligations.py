@@ -13,19 +13,8 @@ from nodes.kernel import Reply
 from nodes.raft import changes
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.core import SHARING_TIMEOUTS, Raft
-from nodes.raft.invariants import (
-    hand_over,
-    leases,
-    snapshots,
-    versions,
-)
-from nodes.raft.invariants.observed import (
-    Node,
-    Peer,
-    Reign,
-    majority_of,
-    timeouts_since,
-)
+from nodes.raft.invariants import hand_over, leases, snapshots, versions
+from nodes.raft.invariants.observed import Node, Peer, Reign, is_alone, majority_of, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
 
 TRIPS_MAX = 2
@@ -107,7 +96,8 @@ def _finishes(core: Raft, reign: Reign) -> None:
     """At the end of a round trip, check that no work has been due for too many of them."""
     if reign.owed:
         reign.confirm(core, core.members)
-        if reign.confirmed <= reign.trip[0] or core.commit < reign.trip[1]:
+        is_confirmed = reign.confirmed > reign.trip[0] or is_alone(core, core.members)
+        if not is_confirmed or core.commit < reign.trip[1]:
             return
     reign.trip = reign.round, core.log.last_index
     reign.owed = {work: reign.owed.get(work, 0) + 1 for work in _due(core, reign)}

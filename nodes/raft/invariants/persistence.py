@@ -7,22 +7,10 @@ from typing import Any
 from nodes.kernel import Persist, Send
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants import (
-    clients,
-    leases,
-    membership,
-    snapshots,
-)
-from nodes.raft.invariants.observed import (
-    KEPT_MAX,
-    Cluster,
-    Node,
-)
+from nodes.raft.invariants import clients, leases, membership, snapshots
+from nodes.raft.invariants.observed import KEPT_MAX, Cluster, Node
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import (
-    Entries,
-    HardState,
-)
+from nodes.raft.messages import Entries, HardState
 
 
 def written(node: Node, write: Persist, alone: bool) -> None:

@@ -11,15 +11,9 @@ from nodes import kernel
 from nodes.kv import KeyValue
 from nodes.raft import changes
 from nodes.raft.core import Raft
-from nodes.raft.invariants.observed import (
-    Node,
-    Reign,
-)
+from nodes.raft.invariants.observed import Node, Reign
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import (
-    Entry,
-    Forward,
-)
+from nodes.raft.messages import Entry, Forward
 from nodes.raft.service import MEMBERS, TRANSFER
 
 

@@ -8,25 +8,10 @@ from typing import Any
 from nodes.kernel import Send
 from nodes.raft.config import LARGE_BYTES
 from nodes.raft.core import FOLLOWER, LEADER, Raft
-from nodes.raft.invariants import (
-    elections,
-    large_messages,
-    persistence,
-    refusals,
-    snapshots,
-)
-from nodes.raft.invariants.observed import (
-    Node,
-    Reign,
-    majority_of,
-    remember,
-    sent,
-)
+from nodes.raft.invariants import elections, large_messages, persistence, refusals, snapshots
+from nodes.raft.invariants.observed import Node, Reign, majority_of, remember, sent
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import (
-    Append,
-    Appended,
-)
+from nodes.raft.messages import Append, Appended
 
 
 def sent_append(node: Node, send: Send, events: Sequence[Any]) -> None:

@@ -12,22 +12,11 @@ from nodes.kernel import Persist
 from nodes.machine import Machine
 from nodes.raft.configurations import Configuration
 from nodes.raft.core import LEADER, Raft
-from nodes.raft.invariants import (
-    membership,
-)
-from nodes.raft.invariants.observed import (
-    Cluster,
-    Node,
-    Summary,
-    names,
-    remember,
-)
+from nodes.raft.invariants import membership
+from nodes.raft.invariants.observed import Cluster, Node, Summary, names, remember
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.log import recover
-from nodes.raft.messages import (
-    Beginning,
-    Snapshot,
-)
+from nodes.raft.messages import Beginning, Snapshot
 from nodes.sessions import Sessions
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -22,10 +22,7 @@ from nodes.raft.invariants import (
     replication,
     versions,
 )
-from nodes.raft.invariants.observed import (
-    Cluster,
-    Node,
-)
+from nodes.raft.invariants.observed import Cluster, Node
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.messages import (
     Append,

@@ -7,17 +7,9 @@ from typing import Any
 
 from nodes.kernel import Receive
 from nodes.raft.core import Raft
-from nodes.raft.invariants.observed import (
-    Node,
-    Peer,
-    Reign,
-    timeouts_since,
-)
+from nodes.raft.invariants.observed import Node, Peer, Reign, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.messages import (
-    Heartbeat,
-    HeartbeatReply,
-)
+from nodes.raft.messages import Heartbeat, HeartbeatReply
 
 
 def uses(core: Raft, feature: str) -> None:

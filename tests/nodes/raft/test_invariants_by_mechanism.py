@@ -39,6 +39,10 @@ def requests():
     play(*writes(1), 10, "request n0 c:1 cas key=0 from=2 to=3", 10, "request n0 c:2 read key=0", 300)
 
 
+def only_voter():
+    play("request n0 c:1 read key=0", 300, nodes=1)
+
+
 def lost_forward():
     play("request n1 c:1 read key=0", "drop n1>n0", 800, "kill n0", "request n1 c:2 read key=0", 400)
 
@@ -104,6 +108,7 @@ def interrupted_snapshot():
         (requests, Raft, "_has_capacity", False, "RefusalHasReason"),
         (requests, KeyValue, "_cas", kernel.error(kernel.KEY_DOES_NOT_EXIST, ""), "RefusalHasReason"),
         (requests, Log, "has", False, "RepairAdvances"),
+        (only_voter, Raft, "_finish_reads", None, "WorkFinished"),
         (lost_forward, Raft, "_forward", None, "WorkFinished"),
         (lost_forward, Raft, "_ask_again", None, "WorkFinished"),
         (lost_forward, Raft, "_on_forwarded", None, "WorkFinished"),
