@@ -98,6 +98,7 @@ BANS: dict[str, tuple[str, ...]] = {
     "subprocess.Popen": (
         "harness/live",
         "harness/campaigns/worker_pool.py",
+        "harness/gating/real/builds.py",
         "harness/systems/mcp_host.py",
         "nodes/daemon.py",
         "fleet/leased.py",

@@ -102,12 +102,21 @@ class Search:
         return self
 
     def _replay(self, spec: RunSpec) -> None:
-        planned, watch = make_plan(spec), Watch(spec, self.original)
-        planned.on_step = watch.step
-        recording = Recording(planned, None)
-        with within(LIMITS):
-            recording.make(None)
-            found = signs(recording.results())
+        watch = Watch(spec, self.original)
+        try:
+            planned = make_plan(spec)
+            planned.on_step = watch.step
+            recording = Recording(planned, None)
+            with within(LIMITS):
+                recording.make(None)
+                found = signs(recording.results())
+        except (Exception, SpentError) as e:  # noqa: BLE001  the gate passes no change whose runs cannot end
+            with within(LIMITS):  # this raises too if the mutant is not the cause
+                unmutated = Recording(make_plan(replace(spec, version=self.original)), None)
+                unmutated.make(None)
+                unmutated.results()
+            self.noticed = "a run hangs" if isinstance(e, SpentError) else f"a run raises {type(e).__name__}"
+            return
         self.differs_in_replay |= watch.differs
         if found:
             self._check(spec, found[0])

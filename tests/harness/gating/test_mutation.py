@@ -194,6 +194,26 @@ def test_a_mutant_that_hangs_or_grows_or_exits_does_not_affect_the_next(tmp_path
 
 
 @pytest.mark.needs("git")
+@pytest.mark.parametrize("broken", [{"mutant"}, {"mutant", "original"}])
+def test_an_error_in_a_replay_counts_only_if_the_mutant_causes_it(tmp_path, monkeypatch, broken):
+    for name in ("work", "mutant", "original"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "protocol.py").write_text(CORRECT)
+    make_plan = search.make_plan
+
+    def planned(spec):
+        if spec.version.rpartition("/")[2] in broken:
+            raise AttributeError
+        return make_plan(spec)
+
+    monkeypatch.setattr(search, "make_plan", planned)
+    spec = RunSpec(system=str(tmp_path / "work/protocol.py"), time_limit=1)
+    versions = str(tmp_path / "mutant"), str(tmp_path / "original")
+    hunt = search.Search(search_space(spec), *versions, False, [spec], 1, set()).advanced(1)
+    assert bool(hunt.error) == ("original" in broken) != bool(hunt.noticed)
+
+
+@pytest.mark.needs("git")
 @pytest.mark.parametrize("left_s", [0, pytest.param(3, marks=pytest.mark.nightly)])
 def test_a_mutant_without_time_is_not_tried(tmp_path, left_s):
     [outcome] = hunted(tmp_path, ["sum(range(10**12))"], until=time.monotonic() + left_s)
