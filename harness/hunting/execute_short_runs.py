@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -64,11 +65,12 @@ def batch(
     first: bool = False,
     measure: bool = False,
     base: str | None = None,
+    limit_s: float = math.inf,
 ) -> Made:
     """Execute as many short runs as there are ``seeds``, or with ``first`` those up to the first failure.
 
     Each seed chooses one of ``RECIPES``. A run that is derived from an earlier one keeps the seed of that one.
-    ``frontier`` is that of the batch before, if this one continues a series.
+    ``frontier`` is that of the batch before, if this one continues a series. No run begins after ``limit_s``.
 
     With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
     burst or a large state reaches.
@@ -81,7 +83,7 @@ def batch(
     with seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
         for seed in seeds:
             _execute(Draft(space, Streams(seed), usual_short_run, made.frontier), made, base)
-            if first and made.failed:
+            if (first and made.failed) or time.monotonic() - started > limit_s:
                 break
             if base is not None and ABORTED in made.totals.unknowns:  # the change may hang in every run
                 break

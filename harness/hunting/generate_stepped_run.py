@@ -39,7 +39,7 @@ from nemeses.types.clock import within_drift
 
 LENGTHS = (5, 7, 9, 11)
 """lengths of the main phase, in recovery times"""
-LENGTHS_WITH_INVARIANTS = (2, 3, 4, 6)
+LENGTHS_WITH_INVARIANTS = (2, 3, 5, 7)
 """the same if a faulty step shows before it harms a client. Shorter runs try more settings"""
 BRANCH_LENGTHS = (0, 0, 2, 4)
 """the same for what follows a branch"""

@@ -24,6 +24,8 @@ from nemeses.aiming import aim
 
 BATCH = 50
 """short runs in one job for a worker"""
+RUNS_MIN = 2 * BATCH
+"""A hunt with fewer short runs finishes its batches even if its time is up, so that it can give a verdict."""
 SERIES = 100_000
 """short runs in a series, whose batches follow one another and share a frontier"""
 SERIES_AT_ONCE = 8
@@ -131,6 +133,7 @@ class SimulatedScheduler(Scheduler):
             first=self._bounds.first and not self._kept,  # after an unwanted failure, more will come
             measure=self._goal.base is None and self._batches % MEASURED == self._first_measured,
             base=self._goal.base,
+            limit_s=search_s if self.short.runs >= RUNS_MIN else math.inf,
         )
         return Batch(name, work, self.space.base)
 

@@ -59,6 +59,7 @@ from nemeses.steps import Step
 from nemeses.types.step import Strike, Trap
 from nemeses.types.upgrade import UpgradePort
 from nodes import kernel
+from nodes.description import no_settings
 from nodes.kernel import Core
 from nodes.systems import System
 from workloads.port import CallTimeoutError
@@ -167,6 +168,7 @@ class SimCluster:
             lambda: stops_early and self.invariants.violated,
             lambda node: node not in self.members,
             [node for group in system.groups if not group.may_fail for node in group.nodes],
+            has_small_limits=system.small is not no_settings,
         )
         self._manual: ManualCluster | None = None
         """the nodes while they run in rounds"""

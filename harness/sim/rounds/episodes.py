@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterator
 
-from harness.sim.rounds.manual_cluster import Kind
+from harness.sim.rounds.manual_cluster import Delivery, Kind
 from harness.sim.rounds.moves import Moves
 from nemeses.steps import Action
 
@@ -47,7 +47,7 @@ class Episodes:
             yield from self._meanwhile(absent)
             yield from self._take_back(absent)
             return
-        early = {id(delivery) for held in self._cluster.held.values() for delivery in held}
+        early = [one for held in self._cluster.held.values() for one in held[-10:] if one[1] == absent]
         if not (yield from self.serve(absent, favoured)):
             yield from self.require_progress(absent)
             return
@@ -87,15 +87,13 @@ class Episodes:
         if moves.percent(40):
             yield from self.rely_on(receiver)
 
-    def fall_behind(self) -> Episode:
-        """Let a follower miss so much that it must catch up."""
-        moves = self._moves
-        leaders = moves.leaders(moves.names)
-        absent = moves.member([node for node in moves.names if node not in leaders] or leaders)
-        moves.isolate(absent)
+    def fall_behind(self, absent: str) -> Episode:
+        """Let a node miss so much that it must catch up."""
+        self._moves.isolate(absent)
+        yield
         if (yield from self.serve(absent)):
             yield from self._get_ahead(absent)
-        yield from self._take_back(absent)
+        yield from self._take_back(absent, at_least=2)
 
     def lose_writes(self, node: str) -> Episode:
         """Let the others act on what a node sends while its disk stalls. Then take what it has not synced."""
@@ -194,14 +192,14 @@ class Episodes:
                 self._request_without("", "write" if event == "write" else "read")
             yield
 
-    def _read_at_absent(self, absent: str, early: set[int]) -> Episode:
+    def _read_at_absent(self, absent: str, early: list[Delivery]) -> Episode:
         """Read at a node that is out of date, before and after the ``early`` messages tell it that all is well."""
         moves = self._moves
         if not (moves.leaders([absent]) or moves.percent(50)):
             return
         moves.send("read", absent)
         yield
-        moves.flood(lambda delivery: delivery[1] == absent and id(delivery) in early, ["release"])
+        moves.flood(lambda delivery: any(delivery is one for one in early), ["release"])
         if moves.percent(50):
             moves.flood(lambda delivery: delivery[1] == absent, ["repeat"])
         if moves.planned:
@@ -209,22 +207,29 @@ class Episodes:
             yield
 
     def _get_ahead(self, absent: str) -> Episode:
-        """Write enough for a snapshot, and perhaps wait until the others have given the node up."""
+        """Write enough for a snapshot. Perhaps wait until the others have given the node up, and have cleaned up."""
         moves = self._moves
-        for _ in range(moves.draws.choice((1, 3, 5))):
+        is_given_up = moves.percent(30)
+        if is_given_up:
+            for _ in range(2):
+                moves.add("run-without", absent, number=3 * self._setting.recovery_us // 4)
+                yield
+        for _ in range(moves.draws.choice((2, 4, 6))):
             self._request_without(absent)
-        if moves.percent(40):
-            moves.add("run-without", absent, number=self._setting.recovery_us)
-        yield
+            yield
+        if is_given_up:
+            moves.add("run-without", absent, number=self._setting.recovery_us // 2)
+            yield
 
-    def _take_back(self, absent: str) -> Episode:
+    def _take_back(self, absent: str, at_least: int = 0) -> Episode:
+        """Heal, and let the timers fire ``at_least`` this often."""
         moves = self._moves
         moves.focus = absent
         moves.add("heal")
-        if moves.percent(60):
+        if moves.percent(50):
             moves.flood(lambda delivery: absent in delivery[1:3], ["release"])
         yield
-        for _ in range(moves.draws.choice((0, 1, 2))):
+        for _ in range(at_least + moves.draws.below(3)):
             yield from self._pass_time([*moves.others(absent), absent], self._setting.recovery_us // 8)
         if moves.percent(30):
             yield from self.rely_on(absent)

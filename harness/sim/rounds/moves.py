@@ -29,6 +29,8 @@ class Setting(NamedTuple):
     is_spare: Callable[[str], bool] = lambda _: False
     essential: Sequence[str] = ()
     """the nodes without which the others need not serve"""
+    has_small_limits: bool = False
+    """whether a few writes can leave a node too far behind for the usual way of catching up"""
     dispensable: str = ""
     """a node without which the others must serve"""
 

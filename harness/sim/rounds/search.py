@@ -216,7 +216,7 @@ class Search:
             moves.crash_many: (0, 1, 1),
             self._restart: (0, 2, 4),
             self._fail_over: (3, 8),
-            self._fall_behind: (0, 2),
+            self._fall_behind: (0, 3, 15) if self._setting.has_small_limits else (0, 2),
         }
         return _Mixture(
             stimuli=[stimulus for stimulus, usual in weights.items() for _ in range(choice(usual))],
@@ -271,6 +271,8 @@ class Search:
         if kind[0] is GETS:
             reactions += [self._isolate, moves.hold, moves.replace_message, moves.reorder]
             reactions += [self._delay] * 3
+        if kind[0] is GETS and self._setting.has_small_limits and self._counts[kind] < self._cluster.replies:
+            reactions += [self._leave_behind] * 4  # a rare message may be part of a transfer
         if kind[0] is SYNCS:
             reactions += [self._stall] * 4
         if kind[0] is REPLIED:
@@ -302,7 +304,13 @@ class Search:
         self._begin(self._episodes.go_on_without(absent or moves.member(candidates)))
 
     def _fall_behind(self) -> None:
-        self._begin(self._episodes.fall_behind())
+        moves = self._moves
+        leaders = moves.leaders(moves.names)
+        moves.focus = moves.member([node for node in moves.names if node not in leaders] or leaders)
+        self._leave_behind()
+
+    def _leave_behind(self) -> None:
+        self._begin(self._episodes.fall_behind(self._moves.focus))
 
     def _delay(self) -> None:
         self._begin(self._episodes.delay())
