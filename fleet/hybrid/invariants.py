@@ -27,7 +27,7 @@ class PartsState(WatchesSyncs):
 
     def __init__(self) -> None:
         self._raft = RaftState()
-        self._gossip = Steps()
+        self._gossip = Steps(is_embedded=True)
         self._of_raft: list[StepInvariant] = [self._raft, BoardState()]
         self._of_gossip: list[StepInvariant] = [self._gossip]
         self._cores: dict[str, Hybrid] = {}

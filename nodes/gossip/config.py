@@ -137,6 +137,7 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
         tags=({"zone": "a"},),
         discover=(limits["overlay"] == "mesh",),
         new_writer=(True,),
+        overlay=({"ring": "random", "star": "hierarchy"}.get(limits["overlay"], "mesh"),),
     )
     if "suspicion_max_timeout_mult" in others:
         limits["suspicion_mult"] = 3  # the least with which Lifeguard lengthens a suspicion

@@ -8,6 +8,7 @@ from harness.planning.random_streams import Streams
 from nodes import kernel
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.core import Gossip
+from nodes.gossip.invariants import Steps
 from nodes.gossip.messages import Claim, News, State
 from nodes.kernel import Now, Persist, Receive, Reply, Request, Send, SetTimer, Start, Stored, Timer
 
@@ -16,6 +17,19 @@ MS = 1_000_000
 
 def names(n):
     return tuple(f"n{i}" for i in range(n))
+
+
+def checked():
+    """Return a core class whose instances form one checked cluster."""
+    steps = Steps()
+
+    class Checked(Gossip):
+        def handle(self, event, now):
+            effects = super().handle(event, now)
+            steps(self.id, self, event, effects, now)
+            return effects
+
+    return Checked
 
 
 class One:

@@ -10,26 +10,12 @@ from nodes.gossip.clocks import Clocks
 from nodes.gossip.core import Gossip
 from nodes.gossip.crdt import Data
 from nodes.gossip.initial_sync import InitialSync
-from nodes.gossip.invariants import Steps
 from nodes.gossip.members import Members
 from nodes.gossip.membership import Membership
 from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, News, Ping, PushPull
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.replica import Replica
-from tests.nodes.gossip.one import MS, Few, One, messages, news, removed_while_cut_off, sent, traced
-
-
-def checked():
-    """Return a core class whose instances form one checked cluster."""
-    steps = Steps()
-
-    class Checked(Gossip):
-        def handle(self, event, now):
-            effects = super().handle(event, now)
-            steps(self.id, self, event, effects, now)
-            return effects
-
-    return Checked
+from tests.nodes.gossip.one import MS, Few, One, checked, messages, news, removed_while_cut_off, sent, traced
 
 
 def scenario():
@@ -221,7 +207,8 @@ def a_removed_member_is_accused():
         (a_peer_is_silent, InitialSync, "_all_responded", lambda _: True, "time to respond"),
         (a_sole_founder_starts, Members, "outsiders", lambda *_: [], "without asking whether n1"),
         (a_sole_founder_starts, InitialSync, "_is_new", lambda _: False, "kept waiting"),
-        (an_empty_peer_falls_silent, InitialSync, "advance", lambda *_: None, "confirming that a majority"),
+        (an_empty_peer_falls_silent, InitialSync, "advance", lambda *_: None, "as empty more recently"),
+        (an_empty_peer_falls_silent, InitialSync, "_is_new", lambda _: True, "confirming that a majority"),
         (a_node_writes_before_and_after_it_is_alone, Gossip, "_time", lambda _: 0, "its peers' clocks"),
         (
             a_node_writes_before_and_after_it_is_alone,

@@ -1,4 +1,4 @@
-"""An executable specification of the replicated data, against which invariants.py checks every node.
+"""An executable specification of the replicated data, against which every node is checked.
 
 It derives what a replica must hold from the records that the node logs. It shares no code with crdt.py and log.py,
 and has none of their optimisations, so that a defect there does not repeat itself here.
@@ -7,6 +7,7 @@ and has none of their optimisations, so that a defect there does not repeat itse
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Iterable
 from typing import Any
 
 import msgspec
@@ -32,6 +33,19 @@ def place(update: Update) -> Place:
     if crdt in ("or-set", "messages"):
         return crdt, update.key, canonical(update.value)
     return crdt, update.key, update.origin if crdt == "pn-counter" else None
+
+
+def covers(have: Have, dots: Iterable[Dot]) -> bool:
+    for origin, seq in dots:  # noqa: SIM110  twice as fast as a generator
+        if seq > have.get(origin, 0):
+            return False
+    return True
+
+
+def merge(have: Have, dots: Iterable[Dot]) -> None:
+    for origin, seq in dots:
+        if seq > have.get(origin, 0):
+            have[origin] = seq
 
 
 class Made:

@@ -1,0 +1,35 @@
+"""The invariants of the gossip protocol, which the simulator checks at every step.
+
+Each check starts from what the step logged, sent or traced.
+
+| subject | what must hold |
+|---|---|
+| updates | an id has one content, and an update overwrites exactly what its writer has seen |
+| data | memory and reads match the CRDT's specification, also after a restart or a compaction |
+| durability | no response, own update, version vector or checksum is sent before its updates are durable |
+| timestamps | a node that knows the time stamps no update earlier than every clock that counts |
+| deletion | a value is absent or reported as replaced only if an update overwrites it; a full report is complete |
+| collection | all other live members have stored a collected remove, or the successor of a collected value |
+| handoff | a node that has left tells a peer that lags behind it of every deletion that the peer has missed |
+| initial sync | it ends with all live peers' data or an empty majority; no read, remove or write is served before |
+| membership | views never go back, only a member itself raises its incarnation, and no accusation undoes a removal |
+| refutation | a node overrides every claim against it, and tells an accuser that gossip cannot reach |
+| failure detection | a suspicion follows an unanswered probe; a death follows a timeout or a second accuser |
+| precedence | a view is no older than any claim received; each change has a cause; joins and departures are logged |
+| probes | each neighbour gets its turn; pings and indirect probes are answered; local health follows the outcomes |
+| timers | periodic work is done; every suspicion, nack, rumour, join and handoff has a timer that is due in time |
+| rumours | news is sent or queued; messages keep to their size, keep joined updates together and name successors |
+| exchanges | a view is sent whole; each gone neighbour gets its turn; a node that was away asks for deletions |
+| checksums | they are equal exactly if their subjects are; what a node says of a peer's updates is true |
+| repair | a difference starts a comparison; a response is whole; updates and reports are applied once they can be |
+| growth | tombstones that all have are collected, an outdated log is compacted, and the long dead are removed |
+
+A rule must hold for every correct variant of the protocol. So deadlines have slack, and a node may skip work that a
+later message makes up for, though not for ever (``Observed.expect``).
+
+`steps` follows a run, `observed` holds the record that the rules share, and `specification` says what a log means.
+"""
+
+from nodes.gossip.invariants.steps import Steps
+
+__all__ = ["Steps"]

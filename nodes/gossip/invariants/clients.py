@@ -1,0 +1,125 @@
+"""The rules of a node's responses to clients."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from nodes.gossip.core import NEED_DATA
+from nodes.gossip.invariants.observed import Observed, require
+from nodes.gossip.invariants.specification import TYPES, canonical
+from nodes.gossip.messages import (
+    Update,
+)
+from nodes.kernel import (
+    KEY_DOES_NOT_EXIST,
+    TEMPORARILY_UNAVAILABLE,
+    Reply,
+)
+
+OF_DATA = ("read", "add", "remove", "write", "broadcast")
+READ_FIRST = ("lww-register", "mv-register", "or-set", "pn-counter", "messages")
+"""a read that names no type returns the first of these that its key holds"""
+
+
+class Clients:
+    """Compares one node's responses with its log and its view."""
+
+    def __init__(self, seen: Observed) -> None:
+        self._seen, self._core, self._logged = seen, seen.core, seen.logged
+
+    def check_members(self, request: dict[str, Any], reply: Reply) -> None:
+        """Check the response to a request that is not about data."""
+        seen, members, kind = self._seen, self._core.members, reply.body["type"]
+        if kind == "members_ok":
+            for name in members.names:
+                shown, claim = reply.body["members"].get(name, {}), members.claim(name)
+                returned = shown.get("state"), shown.get("incarnation"), shown.get("tags", {})
+                if returned != (claim.state, claim.incarnation, dict(claim.tags)):
+                    raise AssertionError(f"the response to `members` differed from the node's view of {name}")
+        elif kind == "leave_ok":
+            has_left = self._core.membership.left and members.of(members.me)[1] == "left"
+            require(has_left, "the node acknowledged `leave`, but remained a member")
+        elif kind == "force_leave_ok":
+            member = request["member"]
+            is_removed = member in members.names and member != members.me and members.of(member)[1] == "left"
+            require(is_removed, "the node acknowledged `force_leave`, but removed no other member")
+            is_durable = seen.written <= max(seen.stored, reply.after or 0)
+            require(is_durable, "the node responded to `force_leave` before the removal was durable")
+
+    def check_data(
+        self, request: dict[str, Any], reply: Reply, records: Sequence[Any], unstored: int
+    ) -> None:
+        """Check a response in a step that logs ``records``. ``unstored``: the last pending write of updates."""
+        kind, key, logged = request["type"], request.get("key"), self._logged
+        has_left, must_wait = self._core.membership.left, logged.syncing and kind in NEED_DATA
+        if reply.body["type"] == "error" and reply.body["code"] != KEY_DOES_NOT_EXIST:
+            require(not records, "the node rejected a request, but wrote to its log in the same step")
+            if reply.body["code"] == TEMPORARILY_UNAVAILABLE:
+                require(has_left or logged.syncing, f"the node was a member with data, but rejected `{kind}`")
+            return
+        require(not has_left, f"the node served `{kind}` after it had left")
+        require(not must_wait, f"the node served `{kind}` before its initial sync")
+        require(_is_well_formed(request), f"the node served a malformed `{kind}`")
+        require(
+            unstored <= (reply.after or 0), f"the node responded to `{kind}` before its updates were durable"
+        )
+        if kind == "read":
+            self._check_read(key, request.get("crdt"), reply.body)
+        elif kind == "remove":
+            require(
+                not logged.slot(("or-set", key, canonical(request["element"]))),
+                "the node acknowledged `remove`, but by its log the element was still in the set",
+            )
+        else:
+            is_logged = any(type(record) is Update and _fulfils(record, request) for record in records)
+            require(is_logged, f"the node acknowledged `{kind}` without logging it")
+
+    def _check_read(self, key: Any, crdt: str | None, reply: dict[str, Any]) -> None:
+        logged = self._logged
+        if key is None and crdt is None:
+            crdt = "pn-counter" if logged.holds("pn-counter", None) else "or-set"
+            _require_logged("the broadcast messages", reply["messages"], logged.read("messages", None))
+        crdt = crdt or next((kind for kind in READ_FIRST if logged.holds(kind, key)), "lww-register")
+        if crdt == "lww-register" and not logged.holds(crdt, key):
+            require(
+                "value" not in reply,
+                "a read returned a value for a register that the node's log does not have",
+            )
+        else:
+            what = f"the {crdt}" if key is None else f"the {crdt} at key {key!r}"
+            _require_logged(what, reply.get("value"), logged.read(crdt, key))
+
+
+def _is_well_formed(request: dict[str, Any]) -> bool:
+    if request["type"] == "add" and ("element" in request) == ("delta" in request):
+        return False
+    if request["type"] == "add" and type(request.get("delta", 0)) is not int:
+        return False
+    return type(request.get("key")) in (str, int, type(None)) and request.get("crdt") in (None, *READ_FIRST)
+
+
+def _fulfils(update: Update, request: dict[str, Any]) -> bool:
+    """Return whether an update has the type, key and value that a request asks for."""
+    if request["type"] == "write":
+        crdt, value = request.get("crdt") or "lww-register", request["value"]
+    elif request["type"] == "broadcast":
+        crdt, value = "messages", request["message"]
+    elif "element" in request:
+        crdt, value = "or-set", request["element"]
+    else:
+        crdt, value = "pn-counter", update.value  # data.py checks the total
+    return (TYPES[update.f], update.key, update.value) == (crdt, request.get("key"), value)
+
+
+def _require_logged(what: str, returned: Any, logged: Any) -> None:
+    if not _same(returned, logged):
+        raise AssertionError(
+            f"a read of {what} returned {returned!r:.100}, but the node's log gives {logged!r:.100}"
+        )
+
+
+def _same(one: Any, other: Any) -> bool:
+    if one == other:
+        return True
+    return type(one) is type(other) is list and sorted(map(canonical, one)) == sorted(map(canonical, other))

@@ -1,0 +1,243 @@
+"""The rules of how claims change a node's membership view (SWIM, section 4.2)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from nodes.gossip.config import ADDRESS
+from nodes.gossip.invariants.observed import Observed, require
+from nodes.gossip.invariants.suspicions import Suspicions
+from nodes.gossip.members import GONE, RANK
+from nodes.gossip.messages import (
+    Ack,
+    Claim,
+    News,
+    Ping,
+    PushPull,
+    State,
+)
+from nodes.gossip.outbox import MS
+from nodes.gossip.overlay import neighbours
+from nodes.kernel import (
+    Receive,
+    Request,
+    Start,
+    Timer,
+)
+
+NODES_MAX = 32
+"""the largest cluster in which the whole view is gone through after each change"""
+
+
+class View:
+    """Follows one node's view through its trace."""
+
+    def __init__(self, seen: Observed, suspicions: Suspicions) -> None:
+        self._seen, self._core, self._suspicions = seen, seen.core, suspicions
+        self.held: dict[str, tuple[int, State]] = {}
+        """member -> the incarnation and state that the node has last traced"""
+        self.dead_ns: dict[str, int] = {}
+        """dead member -> since when"""
+        self._removed: set[str] = set()
+        """the members whose latest claim is their removal by this node"""
+        self._unsure: dict[str, bool] = {}
+        """member that was removed while the node was joining -> whether its view was certainly outdated"""
+        self.has_changed = True
+        """since ``check_whole``"""
+
+    def _initial(self, member: str) -> tuple[int, State]:
+        return 0, "alive" if self._core.members.is_founder(member) else "left"
+
+    # --- claims that arrive -------------------------------------------------------------------------------
+
+    def heard(self, src: str, message: Ping | Ack | News | PushPull) -> None:
+        """Check a step that has received claims, before ``changed`` is called for it."""
+        core = self._core
+        for claim in message.claims:
+            if claim.member == core.id:
+                self._heard_of_itself(src, claim, type(message))
+            elif not core.membership.left:
+                if claim.state in ("suspect", "dead"):
+                    self._suspicions.heard(claim)
+                if claim.tags or core.members.of(claim.member) != (claim.incarnation, claim.state):
+                    self._check_merged(src, claim, type(message))
+
+    def _check_merged(self, src: str, claim: Claim, kind: type) -> None:
+        """Check that the view is no older than a claim. A death may count as a mere suspicion."""
+        core, member = self._core, claim.member
+        if not core.config.discover and member not in core.members.names:
+            return
+        held = core.members.claim(member)
+        least = "suspect" if claim.state == "dead" else claim.state
+        if (held.incarnation, RANK[held.state]) < (claim.incarnation, RANK[least]):
+            raise AssertionError(
+                f"the node ignored the news that {member} was {claim.state} in incarnation {claim.incarnation}"
+            )
+        if held.state != "alive":
+            return
+        if held.incarnation == claim.incarnation:
+            require(
+                held.tags >= claim.tags, "the node kept the lesser of two sets of tags of one incarnation"
+            )
+        elif claim.state != "alive" and kind is not PushPull and core.config.overlay != "mesh":
+            require(
+                member in self._seen.told(src), f"the node did not pass the refutation of {member} to {src}"
+            )
+
+    def _heard_of_itself(self, src: str, claim: Claim, kind: type) -> None:
+        core, seen = self._core, self._seen
+        if core.membership.left:
+            if claim.state != "left":
+                self._check_refuted(claim, src, {core.id} if core.members.is_listed(src) else set())
+        elif claim.state == "alive":
+            own = core.members.claim(core.id)
+            if claim.tags != own.tags or claim.incarnation > own.incarnation:
+                self._check_refuted(claim, src, set())
+        elif claim.incarnation >= self.held[core.id][0]:
+            is_cut_off = kind is PushPull and core.members.of(src)[1] in GONE
+            self._check_refuted(
+                claim, src, {core.id, src} if is_cut_off else {core.id} if kind is Ping else set()
+            )
+            if claim.state in GONE:
+                require(
+                    core.given_up,
+                    "the node learned that it had been declared dead or removed, but did not "
+                    "schedule a check for overwritten updates",
+                )
+                seen.has_joined, seen.was_away = False, True
+        elif kind is Ping:
+            self._check_refuted(claim, src, {core.id})
+        else:
+            seen.expect(
+                core.membership.news or core.id in seen.told(src),
+                "repeat a refutation that a peer had missed",
+            )
+
+    def _check_refuted(self, claim: Claim, src: str, owed: set[str]) -> None:
+        """Check the reaction to a claim against the node. ``src`` must be told at once about the members ``owed``."""
+        incarnation, state = self._core.members.of(claim.member)
+        if (incarnation, RANK[state]) <= (claim.incarnation, RANK[claim.state]):
+            raise AssertionError(
+                f"the node did not refute a conflicting `{claim.state}` claim about its incarnation "
+                f"{claim.incarnation}: "
+                f"it held itself {state} in incarnation {incarnation}"
+            )
+        if owed and (owed := owed - self._seen.told(src).keys()):
+            raise AssertionError(
+                f"the node refuted a claim from {src}, but did not tell {src} the state of {min(owed)}"
+            )
+
+    # --- changes ------------------------------------------------------------------------------------------
+
+    def changed(self, claim: Claim, event: Any) -> State:
+        """Check a change of the view, and return the member's former state."""
+        member, state, incarnation = claim.member, claim.state, claim.incarnation
+        announced, before = self._seen.cluster.incarnations, self.held.get(member) or self._initial(member)
+        self.held[member], self.has_changed = (incarnation, state), True
+        if member == self._core.id:
+            announced[member] = max(incarnation, announced.get(member, 0))
+        elif state != "left" and incarnation > announced.get(member, 0):
+            raise AssertionError(
+                f"the node marked {member} as {state} in incarnation {incarnation}, but {member} had "
+                "never announced that incarnation"
+            )
+        if type(event) is not Start:
+            if (incarnation, RANK[state]) < (before[0], RANK[before[1]]):
+                raise AssertionError(
+                    f"the node's view of {member} regressed from {before[1]} (incarnation {before[0]}) to "
+                    f"{state} (incarnation {incarnation})"
+                )
+            self._check_cause(claim, event)
+        self._suspicions.changed(claim, before[1], event)
+        self._removed.discard(member)
+        self._unsure.pop(member, None)
+        if state == "left" and claim.by == self._core.id:
+            self._removed.add(member)
+            if type(event) is Request and not self._core.joined:
+                is_outdated = self._core.restarted or self._seen.logged.syncing
+                self._unsure[member] = is_outdated and not self._seen.has_joined
+        if state != "dead":
+            self.dead_ns.pop(member, None)
+        elif before != (incarnation, state):
+            self.dead_ns[member] = self._seen.now.monotonic_ns
+        return before[1]
+
+    def _check_cause(self, claim: Claim, event: Any) -> None:
+        member, state = claim.member, claim.state
+        if member == self._core.id:
+            if state != ("left" if self._core.membership.left else "alive"):
+                raise AssertionError(f"the node marked itself as {state}")
+        elif member in self._removed and state != "left" and (state != "alive" or self._unsure.get(member)):
+            raise AssertionError(f"the node marked {member} as {state} after removing it from the cluster")
+        elif type(event) is Receive:
+            for heard in getattr(event.message, "claims", ()):
+                if heard.member == member and self._follows(claim, heard):
+                    return
+            raise AssertionError(f"the node marked {member} as {state} on a message that did not say so")
+        elif type(event) is Timer and state == "left":
+            require(
+                self._is_long_dead(member), f"the node removed {member} before it was dead for `reap_after_s`"
+            )
+
+    def _follows(self, claim: Claim, heard: Claim) -> bool:
+        """Return whether ``claim`` adopts ``heard``, or repeats a removal that ``heard`` may predate."""
+        if claim.incarnation == heard.incarnation and claim.state == heard.state:
+            return True
+        if claim.state == "left":
+            may_predate = heard.state in ("suspect", "dead") or claim.member in self._unsure
+            return claim.member in self._removed and may_predate
+        return (claim.incarnation, claim.state, heard.state) == (heard.incarnation, "suspect", "dead")
+
+    def _is_long_dead(self, member: str) -> bool:
+        now_ns = self._seen.now.monotonic_ns
+        return now_ns - self.dead_ns.get(member, now_ns) >= self._core.config.reap_after_s * 1000 * MS
+
+    def check_reaped(self) -> None:
+        overdue = any(map(self._is_long_dead, self.dead_ns))
+        self._seen.expect(not overdue, "remove a member that was dead for `reap_after_s`")
+
+    def check_member(self, member: str) -> None:
+        """Check that the trace, the memory and the log agree about a member."""
+        core = self._core
+        claim = core.members.claim(member)
+        if (claim.incarnation, claim.state) != self.held[member]:
+            raise AssertionError(f"the node's view of {member} differed from its trace")
+        if member == core.id:
+            return
+        if self._seen.logged.left.get(member, not core.members.is_founder(member)) != (claim.state == "left"):
+            raise AssertionError(f"the node's view and its log disagreed on whether {member} had left")
+        if core.config.discover:
+            is_known = core.members.is_listed(member) and (
+                ADDRESS not in dict(claim.tags) or core.address(member)
+            )
+            require(is_known, f"the node did not add {member} to its address book")
+
+    def check_recovered(self, records: Sequence[Any]) -> None:
+        latest = {record.member: record for record in records if type(record) is Claim}
+        for member, claim in latest.items():
+            if member != self._core.id and self._core.members.of(member)[0] != claim.incarnation:
+                raise AssertionError(f"the node did not restore its view of {member} from its log")
+
+    def check_whole(self) -> None:
+        """Check what the node derives from its view."""
+        self.has_changed = False
+        core, members = self._core, self._core.members
+        differing = frozenset(item for item in self.held.items() if item[1] != self._initial(item[0]))
+        self._seen.cluster.views.check(differing, members.checksum)
+        if len(members.names) > NODES_MAX:
+            return
+        present = {name for name in members.names if members.of(name)[1] != "left"}
+        if all(map(members.is_listed, core.config.members)):
+            is_counted = members.size == len(present) and members.alone == (present <= {core.id})
+            require(is_counted, "the node miscounted the members in its view")
+        if core.config.overlay != "mesh":
+            for name in neighbours(core.config.overlay, members.names, core.id):
+                is_mutual = core.id in neighbours(core.config.overlay, members.names, name)
+                require(is_mutual, f"the overlay linked the node to {name} in only one direction")
+            near = {core.id, *members.near}
+            bridged = [name for name in near if name == core.id or members.of(name)[1] in GONE]
+            reached = {core.id}.union(
+                *(neighbours(core.config.overlay, members.names, name) for name in bridged)
+            )
+            require(near == reached, "the node's neighbours were not its own and those of gone neighbours")

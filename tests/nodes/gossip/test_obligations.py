@@ -1,0 +1,215 @@
+"""The step invariants notice work that a node leaves undone, or has no timer for, before any client is harmed."""
+
+from __future__ import annotations
+
+from itertools import count
+
+import pytest
+from msgspec.structs import replace
+
+from nodes.gossip import log, replica
+from nodes.gossip.clocks import Clocks
+from nodes.gossip.core import Gossip
+from nodes.gossip.detector import Detector
+from nodes.gossip.dissemination import Queue
+from nodes.gossip.log import Log
+from nodes.gossip.members import Members
+from nodes.gossip.membership import Membership
+from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, Nack, Ping, PingRequest, PushPull
+from nodes.gossip.outbox import Outbox
+from nodes.gossip.replica import Replica
+from nodes.gossip.suspicion import Suspicion
+from tests.nodes.gossip.one import MS, Few, One, checked, news, sent
+
+
+def restarted(**config):
+    return One(core=checked(), records=[Born("n0")], **config)
+
+
+def probes_succeed():
+    one = restarted()
+    one.ahead_ms = 60_000
+    one.ask(type="write", key="early", value=1)
+    for _ in range(7):
+        [probe] = sent(one.timer("probe", 1000), Ping)
+        one.receive(probe.to, Ack(probe.message.seq, wall_ns=one.ms * MS))
+    one.ask(type="write", key="late", value=1)
+
+
+def probes_fail():
+    one = restarted()
+    for has_nack in (True, False):
+        one.timer("probe", 500)
+        for request in sent(one.timer("indirect", 500), PingRequest):
+            if has_nack:
+                one.receive(request.to, Nack(request.message.seq))
+    for _ in range(3):
+        one.timer("probe", 1000)
+
+
+def a_node_probes_for_another():
+    one = restarted()
+    [ping] = sent(one.receive("n1", PingRequest(7, "n2")), Ping)
+    one.timer("relay", 401)
+    one.receive("n2", Ack(ping.message.seq))
+
+
+def a_suspicion_is_confirmed():
+    one = restarted(n=5)
+    for accuser in ("n1", "n2", "n3"):
+        one.receive(accuser, news("n4", "suspect", 0, accuser))
+
+
+def members_die_and_are_reaped():
+    one = restarted(n=5, reap_after_s=15, overlay="ring")
+    for member in ("n1", "n2"):
+        one.receive("n4", news(member, "suspect", 0, "n4"))
+    for _ in range(5):
+        one.timer("suspicion", 5000)
+    one.timer("probe")
+    for _ in range(8):
+        one.timer("reconnect", 3000)
+
+
+def a_node_is_accused_and_leaves():
+    one = restarted(retransmit_mult=1, tags={"zone": "a"})
+    one.receive("n1", PushPull((), answer=False))
+    one.receive("n1", Ping(1, 0, (Claim("n0", "suspect", 1, "n1"),)))
+    one.receive("n1", PushPull((), answer=True))
+    one.ask(type="force_leave", member="n2")
+    one.ask(type="leave")
+    one.timer("push_pull")
+
+
+def a_peer_keeps_lagging():
+    one = restarted(message_bytes_max=1)
+    for key in "aba":
+        one.ask(type="write", key=key, value=1)
+    one.timer("gossip")
+    for seq in range(1, 7):
+        one.ms += 1000
+        one.receive("n1", Ping(seq, 0))
+        one.receive("n1", Compare({}, answer=False))
+
+
+def a_value_is_overwritten_and_collected():
+    few = Few(2, core=checked(), idle_records_max=0, message_bytes_max=1)
+    few.timer("push_pull")
+    for node, key in [("n0", "k"), ("n0", "other"), *[("n1", "k")] * 4]:
+        few.ask(node, type="write", key=key, value=1)
+        few.timer("gossip")
+    for _ in range(6):
+        few.timer("probe", 1000)
+        few.timer("reconnect")
+    few.members["n0"].receive("n1", Compare({}, answer=False))
+
+
+def a_report_names_a_removed_element():
+    few = Few(2, core=checked())
+    few.timer("push_pull")
+    few.ask("n0", type="add", element="x")
+    few.timer("gossip")
+    few.ask("n1", type="remove", element="x")
+    one = few.members["n0"]
+    one.receive("n1", Missing((), ((one.core.replica.origin, 1, 1),)))
+
+
+def nothing(*_, **__):
+    return None
+
+
+def without_partners(_, updates):
+    return [replace(update, joined=True) for update in updates]
+
+
+BREAKS = {
+    probes_succeed: [
+        (Detector, "_next", lambda _: "n1", "did not probe n2"),
+        (Detector, "patience", lambda _: 9, "timer for indirect"),
+        (Clocks, "off_ns", lambda *_: 0, "median clock"),
+        (Clocks, "read", lambda _, now, **__: now.wall_ns, "no peer had confirmed"),
+        (Replica, "held", 0, "current checksums"),
+        (Queue, "put", nothing, "nor queued update"),
+    ],
+    probes_fail: [
+        (Detector, "ask_others", nothing, "did not ask"),
+        (Detector, "not_answered", nothing, "all nacks had arrived"),
+        (Detector, "patience", lambda _: 1, "no more time"),
+        (Membership, "accuse", nothing, "did not suspect"),
+        (Membership, "adjust_health", nothing, "did not worsen"),
+    ],
+    a_node_probes_for_another: [
+        (Detector, "relay", nothing, "ignored a request"),
+        (Detector, "give_up", nothing, "sends its nack"),
+        (Detector, "answered", nothing, "did not forward"),
+        (Detector, "answered", lambda *_: ("n1", 8), "answered no request"),
+    ],
+    a_suspicion_is_confirmed: [
+        (Membership, "_watch", nothing, "ends the suspicion"),
+        (Membership, "_confirm", nothing, "ends the suspicion"),
+        (Members, "is_news", lambda *_: False, "ignored the news"),
+        (Queue, "put", nothing, "news about n4"),
+    ],
+    members_die_and_are_reaped: [
+        (Suspicion, "due_ns", lambda *_: 4000 * MS, "whole timeout"),
+        (Members, "near", ("n1", "n4"), "gone neighbours"),
+        (Members, "next_gone", lambda *_: ["n1"], "left out n2"),
+        (Membership, "reap", nothing, "remove a member"),
+        (Outbox, "persist", nothing, "whether n1 had left"),
+        (Gossip, "_reconnect_ns", lambda _: 60_000 * MS, "far beyond"),
+    ],
+    a_node_is_accused_and_leaves: [
+        (Membership, "_tags", lambda _: (), "announcing its tags"),
+        (Membership, "claims_for", lambda *_: [], "left out n0"),
+        (Membership, "remove", nothing, "removed no other"),
+        (Gossip, "_on_ping", Gossip._hear, "did not tell n1"),
+        (Gossip, "_leave", lambda _, __: {"type": "leave_ok"}, "remained a member"),
+    ],
+    a_peer_keeps_lagging: [
+        (Gossip, "_on_ping", nothing, "did not acknowledge"),
+        (Replica, "probed", nothing, "checksum differed"),
+        (Replica, "_send_missing", nothing, "that it lacked"),
+        (Log, "whole", without_partners, "joined to it"),
+    ],
+    a_value_is_overwritten_and_collected: [
+        (Replica, "learn", nothing, "continued its log"),
+        (Replica, "collect", nothing, "kept tombstone"),
+        (Replica, "same_for_ping", lambda _: ("n9",), "never stored"),
+        (Gossip, "_compact", nothing, "compact its log"),
+        (log, "_needing", lambda *_: (), "naming its successor"),
+        (replica, "parts", lambda items, _: filter(None, [tuple(items)]), "message_bytes_max"),
+    ],
+    a_report_names_a_removed_element: [(Replica, "replaced", nothing, "reported as overwritten")],
+}
+
+
+@pytest.mark.parametrize(
+    ("steps", "owner", "name", "broken", "why"),
+    [(steps, *row) for steps, rows in BREAKS.items() for row in rows],
+)
+def test_a_situation_passes_until_the_work_is_left_undone(monkeypatch, steps, owner, name, broken, why):
+    steps()
+    monkeypatch.setattr(owner, name, broken)
+    with pytest.raises(AssertionError, match=why):
+        steps()
+
+
+@pytest.mark.parametrize("name", ["probed", "_send_missing"])
+def test_a_node_may_skip_every_other_repair(monkeypatch, name):
+    method, calls = getattr(Replica, name), count()
+    monkeypatch.setattr(Replica, name, lambda *given: next(calls) % 2 and method(*given))
+    a_peer_keeps_lagging()
+
+
+def test_any_checksum_will_do_that_tells_version_vectors_apart(monkeypatch):
+    def write_twice():
+        one = restarted()
+        for key in "ab":
+            one.ask(type="write", key=key, value=1)
+            one.timer("probe", 1000)
+
+    monkeypatch.setattr(log, "mark", lambda words: int.from_bytes(words.encode()))
+    write_twice()
+    monkeypatch.setattr(log, "mark", len)
+    with pytest.raises(AssertionError, match="same checksum"):
+        write_twice()
