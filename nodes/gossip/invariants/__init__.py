@@ -6,8 +6,9 @@ Each check starts from what the step logged, sent or traced.
 |---|---|
 | updates | an id has one content, and an update overwrites exactly what its writer has seen |
 | data | memory and reads match the CRDT's specification, also after a restart or a compaction |
+| clients | a member serves every valid request, except those that must wait for its initial sync |
 | durability | no response, own update, version vector or checksum is sent before its updates are durable |
-| timestamps | a node that knows the time stamps no update earlier than every clock that counts |
+| timestamps | a node that knows the time stamps updates by the median clock; one that does not loses conflicts |
 | deletion | a value is absent or reported as replaced only if an update overwrites it; a full report is complete |
 | collection | all other live members have stored a collected remove, or the successor of a collected value |
 | handoff | a node that has left tells a peer that lags behind it of every deletion that the peer has missed |

@@ -13,13 +13,14 @@ from nodes.gossip.messages import (
 )
 from nodes.kernel import (
     KEY_DOES_NOT_EXIST,
-    TEMPORARILY_UNAVAILABLE,
     Reply,
 )
 
 OF_DATA = ("read", "add", "remove", "write", "broadcast")
 READ_FIRST = ("lww-register", "mv-register", "or-set", "pn-counter", "messages")
 """a read that names no type returns the first of these that its key holds"""
+REQUIRED = {"remove": ("element",), "write": ("key", "value"), "broadcast": ("message",)}
+PLAIN_MAX = 1 << 53
 
 
 class Clients:
@@ -37,6 +38,12 @@ class Clients:
                 returned = shown.get("state"), shown.get("incarnation"), shown.get("tags", {})
                 if returned != (claim.state, claim.incarnation, dict(claim.tags)):
                     raise AssertionError(f"the response to `members` differed from the node's view of {name}")
+        elif kind == "error" and not self._core.membership.left:
+            asked, member = request.get("type"), request.get("member")
+            if asked in ("members", "leave") or (
+                asked == "force_leave" and member in members.names and member != members.me
+            ):
+                self._check_rejected(request, reply.body["code"])
         elif kind == "leave_ok":
             has_left = self._core.membership.left and members.of(members.me)[1] == "left"
             require(has_left, "the node acknowledged `leave`, but remained a member")
@@ -55,8 +62,8 @@ class Clients:
         has_left, must_wait = self._core.membership.left, logged.syncing and kind in NEED_DATA
         if reply.body["type"] == "error" and reply.body["code"] != KEY_DOES_NOT_EXIST:
             require(not records, "the node rejected a request, but wrote to its log in the same step")
-            if reply.body["code"] == TEMPORARILY_UNAVAILABLE:
-                require(has_left or logged.syncing, f"the node was a member with data, but rejected `{kind}`")
+            if not has_left and not must_wait:
+                self._check_rejected(request, reply.body["code"])
             return
         require(not has_left, f"the node served `{kind}` after it had left")
         require(not must_wait, f"the node served `{kind}` before its initial sync")
@@ -75,6 +82,17 @@ class Clients:
             is_logged = any(type(record) is Update and _fulfils(record, request) for record in records)
             require(is_logged, f"the node acknowledged `{kind}` without logging it")
 
+    def _check_rejected(self, request: dict[str, Any], code: int) -> None:
+        if (
+            self._seen.cluster.is_embedded
+            or not all(map(_is_plain, request.values()))
+            or not _is_well_formed(request)
+        ):
+            return
+        totals = self._logged.slot(("pn-counter", request.get("key"), self._logged.origin)).values()
+        if all(_is_plain(total.value) for total in totals):
+            raise AssertionError(f"the node rejected a valid `{request['type']}` with error {code}")
+
     def _check_read(self, key: Any, crdt: str | None, reply: dict[str, Any]) -> None:
         logged = self._logged
         if key is None and crdt is None:
@@ -92,11 +110,25 @@ class Clients:
 
 
 def _is_well_formed(request: dict[str, Any]) -> bool:
-    if request["type"] == "add" and ("element" in request) == ("delta" in request):
+    kind = request["type"]
+    if kind == "add" and (
+        ("element" in request) == ("delta" in request) or type(request.get("delta", 0)) is not int
+    ):
         return False
-    if request["type"] == "add" and type(request.get("delta", 0)) is not int:
-        return False
-    return type(request.get("key")) in (str, int, type(None)) and request.get("crdt") in (None, *READ_FIRST)
+    return (
+        all(name in request for name in REQUIRED.get(kind, ()))
+        and type(request.get("key")) in (str, int, type(None))
+        and request.get("crdt") in (None, *(READ_FIRST[:2] if kind == "write" else READ_FIRST))
+    )
+
+
+def _is_plain(value: Any) -> bool:
+    """Return whether a value is far from every limit."""
+    return (
+        value is None
+        or (type(value) is int and abs(value) < PLAIN_MAX)
+        or (type(value) is str and value.isascii())
+    )
 
 
 def _fulfils(update: Update, request: dict[str, Any]) -> bool:

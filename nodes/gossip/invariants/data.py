@@ -28,7 +28,7 @@ from nodes.kernel import (
 )
 
 COMPARED_MAX = 64
-"""the most live updates whose checksum is checked"""
+"""the most updates that a periodic check goes through"""
 GAP_MAX = 4
 """how many of the updates that a gap skips are checked"""
 
@@ -54,6 +54,8 @@ class Data:
         self._needs: Have = {}
         """all successors that the logged updates name"""
         self._records = len(recovered)
+        self._dropped = 0
+        """how many updates the node had dropped at the last ``check_kept``"""
         self.has_changed = True
         """whether the checksums have yet to be checked"""
         for record in _applied(recovered):
@@ -324,6 +326,23 @@ class Data:
                             "the update that overwrote it"
                         )
         self.overwritten = kept
+
+    def check_kept(self) -> None:
+        """After a collection, check that the remaining updates would give an empty peer the same values."""
+        log = self._replica.log
+        before, self._dropped = self._dropped, sum(log.have.values()) - log.size
+        if before == self._dropped or log.size > COMPARED_MAX:
+            return
+        copy, kept = Logged(self._core.id), [*log.missing({})]
+        for update in kept:
+            if update.after + 1 < update.seq or update.gone:
+                self.check_needs(update)
+            copy.add(update)
+        for dot in sorted(copy.live.keys() ^ self._logged.live.keys()):
+            is_doomed = any(place(u) == copy.live.get(dot) and covers(dict(u.over), (dot,)) for u in kept)
+            require(
+                is_doomed, "after a collection, a copy of the node's updates would differ in update {}", dot
+            )
 
     def check_forgotten(self, trace: Trace) -> None:
         origin, _, seq = trace.data["id"].rpartition(":")

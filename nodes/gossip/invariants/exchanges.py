@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from nodes.gossip.core import PUSH_PULL, RECONNECT
 from nodes.gossip.invariants.observed import SLACK, Observed, require
@@ -56,6 +56,16 @@ class Exchanges:
                     )
                 self.attempts.clear()
 
+    def check_hurry(self, dead: Iterable[str]) -> None:
+        """Check that a node which has lost most of its neighbours tries to reconnect more often."""
+        seen, config, near = self._seen, self._core.config, self._core.members.near
+        has_lost_most = len({*dead}.intersection(near)) >= 2 * (1 + len(seen.living(near)))
+        if has_lost_most and config.reconnect_interval_ms >= 2 * config.probe_timeout_ms:
+            soon_ns = seen.now.monotonic_ns + config.reconnect_interval_ms * MS * 3 // 4
+            require(
+                seen.wakes(RECONNECT, soon_ns), "the node had lost most neighbours, but reconnected no sooner"
+            )
+
     def _check_whole(self, peer: str, known: Sequence[Claim]) -> None:
         """Check that the step sends the version vector, and all of the view that is not ``known`` to the peer."""
         seen = self._seen
@@ -94,7 +104,11 @@ class Exchanges:
         for claim in core.members.differing():
             if claim.state == "alive" and claim.member not in mentioned:
                 require(claim.member in told, f"the node had left, and did not refer {src} to {claim.member}")
-        is_harmless = all(claim.incarnation <= 1 for claim in told.values() if claim.member != core.id)
+        is_harmless = all(
+            claim.incarnation <= 1 and claim.state == "alive"
+            for claim in told.values()
+            if claim.member != core.id
+        )
         require(is_harmless, "the node had left, but spread its outdated view")
 
     def check_retry(self) -> None:

@@ -86,6 +86,10 @@ class Repair:
         if ping.standing not in (-1, log.standing):
             asks = any(vector.ask_replaced for vector in seen.sent(Compare, src))
             seen.expect(asks or seen.sent(Missing, src), "compare its overwritten updates with {}", src)
+        else:
+            seen.expect(
+                not seen.sent(Missing, src), "spare {} a repair, although their checksums agreed", src
+            )
         return True
 
     def acked(self, src: str, ack: Ack) -> None:

@@ -81,6 +81,7 @@ class Rumours:
     def check_round(self) -> None:
         """Check a step of the ``gossip`` timer."""
         seen, core = self._seen, self._core
+        self.check_queued()
         require(
             len({send.to for send in seen.sends}) <= core.config.gossip_nodes,
             "the node gossiped to more peers than `gossip_nodes`",

@@ -58,7 +58,7 @@ WITH_UPDATES = (Ping, Ack, News, Missing)
 class Steps(WatchesSyncs):
     """Checks each step of a run against the protocol's rules.
 
-    ``is_embedded``: whether gossip is part of a node that compacts the log itself, and trusts its own clock at first.
+    ``is_embedded``: whether gossip is part of a node with its own rules for compaction, access and timestamps.
     """
 
     def __init__(self, *, is_embedded: bool = False) -> None:
@@ -207,8 +207,7 @@ class _Node:
                 self._rumours.members.add(data["member"])
         elif trace.kind == "status":
             self._status = data
-            if data["clock_off_ms"]:
-                self._time.check_offset(data["clock_off_ms"])
+            self._time.check_offset(data["clock_off_ms"])
         elif trace.kind == "forgot" and type(event) is Timer:
             self.data.check_forgotten(trace)
 
@@ -216,6 +215,9 @@ class _Node:
         logged, kind = self._seen.logged, type(event)
         self._seen.written, was_syncing = write.token, logged.syncing
         self.data.wrote(write, event.body if kind is Request else None)
+        if not write.sync:
+            has_updates = any(type(record) is Update for record in write.records)
+            require(not has_updates, "the node logged updates without asking for a sync")
         if write.compacts:
             return
         self._records = (*self._records, *write.records)
@@ -286,6 +288,8 @@ class _Node:
             self._fired(event.name)
         elif type(event) is Start:
             self._view.check_recovered(event.recovered)
+            if self._core.config.new_writer and not seen.cluster.is_embedded:
+                require(seen.written, "the node did not log its new writer ID")
             self._check_periodic()
         if self._suspicions.has_changed:
             self._suspicions.check_timer()
@@ -312,6 +316,8 @@ class _Node:
         elif timer == RECONNECT:
             self._exchanges.check_begun(timer)
             self._view.check_reaped()
+            if len(self._view.dead_ns) > 1:
+                self._exchanges.check_hurry(self._view.dead_ns)
             self.data.check_log_size()
         elif timer == PUSH_PULL:
             self._exchanges.check_begun(timer)
@@ -326,6 +332,7 @@ class _Node:
             self.data.check_collected()
         self._repair.check_needs(may_give_up=not self._view.dead_ns)
         self._repair.check_tombstones()
+        self.data.check_kept()
         if self.data.has_changed or self._view.has_changed:
             self._check_status()
         self.data.check_checksums()

@@ -37,6 +37,8 @@ class View:
         self._seen, self._core, self._suspicions = seen, seen.core, suspicions
         self.held: dict[str, tuple[int, State]] = {}
         """member -> the incarnation and state that the node has last traced"""
+        self._claims: dict[str, Claim] = {}
+        """member -> the claim that the node held before the present step"""
         self.dead_ns: dict[str, int] = {}
         """dead member -> since when"""
         self._removed: set[str] = set()
@@ -148,6 +150,12 @@ class View:
                     f"the node's view of {member} regressed from {before[1]} (incarnation {before[0]}) to "
                     f"{state} (incarnation {incarnation})"
                 )
+            if before == (incarnation, state) and member != self._core.id:
+                is_news = self._core.members.claim(member) != self._claims.get(member) and state == "alive"
+                require(
+                    is_news,
+                    f"the node took what it knew of {member} for news, so that rumour would never end",
+                )
             self._check_cause(claim, event)
         self._suspicions.changed(claim, before[1], event)
         self._removed.discard(member)
@@ -200,7 +208,7 @@ class View:
     def check_member(self, member: str) -> None:
         """Check that the trace, the memory and the log agree about a member."""
         core = self._core
-        claim = core.members.claim(member)
+        claim = self._claims[member] = core.members.claim(member)
         if (claim.incarnation, claim.state) != self.held[member]:
             raise AssertionError(f"the node's view of {member} differed from its trace")
         if member == core.id:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import count
 
 import pytest
 from msgspec.structs import replace
 
-from nodes.gossip import log, replica
+from nodes.gossip import log, outbox, replica, requests
 from nodes.gossip.clocks import Clocks
 from nodes.gossip.core import Gossip
 from nodes.gossip.detector import Detector
@@ -114,6 +115,25 @@ def a_report_names_a_removed_element():
     one.receive("n1", Missing((), ((one.core.replica.origin, 1, 1),)))
 
 
+def a_remove_is_collected_before_its_add():
+    few = Few(2, core=checked())
+    few.timer("push_pull")
+    for node, kind, element in (("n0", "add", "x"), ("n1", "remove", "x"), ("n1", "add", "y")):
+        few.ask(node, type=kind, element=element)
+        few.timer("gossip")
+    for _ in range(4):
+        few.timer("probe", 1000)
+
+
+def a_node_survives_alone():
+    one = restarted(new_writer=True)
+    for member in ("n1", "n2"):
+        one.receive("n1", news(member, "dead", 0, "n1"))
+    one.timer("reconnect")
+    one.ask(type="remove")  # is malformed
+    one.ask(type="remove", element="x")
+
+
 def nothing(*_, **__):
     return None
 
@@ -128,6 +148,7 @@ BREAKS = {
         (Detector, "patience", lambda _: 9, "timer for indirect"),
         (Clocks, "off_ns", lambda *_: 0, "median clock"),
         (Clocks, "read", lambda _, now, **__: now.wall_ns, "no peer had confirmed"),
+        (outbox, "Persist", partial(outbox.Persist, sync=False), "for a sync"),
         (Replica, "held", 0, "current checksums"),
         (Queue, "put", nothing, "nor queued update"),
     ],
@@ -148,6 +169,7 @@ BREAKS = {
         (Membership, "_watch", nothing, "ends the suspicion"),
         (Membership, "_confirm", nothing, "ends the suspicion"),
         (Members, "is_news", lambda *_: False, "ignored the news"),
+        (Members, "is_news", lambda *_: True, "never end"),
         (Queue, "put", nothing, "news about n4"),
     ],
     members_die_and_are_reaped: [
@@ -173,11 +195,18 @@ BREAKS = {
     ],
     a_value_is_overwritten_and_collected: [
         (Replica, "learn", nothing, "continued its log"),
+        (Replica, "probed", lambda one, src, *_: one._tell_replaced(src), "checksums agreed"),
         (Replica, "collect", nothing, "kept tombstone"),
         (Replica, "same_for_ping", lambda _: ("n9",), "never stored"),
         (Gossip, "_compact", nothing, "compact its log"),
         (log, "_needing", lambda *_: (), "naming its successor"),
         (replica, "parts", lambda items, _: filter(None, [tuple(items)]), "message_bytes_max"),
+    ],
+    a_remove_is_collected_before_its_add: [(Log, "_mark_replaced_by", nothing, "would differ")],
+    a_node_survives_alone: [
+        (Members, "dead_per_survivor", lambda _: 0, "no sooner"),
+        (Gossip, "_store_origin", nothing, "new writer ID"),
+        (requests, "_malformed", lambda *_: "no", "rejected a valid"),
     ],
     a_report_names_a_removed_element: [(Replica, "replaced", nothing, "reported as overwritten")],
 }
