@@ -28,8 +28,6 @@ class Episodes:
         """the type and receiver of the messages that the episode holds back"""
         self.is_fair = False
         """whether progress is being tested, which no further fault may disturb"""
-        self.is_stuck = False
-        """whether that test has failed"""
 
     def go_on_without(self, absent: str, favoured: str = "") -> Episode:
         """Cut off a node until the others have served a write. It then meets what it has missed."""
@@ -149,7 +147,7 @@ class Episodes:
         return False
 
     def require_progress(self, absent: str) -> Episode:
-        """Run fairly. If no write is served, end the search: a fault could end the stall before it is checked."""
+        """Run fairly. If no write is served, go on so: a fault could end the stall before it is checked."""
         moves = self._moves
         for node in self._cluster.stalled:
             moves.add("sync", node)
@@ -167,7 +165,24 @@ class Episodes:
             if self._cluster.replies > replies:
                 self.is_fair = False
                 return
-        self.is_stuck = True
+        yield from self._run_to_the_end()
+
+    def settle(self) -> Episode:
+        """Heal, and inject no more faults."""
+        for node in self._cluster.stalled:
+            self._moves.add("sync", node)
+        self._moves.add("heal")
+        yield from self._run_to_the_end()
+
+    def _run_to_the_end(self) -> Episode:
+        """Keep the timers firing, because a jump to the end would cause an election, which may end a stall."""
+        self.is_fair = True
+        length_us = self._setting.recovery_us // 2
+        while True:
+            end_us = self._moves.now_us + length_us
+            self._moves.add("run", number=length_us)
+            yield
+            self._moves.now_us = max(self._moves.now_us, end_us)
 
     def _first_requests(self, absent: str) -> Generator[None, None, int]:
         """Write, perhaps after a read, since a write may hide what is missing. Return the replies before it."""

@@ -38,11 +38,13 @@ Delivery = tuple[Kind, str, str, Any]
 """a moment, and the message that then arrives, or the function that completes the sync"""
 
 
-def in_words(moment: Moment) -> str:
-    """Return a moment as ``Step.when`` names it."""
+def in_words(moment: Moment, nth: int) -> str:
+    """Return the ``nth`` occurrence of a moment since the last step, as ``Step.when`` names it."""
     (phrase, name), node, sender = moment
     text = f"{node} {phrase} {name}".rstrip()
-    return f"{text} from {sender}" if sender else text
+    if sender:
+        text += f" from {sender}"
+    return text if nth == 1 else f"{text} (occurrence {nth})"
 
 
 class Clients(Protocol):
@@ -83,7 +85,6 @@ class ManualCluster(ManualNodes[SimNode]):
         self.replies = 0
         """how many requests the nodes have served"""
         self.roles: dict[str, str] = {}
-        self.steps = 0
         self.run_until_ns = 0
         """up to this time, timers fire in order"""
         self.resting = ""
@@ -181,9 +182,7 @@ class ManualCluster(ManualNodes[SimNode]):
 
     def perform(self, step: Step) -> bool:
         """Perform a step. Return False if that is impossible, or would change nothing."""
-        is_done = self._actions[step.do](step)
-        self.steps += is_done
-        return is_done
+        return self._actions[step.do](step)
 
     def _request(self, step: Step) -> bool:
         return self._parts.prompt(step.node, step.do == "read", Stream(mix(step.number)))

@@ -9,7 +9,7 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from harness.planning.random_streams import mix
-from harness.sim.rounds.manual_cluster import US, Kind, ManualCluster, Parts, in_words
+from harness.sim.rounds.manual_cluster import US, ManualCluster, Moment, Parts, in_words
 from nemeses.steps import AT_ONCE, TICK_NS, Step
 
 CLIENT_DELAY_NS = 300
@@ -27,8 +27,8 @@ class Source(Protocol):
         """Add to ``planned``, which is empty, unless there are no more steps."""
         ...
 
-    def interrupts(self, kind: Kind, node: str, sender: str) -> bool:
-        """Return whether the first of ``planned`` is to be taken at this moment."""
+    def interrupts(self, moment: Moment, nth: int) -> bool:
+        """Return whether the first of ``planned`` is to be taken at this ``nth`` occurrence of a moment."""
         ...
 
 
@@ -41,9 +41,9 @@ class Script:
     def plan(self, now_us: int) -> None:
         """Add nothing."""
 
-    def interrupts(self, kind: Kind, node: str, sender: str) -> bool:
+    def interrupts(self, moment: Moment, nth: int) -> bool:
         awaited = self.planned[0].when if self.planned else ""
-        return awaited.startswith(node) and awaited == in_words((kind, node, sender))
+        return awaited.startswith(moment[1]) and awaited == in_words(moment, nth)
 
 
 class Player:
@@ -60,8 +60,8 @@ class Player:
         """by this time, the nodes have handled all that was delivered"""
         self._deliveries = 0
         """since the last step or timer"""
-        self._is_in_round = True
-        """False from the end of a round to the next step. No step interrupts what clients cause in that time"""
+        self._moments: dict[Moment, int] = {}
+        """how often each has occurred since the last step"""
         self._is_waiting = True
         self._tick_number = 0
         """the number of the one planned tick that still counts"""
@@ -110,24 +110,26 @@ class Player:
             if self._take():
                 return True
         while cluster.passed:
-            moment = cluster.passed.popleft()
-            if self._is_in_round and source.interrupts(*moment) and self._take():
+            if self._is_interrupted(cluster.passed.popleft()):
                 return True
         delivery = cluster.next_delivery()
         if delivery is None or self._deliveries >= ROUND_MAX:
             return False
-        kind, node, sender, _ = delivery
-        if not (self._is_in_round and source.interrupts(kind, node, sender) and self._take()):
+        if not self._is_interrupted(delivery[:3]):
             self._deliveries += 1
             cluster.deliver(cluster.queue.popleft())
         return True
+
+    def _is_interrupted(self, moment: Moment) -> bool:
+        """Take the step that waits for this moment, if there is one."""
+        nth = self._moments[moment] = self._moments.get(moment, 0) + 1
+        return self._source.interrupts(moment, nth) and self._take()
 
     def _begin_round(self) -> int | None:
         """Return the time of the next timer or step, if there is one. If it is due, fire or take it."""
         now = self._world.time
         if self.cluster.run_until_ns and (due := self._fire_in_order()) is not None:
             return due
-        self._is_in_round = False
         planned = self._source.planned
         while True:
             if not planned:
@@ -172,7 +174,7 @@ class Player:
                 return False
             step = replace(planned.popleft(), when=step.when)
         self._deliveries = 0
-        self._is_in_round = True
+        self._moments.clear()
         self.taken.append(replace(step, at_us=(self._world.time - self._origin_ns) // US))
         return True
 

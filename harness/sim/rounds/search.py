@@ -35,6 +35,13 @@ MIXTURE_STIMULI = 25
 """for how many stimuli a mixture lasts on average"""
 ROUNDS_PER_RECOVERY = 24
 """Time jumps at the latest when a run has had this many rounds for each recovery time, which bounds its cost."""
+SPRING_PERCENT = 70
+"""A trap lets some of its moments pass, so that it also meets the later messages of a round."""
+RARE_MAX = 8
+TRANSFER_PERCENT = 25
+"""the chance of a fault where a rare message recurs within a round, as the parts of a snapshot do"""
+SETTLE_PERCENT = 8
+"""the chance that a fault at a rare moment is the last, so that no other one repairs what it has left undone"""
 TRAP_WEIGHTS = {GETS: 3, BECAME: 3, REPLIED: 3, SENT_UNSYNCED: 3, SYNCS: 3, TRACED: 1}
 
 Move = Callable[[], None]
@@ -87,9 +94,9 @@ class Search:
         self._setting = setting
         self._branch = branch
         self._cluster = cluster
-        self._moments: dict[Moment, int] = {}
-        """after how many steps each moment last occurred"""
         self._counts: dict[Kind, int] = {}
+        self._late: set[Kind] = set()
+        """the kinds of moments that first came after a few replies"""
         self._kinds: list[Kind] = []
         """the kinds of moments so far, each as often as its weight"""
         self._traps: dict[Kind, _Trap] = {}
@@ -108,43 +115,54 @@ class Search:
         self._rounds += 1
         least_us = (self._rounds - 2 * ROUNDS_PER_RECOVERY) * self._setting.recovery_us // ROUNDS_PER_RECOVERY
         moves.now_us = max(now_us + PAUSE_US, least_us)
-        while not (self.planned or self._episodes.is_stuck or self._setting.has_failed()):
+        while not (self.planned or self._setting.has_failed()):
             if self._episode is None:
                 self._stimulate()
             else:
                 self._continue_episode()
 
-    def interrupts(self, kind: Kind, node: str, sender: str) -> bool:
+    def interrupts(self, moment: Moment, nth: int) -> bool:
+        kind, node, sender = moment
         try:
             self._counts[kind] += 1
         except KeyError:
             self._discovered(kind)
         if kind[0] is REPLIED:
             self._unserved = 0
-        moment = kind, node, sender
-        if self._moments.get(moment) == self._cluster.steps:
-            return False  # a step can only name a moment's first occurrence
-        self._moments[moment] = self._cluster.steps
         if self._branch is not None:
             self._approach(self._branch, kind)
         if self._episodes.is_fair:
             return False
+        if kind in self._active_traps() and self._moves.percent(SPRING_PERCENT):
+            trap = self._active_traps().pop(kind)
+        elif nth > 1 and sender and self._is_rare(kind) and self._moves.percent(TRANSFER_PERCENT):
+            trap = self._new_trap(kind)
+        elif sender and self._is_lost(kind, node):
+            trap = _Trap(self._moves.hold, at_sender=False)
+        else:
+            return False
+        return self._spring(trap, moment, nth)
+
+    def _spring(self, trap: _Trap, moment: Moment, nth: int) -> bool:
+        """Plan a trap's reaction before the other steps, and drop any jump in time. Return whether there is one."""
+        kind, node, sender = moment
         moves = self._moves
-        trap = self._active_traps().pop(kind, None)
-        if trap is None:
-            if not (sender and self._is_lost(kind, node)):
-                return False
-            trap = _Trap(moves.hold, at_sender=False)
         moves.focus = sender if sender and trap.at_sender else node
         moves.now_us = (self._cluster.world.time - moves.origin_ns) // US
-        later = list(self.planned)
+        later = [step for step in self.planned if step.at_us <= moves.now_us]
         self.planned.clear()
         trap.reaction()
         has_reacted = bool(self.planned)
         if has_reacted:
-            self.planned[0] = replace(self.planned[0], when=in_words(moment))
+            self.planned[0] = replace(self.planned[0], when=in_words(moment, nth))
         self.planned += later
+        if has_reacted and self._is_rare(kind) and moves.percent(SETTLE_PERCENT):
+            self._episode = self._episodes.settle()
         return has_reacted
+
+    def _is_rare(self, kind: Kind) -> bool:
+        """Return whether the cluster served without such a moment, and has had only a few since."""
+        return kind in self._late and self._counts[kind] <= RARE_MAX
 
     def _active_traps(self) -> dict[Kind, _Trap]:
         return self._traps if self._episode is None else self._episode_traps
@@ -254,10 +272,12 @@ class Search:
             self._active_traps()[kind] = self._new_trap(kind)
 
     def _discovered(self, kind: Kind) -> None:
-        """Note a new kind of moment. One that first comes after a reply is rare, so it may get a trap right away."""
+        """Note a new kind of moment. One that comes late is rare, so it may get a trap right away."""
         self._counts[kind] = 1
         self._kinds += [kind] * TRAP_WEIGHTS[kind[0]]
-        if self._moves.percent(30 if self._cluster.replies else 3):
+        if self._cluster.replies > 2:
+            self._late.add(kind)
+        if self._moves.percent(30 if kind in self._late else 8):
             self._active_traps()[kind] = self._new_trap(kind)
 
     def _new_trap(self, kind: Kind) -> _Trap:
@@ -271,8 +291,8 @@ class Search:
         if kind[0] is GETS:
             reactions += [self._isolate, moves.hold, moves.replace_message, moves.reorder]
             reactions += [self._delay] * 3
-        if kind[0] is GETS and self._setting.has_small_limits and self._counts[kind] < self._cluster.replies:
-            reactions += [self._leave_behind] * 4  # a rare message may be part of a transfer
+        if kind[0] is GETS and self._setting.has_small_limits and self._is_rare(kind):
+            reactions += [self._leave_behind, self._crash] * 3  # it may be part of a transfer
         if kind[0] is SYNCS:
             reactions += [self._stall] * 4
         if kind[0] is REPLIED:

@@ -1,5 +1,7 @@
 """The moves and episodes of the search by steps, one at a time on a simulated Raft."""
 
+from itertools import islice
+
 import pytest
 from msgspec.structs import replace
 
@@ -77,11 +79,11 @@ def test_relying_on_a_follower_cuts_off_the_leader(play):
 
 
 @pytest.mark.parametrize("has_quorum", [True, False])
-def test_the_search_ends_only_if_a_fair_stretch_serves_nothing(play, has_quorum):
+def test_faults_end_only_if_a_fair_stretch_serves_nothing(play, has_quorum):
     def story(moves, episodes):
         moves.add("cut", "n2" if has_quorum else "n1 n2", "n0 n1")
-        yield from episodes.require_progress("n2")
-        assert episodes.is_stuck != has_quorum
+        yield from islice(episodes.require_progress("n2"), 30)
+        assert episodes.is_fair != has_quorum
 
     play(story)
 

@@ -72,6 +72,15 @@ def test_a_step_interrupts_a_round_at_its_moment():
     assert leaders(ELECT, replace(crash, when="n0 has become candidate")) == []
 
 
+def test_a_step_can_wait_for_a_later_occurrence_of_its_moment():
+    def time_us(when):
+        steps = ELECT, Step(S + 10_000, "run", number=S // 4), Step(2 * S, "kill", "n1", when=when)
+        return taken(recorded(scripted(*steps)))[-1].at_us
+
+    moment = "n1 is to get heartbeat from n0"
+    assert time_us(moment) < time_us(f"{moment} (occurrence 3)") < 2 * S
+
+
 @pytest.mark.parametrize(("timer", "verdict"), [("election", "valid"), ("misspelt", "unknown")])
 def test_steps_that_are_all_impossible_are_no_effect(timer, verdict):
     results = recorded(scripted(replace(ELECT, name=timer))).results()
