@@ -20,7 +20,6 @@ OLDER = (
     "checkers/kernels/zones.py:gather",
     "fleet/session.py:ask",
     "harness/campaigns/gate.py:judge",
-    "nodes/gossip/invariants.py:step",
     "nodes/raft/invariants/steps.py:__call__",
     "tests/checkers/collections/test_kafka.py:again",
     "tests/checkers/txn/scrambling.py:scrambled",

@@ -29,6 +29,12 @@ class Episodes:
         self.is_fair = False
         """whether progress is being tested, which no further fault may disturb"""
 
+    def opening(self) -> Episode:
+        """Let the cluster form and serve, which shows the usual kinds of moments. A node may then fall behind."""
+        yield from self.recover()
+        if self._setting.has_small_limits and self._moves.percent(30):
+            yield from self.fall_behind(self._moves.follower())
+
     def go_on_without(self, absent: str, favoured: str = "") -> Episode:
         """Cut off a node until the others have served a write. It then meets what it has missed."""
         moves = self._moves
@@ -53,7 +59,7 @@ class Episodes:
             yield from self._pass_time(moves.others(absent), self._setting.recovery_us // self.strides)
         yield from self._read_at_absent(absent, early)
         if moves.percent(30):
-            yield from self._get_ahead(absent)
+            yield from self._get_ahead(absent, moves.draws.between(1, 4))
         if moves.percent(35):
             yield from self.rely_on(absent)
         else:
@@ -90,7 +96,7 @@ class Episodes:
         self._moves.isolate(absent)
         yield
         if (yield from self.serve(absent)):
-            yield from self._get_ahead(absent)
+            yield from self._get_ahead(absent, self._moves.draws.between(4, 7))
         yield from self._take_back(absent, at_least=2)
 
     def lose_writes(self, node: str) -> Episode:
@@ -221,15 +227,15 @@ class Episodes:
             moves.send("read", absent)
             yield
 
-    def _get_ahead(self, absent: str) -> Episode:
-        """Write enough for a snapshot. Perhaps wait until the others have given the node up, and have cleaned up."""
+    def _get_ahead(self, absent: str, writes: int) -> Episode:
+        """Write without a node. Perhaps wait until the others have given it up, and have cleaned up."""
         moves = self._moves
-        is_given_up = moves.percent(30)
+        is_given_up = moves.percent(25)
         if is_given_up:
             for _ in range(2):
                 moves.add("run-without", absent, number=3 * self._setting.recovery_us // 4)
                 yield
-        for _ in range(moves.draws.choice((2, 4, 6))):
+        for _ in range(writes):
             self._request_without(absent)
             yield
         if is_given_up:
@@ -241,7 +247,7 @@ class Episodes:
         moves = self._moves
         moves.focus = absent
         moves.add("heal")
-        if moves.percent(50):
+        if moves.percent(25 if at_least else 60):
             moves.flood(lambda delivery: absent in delivery[1:3], ["release"])
         yield
         for _ in range(at_least + moves.draws.below(3)):

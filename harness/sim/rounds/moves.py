@@ -77,6 +77,10 @@ class Moves:
             return self.member(among)
         return node
 
+    def follower(self) -> str:
+        leaders = self.leaders(self.names)
+        return self.member([node for node in self.names if node not in leaders] or leaders)
+
     def others(self, node: str) -> list[str]:
         return [other for other in self.names if other != node]
 

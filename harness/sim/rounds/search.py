@@ -106,7 +106,7 @@ class Search:
         self._unserved = 0
         """the stimuli since a node last replied"""
         self._mixture = self._new_mixture()
-        self._episode: Episode | None = self._episodes.recover()
+        self._episode: Episode | None = self._episodes.opening()
         self._episode_traps: dict[Kind, _Trap] = {}
         """the only traps that may interrupt it. All the others together would seldom let it reach its end"""
 
@@ -156,7 +156,7 @@ class Search:
         if has_reacted:
             self.planned[0] = replace(self.planned[0], when=in_words(moment, nth))
         self.planned += later
-        if has_reacted and self._is_rare(kind) and moves.percent(SETTLE_PERCENT):
+        if has_reacted and self._is_rare(kind) and moves.percent(SETTLE_PERCENT if nth == 1 else 40):
             self._episode = self._episodes.settle()
         return has_reacted
 
@@ -234,7 +234,7 @@ class Search:
             moves.crash_many: (0, 1, 1),
             self._restart: (0, 2, 4),
             self._fail_over: (3, 8),
-            self._fall_behind: (0, 3, 15) if self._setting.has_small_limits else (0, 2),
+            self._fall_behind: (0, 2, 4),
         }
         return _Mixture(
             stimuli=[stimulus for stimulus, usual in weights.items() for _ in range(choice(usual))],
@@ -324,10 +324,7 @@ class Search:
         self._begin(self._episodes.go_on_without(absent or moves.member(candidates)))
 
     def _fall_behind(self) -> None:
-        moves = self._moves
-        leaders = moves.leaders(moves.names)
-        moves.focus = moves.member([node for node in moves.names if node not in leaders] or leaders)
-        self._leave_behind()
+        self._begin(self._episodes.fall_behind(self._moves.follower()))
 
     def _leave_behind(self) -> None:
         self._begin(self._episodes.fall_behind(self._moves.focus))
