@@ -58,7 +58,7 @@ def may_be_stepped(draft: Draft) -> bool:
 
 def stepped_ppm(draft: Draft) -> int:
     """Return the share of these runs. Beside invariants, the other recipes make cheaper runs."""
-    return 650_000 if _has_invariants(draft.space.system) else 850_000
+    return 650_000 if _has_invariants(draft.space.system) else 800_000
 
 
 def _has_invariants(system: SystemUnderTest) -> bool:

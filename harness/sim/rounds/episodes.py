@@ -96,7 +96,7 @@ class Episodes:
         self._moves.isolate(absent)
         yield
         if (yield from self.serve(absent)):
-            yield from self._get_ahead(absent, self._moves.draws.between(4, 7))
+            yield from self._get_ahead(absent, self._moves.draws.between(3, 7))
         yield from self._take_back(absent, at_least=2)
 
     def lose_writes(self, node: str) -> Episode:
@@ -206,7 +206,8 @@ class Episodes:
         for event in moves.draws.shuffle(("write", "write", "read", "time", "time", "crash"))[:4]:
             if event == "time":
                 length_us = self._setting.recovery_us * moves.draws.choice((1, 4, 10)) // 8
-                yield from self._pass_time(moves.draws.shuffle(moves.names), length_us)
+                ticking = [name for name in moves.draws.shuffle(moves.names) if moves.percent(65)]
+                yield from self._pass_time(ticking, length_us)
             elif event == "crash":
                 moves.crash(node)
             else:

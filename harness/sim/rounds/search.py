@@ -35,13 +35,13 @@ MIXTURE_STIMULI = 25
 """for how many stimuli a mixture lasts on average"""
 ROUNDS_PER_RECOVERY = 24
 """Time jumps at the latest when a run has had this many rounds for each recovery time, which bounds its cost."""
-SPRING_PERCENT = 70
+SPRING_PERCENT = 80
 """A trap lets some of its moments pass, so that it also meets the later messages of a round."""
 RARE_MAX = 8
 TRANSFER_PERCENT = 25
 """the chance of a fault where a rare message recurs within a round, as the parts of a snapshot do"""
-SETTLE_PERCENT = 8
-"""the chance that a fault at a rare moment is the last, so that no other one repairs what it has left undone"""
+SETTLE_PERCENT = 15
+"""the chance that a fault in a transfer is the last, so that no other one repairs what it has left undone"""
 TRAP_WEIGHTS = {GETS: 3, BECAME: 3, REPLIED: 3, SENT_UNSYNCED: 3, SYNCS: 3, TRACED: 1}
 
 Move = Callable[[], None]
@@ -135,7 +135,7 @@ class Search:
             return False
         if kind in self._active_traps() and self._moves.percent(SPRING_PERCENT):
             trap = self._active_traps().pop(kind)
-        elif nth > 1 and sender and self._is_rare(kind) and self._moves.percent(TRANSFER_PERCENT):
+        elif nth > 1 and self._may_be_transfer(kind) and self._moves.percent(TRANSFER_PERCENT):
             trap = self._new_trap(kind)
         elif sender and self._is_lost(kind, node):
             trap = _Trap(self._moves.hold, at_sender=False)
@@ -156,13 +156,14 @@ class Search:
         if has_reacted:
             self.planned[0] = replace(self.planned[0], when=in_words(moment, nth))
         self.planned += later
-        if has_reacted and self._is_rare(kind) and moves.percent(SETTLE_PERCENT if nth == 1 else 40):
+        if has_reacted and self._may_be_transfer(kind) and moves.percent(min(nth, 3) * SETTLE_PERCENT):
             self._episode = self._episodes.settle()
         return has_reacted
 
-    def _is_rare(self, kind: Kind) -> bool:
-        """Return whether the cluster served without such a moment, and has had only a few since."""
-        return kind in self._late and self._counts[kind] <= RARE_MAX
+    def _may_be_transfer(self, kind: Kind) -> bool:
+        """Return whether this is a message that the cluster served without, and has seldom sent since."""
+        is_rare = kind in self._late and self._counts[kind] <= RARE_MAX
+        return is_rare and kind[0] is GETS and self._setting.has_small_limits
 
     def _active_traps(self) -> dict[Kind, _Trap]:
         return self._traps if self._episode is None else self._episode_traps
@@ -234,7 +235,7 @@ class Search:
             moves.crash_many: (0, 1, 1),
             self._restart: (0, 2, 4),
             self._fail_over: (3, 8),
-            self._fall_behind: (0, 2, 4),
+            self._fall_behind: (0, 0, 3),
         }
         return _Mixture(
             stimuli=[stimulus for stimulus, usual in weights.items() for _ in range(choice(usual))],
@@ -291,8 +292,8 @@ class Search:
         if kind[0] is GETS:
             reactions += [self._isolate, moves.hold, moves.replace_message, moves.reorder]
             reactions += [self._delay] * 3
-        if kind[0] is GETS and self._setting.has_small_limits and self._is_rare(kind):
-            reactions += [self._leave_behind, self._crash] * 3  # it may be part of a transfer
+        if self._may_be_transfer(kind):
+            reactions += [self._leave_behind, self._crash] * 3
         if kind[0] is SYNCS:
             reactions += [self._stall] * 4
         if kind[0] is REPLIED:
