@@ -3,7 +3,7 @@
     python -m benchmarks.first_failure [CASE ...] [--commit c998dac2 | --checkout DIR] [--seconds 30] [--seeds 3]
 
 A case is a patch as in ``benchmarks/pull_requests/``, or a planted bug as ``SYSTEM:BUG``. The default is the patches
-in ``benchmarks/unseen_bugs/``. ``--checkout`` names a compiled copy of the earlier release.
+in ``benchmarks/unseen_bugs/second/``. ``--checkout`` names a compiled copy of the earlier release.
 
 Each hunt has one worker, and the clock stops when a run is found invalid. Start-up is given separately: the imports,
 those of every checker too, and the hunt's preparation. A version's time for a bug is the median over the seeds, so a
@@ -94,7 +94,7 @@ def main() -> None:
     parser.add_argument("--seeds", type=int, default=3)
     parser.add_argument("--jobs", type=int, default=2, help="how many cases are tried at once")
     given = parser.parse_args()
-    cases = given.cases or sorted(map(str, ROOT.glob("benchmarks/unseen_bugs/*.patch")))
+    cases = given.cases or sorted(map(str, ROOT.glob("benchmarks/unseen_bugs/second/*.patch")))
     tree = nullcontext(given.checkout.resolve()) if given.checkout else checkout(given.commit, compiled=True)
     with tree as earlier, ThreadPoolExecutor(given.jobs) as pool:
         summarize(list(pool.map(partial(compared, earlier, given), cases)))

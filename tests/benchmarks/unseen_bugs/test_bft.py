@@ -1,4 +1,4 @@
-"""Each test fails with the patch of its name, benchmarks/unseen_bugs/bft-NAME.patch."""
+"""Each test fails with the patch of its name, benchmarks/unseen_bugs/first/bft-NAME.patch."""
 
 from nodes.bft.messages import NO_ROUND, PRECOMMIT, PREVOTE, Certificate, Chunk, Proposal, Statement
 from nodes.kernel import Receive

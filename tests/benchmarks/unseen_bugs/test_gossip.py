@@ -1,4 +1,4 @@
-"""Each test fails with the patch of its name, benchmarks/unseen_bugs/gossip-NAME.patch."""
+"""Each test fails with the patch of its name, benchmarks/unseen_bugs/first/gossip-NAME.patch."""
 
 from nodes.gossip.messages import Missing
 from splitbrain import Stepper

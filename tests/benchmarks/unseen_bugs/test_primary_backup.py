@@ -1,4 +1,4 @@
-"""Each test fails with the patch of its name, benchmarks/unseen_bugs/primary-backup-NAME.patch."""
+"""Each test fails with the patch of its name, benchmarks/unseen_bugs/first/primary-backup-NAME.patch."""
 
 from tests.benchmarks.test_primary_backup import R0, R1, R2, READ, M, read_anywhere, started, write
 

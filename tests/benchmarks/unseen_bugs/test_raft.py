@@ -1,4 +1,4 @@
-"""Each test fails with the patch of its name, benchmarks/unseen_bugs/raft-NAME.patch."""
+"""Each test fails with the patch of its name, benchmarks/unseen_bugs/first/raft-NAME.patch."""
 
 from nodes.raft.messages import Heartbeat, RequestVote
 from splitbrain import Stepper

@@ -1,4 +1,4 @@
-"""Each test fails with the patch of its name, benchmarks/unseen_bugs/zab-NAME.patch."""
+"""Each test fails with the patch of its name, benchmarks/unseen_bugs/first/zab-NAME.patch."""
 
 from splitbrain import Stepper
 from tests.benchmarks.test_zab import PROTOCOL, elect, exchange, read, stand, write
