@@ -314,7 +314,10 @@ class Tendermint(Rules):
         proposal = self.proposals.get(round_)
         if proposal is None or (value := proposal.statement.value) not in self.values:
             return None
-        return proposal if proposal.statement.by == self.id or self.sizes[value] < LARGE_BYTES else None
+        if proposal.statement.by != self.id and self.sizes[value] >= LARGE_BYTES:
+            return None
+        # A proposal that seemed invalid was kept without its content, which a certificate has brought since.
+        return Proposal(proposal.statement, *self.values[value])
 
     def _bare(self, peer: str, proof: Certificate) -> Certificate:
         is_worth_it = self.versions.get(peer, 0) >= 1 and self.transfers.is_large(proof)

@@ -50,13 +50,12 @@ class Signatures:
         """signature -> a recent statement that its author sent while it was honest"""
 
     def check_sent(self, node: str, message: Any) -> None:
-        """Peers can accept all that they depend on. They do not depend on the batch of a relayed proposal."""
+        """Peers can accept all that the node sends."""
         said = message.statement if type(message) is Proposal else message
-        is_relayed = type(said) is Statement and said.by != node
-        assert self.is_authentic(said if is_relayed else message), (
+        assert self.is_authentic(message), (
             f"the node sent a message of type {type(message).__name__} with a false signature, hash or size"
         )
-        if type(said) is Statement and not is_relayed:
+        if type(said) is Statement and said.by == node:
             _remember(self.honest, said.signature, said, REMEMBERED)
 
     def is_authentic(self, m: Any) -> bool:
