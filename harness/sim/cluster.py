@@ -581,7 +581,7 @@ class SimCluster:
         player = Player(parts, search if steps is None else lambda _: Script(steps))
         self._manual = player.cluster
         if self._leader is not None and setting.leader is not None:
-            self._manual.roles[self._leader] = setting.leader
+            self._manual.traced(self._leader, "role", {"role": setting.leader})
         try:
             yield player.taken
         finally:

@@ -40,7 +40,7 @@ class Episodes:
         moves = self._moves
         moves.isolate(absent)
         yield
-        if moves.leaders([absent]) or self._setting.leader is None:
+        if moves.leaders([absent]) or not moves.is_led:
             for _ in range(moves.draws.choice((0, 0, 1, 1, 1, 3))):
                 moves.send("write", absent)
             yield
@@ -55,7 +55,7 @@ class Episodes:
         if not (yield from self.serve(absent, favoured)):
             yield from self.require_progress(absent)
             return
-        if self._setting.leader is None:  # the write may have been acknowledged before it spreads
+        if not moves.is_led:  # the write may have been acknowledged before it spreads
             yield from self._pass_time(moves.others(absent), self._setting.recovery_us // self.strides)
         yield from self._read_at_absent(absent, early)
         if moves.percent(30):
@@ -134,11 +134,11 @@ class Episodes:
         moves = self._moves
         ticking = moves.draws.shuffle(moves.others(absent) if moves.percent(70) else moves.names)
         ticking.sort(key=lambda node: node != favoured)
-        if favoured and self._setting.leader is not None and moves.percent(50):
+        if favoured and moves.is_led and moves.percent(50):
             yield from self._pass_time([favoured], self._setting.recovery_us // 2)
         replies = None
         for _ in range(3 * self.strides // 2 + 1):
-            if self._setting.leader is None or moves.leaders(moves.others(absent)):
+            if not moves.is_led or moves.leaders(moves.others(absent)):
                 if replies is None:
                     replies = yield from self._first_requests(absent)
                 elif self._cluster.replies == replies and moves.percent(60):
@@ -164,8 +164,7 @@ class Episodes:
         self.is_fair = True
         replies = self._cluster.replies
         for _ in range(6):
-            moves.add("run", number=self._setting.recovery_us // 2)
-            yield
+            yield from self._run_fairly()
             self._request_without(absent)
             yield
             if self._cluster.replies > replies:
@@ -182,13 +181,17 @@ class Episodes:
 
     def _run_to_the_end(self) -> Episode:
         """Keep the timers firing, because a jump to the end would cause an election, which may end a stall."""
-        self.is_fair = True
-        length_us = self._setting.recovery_us // 2
         while True:
-            end_us = self._moves.now_us + length_us
-            self._moves.add("run", number=length_us)
-            yield
-            self._moves.now_us = max(self._moves.now_us, end_us)
+            yield from self._run_fairly()
+
+    def _run_fairly(self) -> Episode:
+        """Let half a recovery time pass, even if no timer is due in it."""
+        moves = self._moves
+        length_us = self._setting.recovery_us // 2
+        end_us = moves.now_us + length_us
+        moves.add("run", number=length_us)
+        yield
+        moves.now_us = max(moves.now_us, end_us)
 
     def _first_requests(self, absent: str) -> Generator[None, None, int]:
         """Write, perhaps after a read, since a write may hide what is missing. Return the replies before it."""

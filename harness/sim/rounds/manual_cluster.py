@@ -85,6 +85,8 @@ class ManualCluster(ManualNodes[SimNode]):
         self.replies = 0
         """how many requests the nodes have served"""
         self.roles: dict[str, str] = {}
+        self.has_roles = False
+        """whether a node has reported a role"""
         self.run_until_ns = 0
         """up to this time, timers fire in order"""
         self.resting = ""
@@ -152,6 +154,7 @@ class ManualCluster(ManualNodes[SimNode]):
             self.passed.append(((TRACED, kind), node, ""))
         elif (role := str(data.get("role"))) != self.roles.get(node):
             self.roles[node] = role
+            self.has_roles = True
             self.passed.append(((BECAME, role), node, ""))
 
     # --- deliveries ---------------------------------------------------------------------------------------

@@ -59,10 +59,16 @@ class Moves:
     def percent(self, chance: int) -> bool:
         return self.draws.below(100) < chance
 
+    @property
+    def is_led(self) -> bool:
+        """Whether the system has a leader's role, and its nodes report their roles."""
+        return self.setting.leader is not None and self.cluster.has_roles
+
     def leaders(self, among: Iterable[str]) -> list[str]:
         """Return the nodes that take themselves for the leader."""
         roles = self.cluster.roles
-        return [node for node in among if roles.get(node, "") == self.setting.leader]
+        running = (node for node in among if self.cluster.nodes[node].up)
+        return [node for node in running if roles.get(node, "") == self.setting.leader]
 
     def some_node(self, among: Sequence[str]) -> str:
         """Choose a node. Prefer the one that the last fault hit, and leaders."""

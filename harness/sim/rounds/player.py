@@ -15,7 +15,7 @@ from nemeses.steps import AT_ONCE, TICK_NS, Step
 CLIENT_DELAY_NS = 300
 """the time between a client and a node. A request arrives before the next tick"""
 ROUND_MAX = 400
-"""After this many deliveries the next step is due, because some protocols never fall silent."""
+"""After this many deliveries, or more in a large cluster, the next step is due: some protocols never fall silent."""
 
 
 class Source(Protocol):
@@ -55,6 +55,7 @@ class Player:
         self._source = source(self.cluster)
         self._world = parts.world
         self._origin_ns = parts.world.time
+        self._deliveries_max = max(ROUND_MAX, 4 * len(parts.nodes) ** 2)
         self._batch_ns = parts.batch_ns
         self._handled_ns = 0
         """by this time, the nodes have handled all that was delivered"""
@@ -113,7 +114,7 @@ class Player:
             if self._is_interrupted(cluster.passed.popleft()):
                 return True
         delivery = cluster.next_delivery()
-        if delivery is None or self._deliveries >= ROUND_MAX:
+        if delivery is None or self._deliveries >= self._deliveries_max:
             return False
         if not self._is_interrupted(delivery[:3]):
             self._deliveries += 1

@@ -149,16 +149,19 @@ class Search:
         moves = self._moves
         moves.focus = sender if sender and trap.at_sender else node
         moves.now_us = (self._cluster.world.time - moves.origin_ns) // US
-        later = [step for step in self.planned if step.at_us <= moves.now_us]
+        now_us = moves.now_us
+        later = list(self.planned)
         self.planned.clear()
         trap.reaction()
-        has_reacted = bool(self.planned)
-        if has_reacted:
-            self.planned[0] = replace(self.planned[0], when=in_words(moment, nth))
-        self.planned += later
-        if has_reacted and self._may_be_transfer(kind) and moves.percent(min(nth, 3) * SETTLE_PERCENT):
+        if not self.planned:
+            self.planned += later
+            return False
+        self.planned[0] = replace(self.planned[0], when=in_words(moment, nth))
+        self.planned += (step for step in later if step.at_us <= now_us)
+        if self._may_be_transfer(kind) and moves.percent(min(nth, 3) * SETTLE_PERCENT):
+            self._episodes.is_fair = True
             self._episode = self._episodes.settle()
-        return has_reacted
+        return True
 
     def _may_be_transfer(self, kind: Kind) -> bool:
         """Return whether this is a message that the cluster served without, and has seldom sent since."""
