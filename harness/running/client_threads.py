@@ -100,13 +100,15 @@ class Interpreter:
 
     def prompt(self, node: str, read: bool, stream: Stream | None = None) -> bool:
         """Make a free client of ``node`` begin the generator's next read, or its next other operation, ahead of its
-        time. Return whether it did. With ``stream``, the operation is drawn from that.
+        time. Return whether it did. With ``stream``, the operation is drawn from that, and clients are reused.
         """
         generator, now = self._generator, self._runtime.now()
         context = self._context(now, self._busy)
         context.stream = stream or self._stream
         own = self.threads_of((node,))
         context.free = tuple(thread for thread in context.free if thread in own)
+        if stream is not None:  # most clients are a reserve, and a session of one request checks nothing
+            context.free = context.free[:2]
         for _ in range(PROMPT_DRAWS if generator is not None and context.free else 0):
             assert generator is not None
             op, after = generator.op(context) or (PENDING, generator)

@@ -36,7 +36,8 @@ def reconfigured(node: Node, alone: bool) -> None:
             )
             raise ViolationError("QuorumKept", why)
         if alone and core.members.change is not None:
-            versions.uses(core, "a membership change")
+            if node.members.change is None:  # an earlier change proves that all members have upgraded
+                versions.uses(core, "a membership change")
             _stepped(core, reign, node.members, core.members.change)
             _tells_outcome(core, reign, node.members, core.members.change)
         reign.confirm(core, node.members)

@@ -22,6 +22,7 @@ from harness.running.replay import load_spec
 from harness.running.run import execute
 from harness.shrinking.search import shown, shrink
 from harness.shrinking.steps import written_down
+from nemeses.fault import Fault
 from nemeses.steps import AT_ONCE, Step
 from tests.harness.sim.rounds import ELECT, WRITE, S, recorded, scripted, taken
 
@@ -79,6 +80,25 @@ def test_a_step_can_wait_for_a_later_occurrence_of_its_moment():
 
     moment = "n1 is to get heartbeat from n0"
     assert time_us(moment) < time_us(f"{moment} (occurrence 3)") < 2 * S
+
+
+def test_a_leader_that_has_had_no_heartbeat_may_finish_a_change_of_members():
+    spec = scripted(
+        Step(0, "cut", "n2", "n0 n1 n3"),
+        ELECT,
+        Step(S + 10_000, "heal"),
+        Step(S + 40_000, "cut", "n0", "n1 n2 n3"),
+        Step(2 * S, "fire", "n2", name="election"),
+    )
+    change = Fault(start_ms=1020, stop_ms=3000, family="membership", shape="replace", target="leader")
+    assert not signs(recorded(replace(spec, spares=1, faults=[*spec.faults, change])).results())
+
+
+def test_requests_of_steps_continue_the_sessions_of_a_few_clients():
+    spec = scripted(ELECT, *(replace(WRITE, number=number) for number in range(12)))
+    history = recorded(replace(spec, concurrency="8n")).history
+    clients = [op.process for op in history if op.type == "ok" and op.time < 2e9]
+    assert len(set(clients)) <= 2 < len(clients)
 
 
 @pytest.mark.parametrize(("timer", "verdict"), [("election", "valid"), ("misspelt", "unknown")])
