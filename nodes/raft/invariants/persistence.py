@@ -105,6 +105,9 @@ def started(cluster: Cluster, core: Raft, before: Node | None) -> Node:
         raise ViolationError(
             "LogKept", f"{core.id} had stored entry {kept}, but after a restart its log ended at {has[0]}"
         )
+    # Acknowledgements that waited for the other entries were never sent.
+    follower = core.id, before.core.term
+    cluster.matched[follower] = min(kept, cluster.matched.get(follower, 0))
     if not before.disk.hard_writes and core.version < before.version:
         raise ViolationError(
             "VersionAgreed", f"{core.id} forgot protocol version {before.version} in a restart"

@@ -94,6 +94,27 @@ def test_a_leader_that_has_had_no_heartbeat_may_finish_a_change_of_members():
     assert not signs(recorded(replace(spec, spares=1, faults=[*spec.faults, change])).results())
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_a_follower_may_drop_entries_whose_acknowledgement_never_left(seed):
+    later = 2 * S + 10_000
+    spec = scripted(
+        ELECT,
+        Step(S + 5_000, "cut", "n0", "n1 n2"),
+        *[WRITE] * 3,
+        Step(2 * S, "fire", "n1", name="election"),
+        Step(later, "heal"),
+        Step(later, "release", "n1", "n0", "request_vote"),
+        Step(later, "release", "n1", "n0", "heartbeat"),
+        Step(later, "stall", "n0"),
+        Step(later, "release", "n1", "n0", "append_entries", 9),
+        Step(later, "write", "n1"),
+        Step(later, "power-loss", "n0"),
+        stop_ms=2020,
+    )
+    spec.options["config"] = {"append_entries_max": 1}
+    assert not signs(recorded(replace(spec, seed=seed, concurrency="4n")).results())
+
+
 def test_requests_of_steps_continue_the_sessions_of_a_few_clients():
     spec = scripted(ELECT, *(replace(WRITE, number=number) for number in range(12)))
     history = recorded(replace(spec, concurrency="8n")).history
