@@ -53,6 +53,7 @@ class Progress:
         self._ahead: dict[tuple[str, str], Statement] = {}
         """(author, kind) -> the latest statement for a round or height that it has not reached"""
         self._just_set: set[str] = set()
+        self._just_fired = False
         self.has_news = True
         """whether anything has happened since the last check that can enable a rule"""
         self._enter_height()
@@ -66,6 +67,8 @@ class Progress:
         self._values: set[str] = set()
         self._quorums: dict[int, str | None] = {}
         """round -> what a quorum has prevoted in it"""
+        self._may_sleep = False
+        """whether its clock has made a block due since the last timer. Then the next timer wakes it, not a vote"""
 
     def receive(self, said: Statement) -> None:
         """Note a vote, or a proposal of the right proposer."""
@@ -93,6 +96,7 @@ class Progress:
 
     def end_timer(self, name: str, *, fired: bool) -> None:
         self.has_news = True
+        self._just_fired |= fired
         if (timer := self._timers.pop(name, None)) is not None and fired:
             self._expired[name] = timer.place
 
@@ -154,9 +158,15 @@ class Progress:
             assert all(self._signatures.is_content(*held) for held in core.values.items()), (
                 "the node held a value as valid that had a false hash or a forged request"
             )
+        self._may_sleep = not self._just_fired and (self._may_sleep or self._is_block_due())
         self._check_step()
         self._just_set.clear()
-        self.has_news = False
+        self.has_news = self._just_fired = False
+
+    def _is_block_due(self) -> bool:
+        """Return whether the time alone calls for a block, as when a lease on the board ends."""
+        core = self._core
+        return hasattr(core.ledger, "is_due") and core.ledger.is_due(core._clock_ms)  # noqa: SLF001
 
     def _look_ahead(self) -> None:
         core, later = self._core, set()
@@ -227,7 +237,8 @@ class Progress:
             assert said.valid_round != NO_ROUND and not is_proved, (
                 f"the node did not vote on the {name_of(said)}"
             )
-        if has_work:  # lines 14 to 21
+        is_asleep = self._may_sleep and not core.pool and core.timed.get(PROPOSE) != core.round
+        if has_work and not is_asleep:  # lines 14 to 21
             self._check_timer(PROPOSE, core.config.propose_ms)
             if seen.proposer(core.height, core.round) == core.id and not seen.own(core.round, PROPOSAL):
                 # With a timer of its own, it may wait for a fuller batch.

@@ -6,12 +6,12 @@ from nodes.bft.system import SYSTEM
 from tests.nodes.bft.chain import Chain, write
 
 
-def checked_chain(**config):
+def checked_chain(member=Member, **config):
     invariants = [make() for make in SYSTEM.step_invariants]
 
-    class Checked(Member):
+    class Checked(member):
         def handle(self, event, now):
-            effects = super().handle(event, now)
+            effects = self.handle_all(event if type(event) is list else [event], now)
             for invariant in invariants:
                 invariant(self._id, self, event, effects, now)
             return effects
