@@ -45,6 +45,8 @@ class Probes:
         """the periods since the last probe in which there was a member to probe"""
         self.targets: list[str] = []
         """the targets of the latest probes, while the same members were alive"""
+        self._listed = 0
+        """the size of the address book during those probes"""
         self._relays: dict[int, tuple[str, int, int]] = {}
         """unanswered probe for another node -> that node, the number of its request, and when that arrived"""
         self.owed: list[int] = []
@@ -86,6 +88,8 @@ class Probes:
             require(seen.wakes(INDIRECT, due_ns), "the node began a probe with no timer for indirect probes")
         self._probe = _Probe(ping.seq, target, incarnation, core.membership.incarnation, health)
         self.unanswered, self._idle = {ping.seq: target}, 0
+        if self._listed != len(core.members.names):  # a founder counts as alive even before it is discovered
+            self._listed, self.targets = len(core.members.names), []
         self.targets.append(target)
         if len(self.targets) >= 2 * len(near):
             if missed := {*seen.living(near)}.difference(self.targets):

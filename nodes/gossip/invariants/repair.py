@@ -128,8 +128,10 @@ class Repair:
         require(len(parts) <= most, "a repair had more messages than `repair_messages_max`")
         if parts and not covers(reached, self._logged.have.items()):
             if len(parts) == most:
+                # A node holds itself as left until it has joined, and only a member invites more.
+                must_invite = request.syncing and not self._core.members.has_left(self._core.id)
                 require(
-                    parts[-1].more or not request.syncing, "a repair for an empty node was cut short silently"
+                    parts[-1].more or not must_invite, "a repair for an empty node was cut short silently"
                 )
             else:
                 require(

@@ -56,9 +56,12 @@ class View:
     def heard(self, src: str, message: Ping | Ack | News | PushPull) -> None:
         """Check a step that has received claims, before ``changed`` is called for it."""
         core = self._core
+        least = self.held[core.id][0]
         for claim in message.claims:
             if claim.member == core.id:
-                self._heard_of_itself(src, claim, type(message))
+                self._heard_of_itself(src, claim, type(message), least)
+                if claim.state != "alive":
+                    least = max(least, claim.incarnation + 1)
             elif not core.membership.left:
                 if claim.state in ("suspect", "dead"):
                     self._suspicions.heard(claim)
@@ -87,7 +90,8 @@ class View:
                 member in self._seen.told(src), f"the node did not pass the refutation of {member} to {src}"
             )
 
-    def _heard_of_itself(self, src: str, claim: Claim, kind: type) -> None:
+    def _heard_of_itself(self, src: str, claim: Claim, kind: type, least: int) -> None:
+        """``least``: the node's incarnation once it has refuted the message's earlier accusations."""
         core, seen = self._core, self._seen
         if core.membership.left:
             if claim.state != "left":
@@ -96,7 +100,7 @@ class View:
             own = core.members.claim(core.id)
             if claim.tags != own.tags or claim.incarnation > own.incarnation:
                 self._check_refuted(claim, src, set())
-        elif claim.incarnation >= self.held[core.id][0]:
+        elif claim.incarnation >= least:
             is_cut_off = kind is PushPull and core.members.of(src)[1] in GONE
             self._check_refuted(
                 claim, src, {core.id, src} if is_cut_off else {core.id} if kind is Ping else set()

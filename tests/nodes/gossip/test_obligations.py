@@ -16,7 +16,7 @@ from nodes.gossip.dissemination import Queue
 from nodes.gossip.log import Log
 from nodes.gossip.members import Members
 from nodes.gossip.membership import Membership
-from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, Nack, Ping, PingRequest, PushPull
+from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, Nack, News, Ping, PingRequest, PushPull
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.replica import Replica
 from nodes.gossip.suspicion import Suspicion
@@ -242,3 +242,39 @@ def test_any_checksum_will_do_that_tells_version_vectors_apart(monkeypatch):
     monkeypatch.setattr(log, "mark", len)
     with pytest.raises(AssertionError, match="same checksum"):
         write_twice()
+
+
+def test_a_node_that_has_yet_to_join_need_not_invite_the_rest_of_a_repair():
+    def repair(*members):
+        one = One(core=checked(), members=members, message_bytes_max=1, repair_messages_max=1)
+        for element in "xy":
+            one.ask(type="add", element=element)
+        [part] = sent(one.receive("n1", Compare({}, answer=False, syncing=True)), Missing)
+        return part.message
+
+    assert repair("n0", "n1").more
+    assert not repair("n1", "n2").more
+
+
+def test_a_death_is_outdated_once_an_earlier_claim_of_its_message_is_refuted(monkeypatch):
+    def hear(*states):
+        one = restarted()
+        one.receive("n1", PushPull((), answer=False))
+        one.receive("n1", News(tuple(Claim("n0", state, 1, "n1") for state in states)))
+
+    hear("suspect", "dead")
+    hear("dead", "suspect")
+    monkeypatch.setattr(Gossip, "_given_up", nothing)
+    with pytest.raises(AssertionError, match="declared dead"):
+        hear("dead", "suspect")
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_founder_gets_its_turn_to_be_probed_only_once_it_is_discovered(seed):
+    founders = [f"n{i}" for i in range(6)]
+    one = restarted(n=5, discover=True, members=founders, seed=seed)
+    for period in range(24):
+        if period == 9:
+            one.receive("n1", news("n5", "suspect", 0, "n1"))
+        [probe] = sent(one.timer("probe", 1000), Ping)
+        one.receive(probe.to, Ack(probe.message.seq))
