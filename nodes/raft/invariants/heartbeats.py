@@ -95,7 +95,7 @@ def got_reply(node: Node, src: str, m: HeartbeatReply, _: Sequence[Any], alone: 
         return
     if m.term == reign.term:
         peer = reign.peers[src]
-        peer.active_ns = core.now_ns
+        peer.active_ns, peer.has_replied = core.now_ns, True
         peer.round, peer.excused_ns = max(peer.round, m.round), core.now_ns + m.pause_ms * MS
         if m.pause_ms:
             large_messages.expects(node, m.pause_ms)

@@ -163,4 +163,5 @@ def _has_majority(core: Raft, reign: Reign) -> bool:
     contact_ns = reign.began[0][1] if reign.confirmed else reign.since_ns
     is_recent = core.now_ns - contact_ns < core.config.election_ms_min * MS
     excused = sum(name == core.id or reign.peers[name].excused_ns > core.now_ns for name in voters)
-    return (is_recent and reign.reconfigured_ns <= contact_ns) or 2 * excused > len(voters)
+    is_by_voters = not reign.reconfigured_round or reign.confirmed > reign.reconfigured_round
+    return (is_recent and is_by_voters) or 2 * excused > len(voters)

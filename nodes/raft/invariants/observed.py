@@ -38,6 +38,8 @@ class Peer(msgspec.Struct, gc=False):
     """for how long it has lagged without storing anything, not counting the leader's own pauses"""
     report: HeartbeatReply | None = None
     """its first response to a heartbeat"""
+    has_replied: bool = False
+    """whether any ``HeartbeatReply`` has arrived. One that belongs to no round reports no version"""
     neglected: int = 0
     needy_ns: int = 0
     """at how many ticks it responded and lagged since it last got or stored anything, and the first's time"""
@@ -146,6 +148,8 @@ class Disk:
         """the term and vote that were written last, and those that are durable"""
         self.version = core.version
         self.last_index = core.log.last_index
+        self.acknowledged = 0, 0
+        """the last term in which it acknowledged entries, and up to which index no crash can have lost them"""
         self.hard_token = self.stored = 0
         self.hard_writes: deque[tuple[int, tuple[int, str | None]]] = deque()
         self.log_writes: deque[tuple[int, int, int, int]] = deque()
@@ -204,7 +208,7 @@ class Cluster:
         self.votes: dict[tuple[type, str, int], set[str]] = {}
         """(``Vote`` or ``PreVote``, candidate, term) -> the nodes that gave it"""
         self.matched: dict[tuple[str, int], int] = {}
-        """(follower, term) -> the last index that it acknowledged"""
+        """(follower, term) -> the last index that it acknowledged, even if a crash kept the message from leaving"""
         self.commit = 0
         self.founders: set[str] = set()
         self.left: set[str] = set()

@@ -27,7 +27,7 @@ def written(node: Node, write: Persist, alone: bool) -> None:
             first, entries = record.first, record.entries
             last = first + len(entries) - 1
             if first > disk.last_index + 1 or (
-                last < disk.last_index and last < node.cluster.matched.get((core.id, disk.hard[0]), 0)
+                last < disk.last_index and (disk.hard[0], last) < disk.acknowledged
             ):
                 raise ViolationError(
                     "LogKept",
@@ -105,9 +105,8 @@ def started(cluster: Cluster, core: Raft, before: Node | None) -> Node:
         raise ViolationError(
             "LogKept", f"{core.id} had stored entry {kept}, but after a restart its log ended at {has[0]}"
         )
-    # Acknowledgements that waited for the other entries were never sent.
-    follower = core.id, before.core.term
-    cluster.matched[follower] = min(kept, cluster.matched.get(follower, 0))
+    if before.disk.acknowledged[0] == core.term:  # those that waited for the other entries may not have left
+        node.disk.acknowledged = min(before.disk.acknowledged, (core.term, kept))
     if not before.disk.hard_writes and core.version < before.version:
         raise ViolationError(
             "VersionAgreed", f"{core.id} forgot protocol version {before.version} in a restart"

@@ -85,6 +85,7 @@ def sent_appended(node: Node, send: Send, _: Sequence[Any]) -> None:
     core, index, key = node.core, m.index, (node.core.id, m.term)
     if index > node.cluster.matched.get(key, 0):
         node.cluster.matched[key] = index
+    node.disk.acknowledged = max(node.disk.acknowledged, (m.term, index))
     durable = send.after or node.disk.stored
     for token, first, _last, _term in node.disk.log_writes:
         if token > durable and first <= index:

@@ -87,6 +87,8 @@ class RaftState(WatchesSyncs):
                 node.timers.discard(timer)
             elif kind is Request:
                 clients.requested(node, event, effects, alone)
+            elif event is None and reign is not None:  # a graceful shutdown asks for a transfer
+                reign.asked_ns = core.now_ns
 
         for effect in effects:
             kind = type(effect)

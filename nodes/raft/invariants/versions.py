@@ -52,6 +52,10 @@ def upgraded(node: Node, events: Sequence[Any]) -> None:
 
 def stays_at_first_version(core: Raft, reign: Reign) -> None:
     """Check that a leader has a reason not to upgrade: some member may run the first release."""
+    if any(peer.has_replied and peer.report is None for peer in reign.peers.values()):
+        return  # a reply without a version looks like one of the first release
+    if reign.reconfigured_round and all(reign.peers[n].round <= reign.reconfigured_round for n in core.peers):
+        return  # it counts the remaining members at the next response
     if core.last_version and _may_upgrade(core, reign, is_fresh=core.fresh):
         raise ViolationError(
             "VersionAgreed", f"{core.id} did not upgrade its cluster from protocol version 0"
