@@ -9,6 +9,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from nodes.bft.invariants.observed import Observed, name_of
 from nodes.bft.messages import (
@@ -104,7 +105,7 @@ class Delivery:
 
     def send(self, peers: Sequence[str], m: Any) -> None:
         kind, subject, ticks = type(m), _subject(m), self._seen.ticks
-        is_large = kind is not Statement and kind is not Status and len(_pack(m)) >= LARGE_BYTES
+        is_large = kind is not Statement and kind is not Status and self._is_large(m)
         for peer in peers:
             link = self._links[peer]
             link.sent[subject] = ticks
@@ -117,6 +118,12 @@ class Delivery:
                 )
                 link.large[subject] = 0
                 self.unmarked.add(peer)
+
+    def _is_large(self, m: Any) -> bool:
+        """A node measures its own proposal before signing it."""
+        is_own = type(m) is Proposal and m.statement.by == self._core.id
+        measured = replace(m, statement=replace(m.statement, signature="")) if is_own else m
+        return len(_pack(measured)) >= LARGE_BYTES
 
     def _send_status(self, peer: str, link: _Link, m: Status) -> None:
         """A status claims nothing that the node lacks, or its peers would not send that."""
@@ -185,7 +192,7 @@ class Delivery:
             and proposal.statement.by == core.id
             and proposal.statement.value in core.values
         ):
-            yield proposal
+            yield Proposal(proposal.statement, *core.values[proposal.statement.value])
         if seen.stored >= seen.written:
             for kind in (PREVOTE, PRECOMMIT):
                 if said := seen.own(m.round, kind):

@@ -31,6 +31,8 @@ class Download:
         self._failing: set[str] = set()
         """peer -> the chunk that it was asked for, and the peers that had to be asked for theirs again"""
         self._received: set[int] = set()
+        self._liars: set[str] = set()
+        """the peers that sent a false chunk. That may have cancelled a request of the same step"""
         self._began = self._asked = 0
         """the ticks of the first and the latest request"""
         self._chunk_ticks = 0
@@ -44,10 +46,13 @@ class Download:
                 self._chunk_ticks = self._core.config.chunk_chars // LARGE_BYTES
 
     def receive_chunk(self, peer: str, m: Chunk) -> None:
+        offer = self._offers.get(m.height)
+        if offer is not None and chunk_digest(m.text) not in offer.chunks[m.number : m.number + 1]:
+            self._liars.add(peer)
         if self.offer is not None and (m.height, m.number) == (self.offer.height, self._owing.get(peer)):
             del self._owing[peer]
             self._failing.discard(peer)
-            if chunk_digest(m.text) == self.offer.chunks[m.number]:
+            if peer not in self._liars and chunk_digest(m.text) == self.offer.chunks[m.number]:
                 self._received.add(m.number)
 
     def request(self, peer: str, m: ChunkRequest, *, alone: bool) -> None:

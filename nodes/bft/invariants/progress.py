@@ -81,7 +81,11 @@ class Progress:
     def receive_prevotes(self, proof: Certificate) -> None:
         core, seen = self._core, self._seen
         is_usable = len(proof.signatures) >= seen.quorum and (not proof.bare or proof.value in self._values)
-        if is_usable and proof.height == seen.height == core.height:
+        # After a download, it knows the snapshot's digest only at the height that certified it.
+        may_be_unknown = proof.value not in core.values and any(
+            c.proof.height > core.height for c in core.ledger.certified
+        )
+        if is_usable and not (proof.state and may_be_unknown) and proof.height == seen.height == core.height:
             self._quorums[proof.round], self.has_news = proof.value, True
             assert core.valid is not None and proof.round <= min(core.round, core.valid.round), (
                 f"the node's round or valid round stayed behind a certificate that it received ({name_of(proof)})"
@@ -123,8 +127,11 @@ class Progress:
         if (proposal := core.proposals.get(core.round)) is None:
             return False
         said = proposal.statement
-        may_be_untimely = proposal.time is not None and said.valid_round == NO_ROUND
-        return said.value not in core.values or said.valid_round < core.locked_round or may_be_untimely
+        if said.value not in core.values:
+            return True
+        _, _, time = core.values[said.value]
+        may_be_untimely = time is not None and said.valid_round == NO_ROUND
+        return said.valid_round < core.locked_round or may_be_untimely
 
     def _may_agree(self) -> bool:
         """Return whether the missing prevotes of this round can complete a quorum for a value."""
