@@ -35,7 +35,7 @@ from harness.sim.rounds.moves import Setting
 from harness.sim.rounds.player import CLIENT_DELAY_NS, Player, Script
 from harness.sim.rounds.search import Branch, Search
 from harness.sim.step_faults import Armed, Traps
-from harness.sim.storm_limit import Pace, limit
+from harness.sim.storm_limit import EVENTS_IN_ROUNDS, Pace, limit
 from harness.sim.tasks import EXPIRED, SimMailbox, Task, Tasks, Wake, wait
 from harness.sim.timed_requests import OPERATOR, Asked, Prompts
 from harness.user_input import decode
@@ -582,9 +582,11 @@ class SimCluster:
         self._manual = player.cluster
         if self._leader is not None and setting.leader is not None:
             self._manual.traced(self._leader, "role", {"role": setting.leader})
+        self._pace.change_limit(EVENTS_IN_ROUNDS, self.now())
         try:
             yield player.taken
         finally:
+            self._pace.change_limit(-EVENTS_IN_ROUNDS, self.now())
             self._manual = None
             player.close()
 

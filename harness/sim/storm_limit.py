@@ -12,7 +12,6 @@ from typing import Any
 
 import msgspec
 
-from harness.planning.rounds import rounds_of
 from harness.planning.spec import SECOND, RunSpec
 from nemeses.steps import TICK_NS
 from nodes.kernel import Event, Receive, Request, Timer
@@ -31,8 +30,7 @@ SHOWN_MAX = 8
 
 def limit(spec: RunSpec) -> int:
     """Return how many events a node may handle in a virtual second."""
-    in_rounds = 0 if rounds_of(spec) is None else EVENTS_IN_ROUNDS
-    return EVENTS + in_rounds + int(EVENTS_AN_OPERATION * spec.rate * len(spec.node_names()))
+    return EVENTS + int(EVENTS_AN_OPERATION * spec.rate * len(spec.node_names()))
 
 
 class Budget(msgspec.Struct):
@@ -64,6 +62,14 @@ class Pace:
         made = Budget(self.each)
         self._budgets.append(made)
         return made
+
+    def change_limit(self, by: int, time: int) -> None:
+        """Raise or lower the limit, and count from ``time`` on."""
+        if not self.stormy:
+            self.each += by
+            for budget in self._budgets:
+                budget.left = self.each
+                budget.since = time
 
     def allows(self, node: str, budget: Budget, event: Event, time: int) -> bool:
         """Return whether a node that has exhausted its event budget may handle ``event``.

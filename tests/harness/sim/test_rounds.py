@@ -22,6 +22,7 @@ from harness.running.replay import load_spec
 from harness.running.run import execute
 from harness.shrinking.search import shown, shrink
 from harness.shrinking.steps import written_down
+from harness.sim.storm_limit import EVENTS
 from nemeses.fault import Fault
 from nemeses.steps import AT_ONCE, Step
 from tests.harness.sim.rounds import ELECT, WRITE, S, recorded, scripted, taken
@@ -267,6 +268,16 @@ def test_an_exchange_that_only_the_speed_of_rounds_makes_fast_is_no_storm(tmp_pa
 def test_a_run_with_rounds_still_reports_a_storm(tmp_path):
     (tmp_path / "echo.py").write_text(ECHO.replace("COPIES", "2"))
     assert "storm:storm" in shown(replace(scripted(start_ms=1000), system=str(tmp_path / "echo.py")))
+
+
+def test_the_usual_limit_of_storms_applies_after_the_rounds(tmp_path):
+    (tmp_path / "echo.py").write_text(ECHO.replace("COPIES", "2"))
+    restart = Fault(start_ms=20, stop_ms=21, family="kill", shape="explicit", target=("n0",))
+    spec = scripted(stop_ms=10)
+    spec = replace(spec, system=str(tmp_path / "echo.py"), faults=[*spec.faults, restart])
+    limits = []
+    recorded(spec, lambda *event: event[3] == "storm" and limits.append(event[4]["limit"]))
+    assert limits == [EVENTS]
 
 
 def test_a_known_failure_counts_only_where_rounds_may_run():
