@@ -3,7 +3,11 @@
 from msgspec.structs import replace
 
 from checkers.faults import faults
+from harness.hunting.generate_short_run import usual_short_run
+from harness.hunting.generate_stepped_run import stepped_run
+from harness.hunting.recipe import Draft
 from harness.planning.plan import make_plan
+from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
 from nemeses.fault import Fault
@@ -35,3 +39,7 @@ def recorded(spec, *observers):
 
 def taken(recording):
     return [step for fault in faults(recording.history) for step in recorded_steps(fault.evidence)]
+
+
+def generated(space, seed):
+    return stepped_run(Draft(space, Streams(seed), usual_short_run), Streams(seed).stream("test"))

@@ -8,12 +8,13 @@ from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from harness.sim import storm_limit
+from harness.sim.cluster import SimCluster
 from nodes.kernel import CancelTimer, SetTimer
 from nodes.raft.core import Raft
 
 
 def test_a_setup_request_that_fails_without_a_crash_is_a_usage_error(monkeypatch, tmp_path):
-    monkeypatch.setattr(Raft, "_on_request", lambda *_: None)
+    monkeypatch.setattr(SimCluster, "_request", lambda *_: None)
     with pytest.raises(UsageError, match="n0 did not respond to"):
         execute(RunSpec(workload="bank", time_limit=0.5), tmp_path)
 
@@ -50,7 +51,7 @@ def test_a_burst_that_is_not_reported_as_a_storm_does_not_hide_the_error(monkeyp
 
     monkeypatch.setattr(storm_limit, "EVENTS", 100)
     monkeypatch.setattr(storm_limit, "EVENTS_AN_OPERATION", 0)
-    monkeypatch.setattr(Raft, "_on_request", lambda *_: None)
+    monkeypatch.setattr(SimCluster, "_request", lambda *_: None)
     monkeypatch.setattr(Raft, "_on_timer", spins_briefly)
     with pytest.raises(UsageError, match="n0 did not respond to"):
         execute(RunSpec(workload="bank", nodes=1, time_limit=0.5), tmp_path)

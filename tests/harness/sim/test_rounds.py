@@ -8,14 +8,12 @@ from msgspec.structs import replace
 
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
-from harness.hunting.generate_short_run import usual_short_run
-from harness.hunting.generate_stepped_run import branched_run, stepped_run
+from harness.hunting.generate_stepped_run import branched_run
 from harness.hunting.preparation import prepare
-from harness.hunting.recipe import Draft
 from harness.hunting.scheduler import Scheduler
 from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
-from harness.planning.random_streams import Stream, Streams
+from harness.planning.random_streams import Stream
 from harness.planning.rounds import ending_at, rounds_of, with_rounds
 from harness.planning.spec import RunSpec
 from harness.running.replay import load_spec
@@ -25,7 +23,7 @@ from harness.shrinking.steps import written_down
 from harness.sim.storm_limit import EVENTS
 from nemeses.fault import Fault
 from nemeses.steps import AT_ONCE, Step
-from tests.harness.sim.rounds import ELECT, WRITE, S, recorded, scripted, taken
+from tests.harness.sim.rounds import ELECT, WRITE, S, generated, recorded, scripted, taken
 
 
 def events(kind, *steps):
@@ -37,10 +35,6 @@ def events(kind, *steps):
 
 def leaders(*steps):
     return [node for node, data in events("role", *steps) if data["role"] == "leader"]
-
-
-def generated(space, seed):
-    return stepped_run(Draft(space, Streams(seed), usual_short_run), Streams(seed).stream("test"))
 
 
 def test_a_timer_fires_only_in_a_step_and_never_early():
