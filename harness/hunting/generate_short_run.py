@@ -19,7 +19,7 @@ from harness.planning.node_settings import random_node_settings
 from harness.planning.promises import is_weak
 from harness.planning.random_settings import tuned_config
 from harness.planning.random_streams import Stream, Streams
-from harness.planning.spec import RunSpec
+from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.planning.upgrades import is_upgrade
 from nemeses import registry as nemeses
@@ -74,6 +74,9 @@ system tolerates that, and their least value of ``OPERATIONS``.
 """
 DENSE_ONLY = ("step:isolate", "step:pause", "request:read-back", "request:after-restart", "request:cut-off")
 """variants that pay only if they fire many times (generate_dense_run.py)"""
+FLOODS = 10
+"""the floods of writes that give a deposed leader a long uncommitted tail"""
+LONG_TAIL = ("step:isolate", "request:cut-off", "request:new-leader")
 LEAVE = "kill:leave"
 SLOW_DISK, SLOW_DISK_PPM = "disk:slow", 250_000
 """the share of the runs with slow syncs throughout, if the system's timeouts cannot be tuned to slow disks"""
@@ -92,7 +95,7 @@ KEY_OPTIONS = ("keys", "key_count")
 
 def short_run(space: SearchSpace, seed: int) -> RunSpec:
     """Generate a short run that depends on ``seed`` alone, and not on earlier runs."""
-    return generate([FRESH], Draft(space, Streams(seed), usual_short_run)).spec
+    return generate(FRESH_RECIPES, Draft(space, Streams(seed), usual_short_run)).spec
 
 
 def usual_short_run(space: SearchSpace, streams: Streams) -> RunSpec:
@@ -141,7 +144,51 @@ def _fresh(draft: Draft, _: Stream) -> RunSpec:
     return draft.usual
 
 
-FRESH = Recipe("fresh", _fresh, gives_leads=True)
+def _may_have_long_tail(draft: Draft) -> bool:
+    system, spec = draft.space.system, draft.usual
+    return (
+        system.has_leader
+        and not spec.spares
+        and spec.nodes >= NODES_MIN
+        and all(map(draft.space.has, LONG_TAIL))
+        and system.snapshot_entries is not None
+        and system.snapshot_entries(spec.options["config"]) <= SNAPSHOT_ENTRIES_MAX
+    )
+
+
+def _with_long_tail(draft: Draft, draws: Stream) -> RunSpec:
+    """Return the run in which a deposed leader's log is longer than the snapshot that it gets, before it restarts.
+
+    The leader is cut off and flooded with writes, while the others commit just enough for a snapshot.
+    """
+    space, spec = draft.space, _fresh(draft, draws)
+    recovery_ms = spec.short_ns // MS
+    cut_ms, down_ms = recovery_ms, draws.between(recovery_ms, 3 * recovery_ms // 2)
+    crash_ms = cut_ms + down_ms + draws.between(recovery_ms // 2, recovery_ms)
+    limit_ms = crash_ms + recovery_ms // 2 + 1
+    throughout = Fault(start_ms=0, stop_ms=limit_ms, family="request", shape="cut-off", target="all")
+    parameters: dict[str, int | str] = {"message": step.ANY, "nth": 1, "down_ms": down_ms}
+    cut = replace(
+        throughout, start_ms=cut_ms, family="step", shape="isolate", target="leader", parameters=parameters
+    )
+    crashes = [
+        Fault(start_ms=crash_ms, stop_ms=crash_ms + 1, family=family, shape=whom, target=whom)
+        for family in draws.shuffle([name for name in ("kill", "power-loss") if name in space.faults])[:1]
+        for whom in [draws.choice(("followers", "all"))]
+    ]
+    faults = [*[throughout] * FLOODS, replace(throughout, shape="new-leader"), cut, *crashes]
+    rate = round(draws.between(60, 90) * 1000 / limit_ms, 3)
+    # Retries would repeat the flood at the new leader, and make its log just as long.
+    options = {**spec.options, "retries": space.base.options.get("retries", False)}
+    return replace(
+        spec, faults=faults, time_limit=limit_ms / 1000, rate=rate, concurrency="20n", options=options
+    )
+
+
+FRESH_RECIPES = (
+    Recipe("long-tail", _with_long_tail, 100_000, _may_have_long_tail, stream="short", gives_leads=True),
+    Recipe("fresh", _fresh, gives_leads=True),
+)
 
 
 def cluster_size(draws: Stream, space: SearchSpace, *, changing: bool = False) -> int:

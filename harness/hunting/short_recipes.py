@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.hunting.focus import focused_ppm, focused_run, run_with_setting
 from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_run
-from harness.hunting.generate_short_run import FRESH
+from harness.hunting.generate_short_run import FRESH_RECIPES
 from harness.hunting.generate_stepped_run import may_be_stepped, stepped_ppm, stepped_run
 from harness.hunting.generate_strained_run import drifting_run, heavy_run, may_be_heavy
 from harness.hunting.generate_tampered_run import tampered_run
@@ -50,5 +50,5 @@ RECIPES = (
     ),
     Recipe("dense", _dense, dense_ppm, stream=DENSE_STREAM, gives_leads=True),
     Recipe("derived", _derived, 700_000, stream="derive", gives_leads=True),
-    FRESH,
+    *FRESH_RECIPES,
 )

@@ -9,7 +9,6 @@ from harness.hunting.space import search_space, tried
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
-from tests.harness.sim.rounds import generated as in_rounds
 from tests.text import mentions
 
 HYBRID = search_space(RunSpec(system="hybrid"))
@@ -76,7 +75,7 @@ def test_a_deposed_leader_installs_a_snapshot_that_is_shorter_than_its_log_and_r
         return False
 
     runs = generated(
-        in_rounds, search_space(RunSpec()), lambda spec: spec.options["config"]["log_entries_max"] <= 4
+        short_run, search_space(RunSpec()), lambda spec: "cut-off" in {f.shape for f in spec.faults}
     )
     assert any(map(occurs, runs))
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from harness.diagnosis.severity import signs
 from harness.hunting.execute_short_runs import batch
-from harness.hunting.generate_short_run import FRESH, short_run
+from harness.hunting.generate_short_run import FRESH_RECIPES, short_run
 from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
@@ -24,7 +24,7 @@ FIRST = {"votes-counted-twice": 3, "unproved-valid-round": 363}
 
 @pytest.fixture(autouse=True)
 def only_fresh_runs(monkeypatch):
-    monkeypatch.setattr("harness.hunting.execute_short_runs.RECIPES", [FRESH])
+    monkeypatch.setattr("harness.hunting.execute_short_runs.RECIPES", FRESH_RECIPES)
 
 
 def improvised(bug=None, first=0, **stated):
