@@ -173,7 +173,11 @@ class Episodes:
         yield from self._run_to_the_end()
 
     def settle(self) -> Episode:
-        """Heal, and inject no more faults."""
+        """Inject no more faults from now on, and heal after the present round."""
+        self.is_fair = True
+        return self._heal_for_good()
+
+    def _heal_for_good(self) -> Episode:
         for node in self._cluster.stalled:
             self._moves.add("sync", node)
         self._moves.add("heal")

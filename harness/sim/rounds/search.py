@@ -159,7 +159,6 @@ class Search:
         self.planned[0] = replace(self.planned[0], when=in_words(moment, nth))
         self.planned += (step for step in later if step.at_us <= now_us)
         if self._may_be_transfer(kind) and moves.percent(min(nth, 3) * SETTLE_PERCENT):
-            self._episodes.is_fair = True
             self._episode = self._episodes.settle()
         return True
 

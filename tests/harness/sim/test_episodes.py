@@ -118,3 +118,19 @@ def test_a_resting_node_fires_no_timer(resting, leaders):
 
     recorded(scripted(ELECT, *steps), observe)
     assert len(elected) == leaders
+
+
+def test_a_node_that_falls_behind_misses_several_writes(play):
+    steps = play(lambda moves, episodes: episodes.fall_behind(moves.follower()))
+    actions = [step.do for step in steps]
+    assert actions[actions.index("cut") : actions.index("heal")].count("write") > 3
+
+
+def test_settling_ends_the_faults_at_once_and_then_heals(play):
+    def story(moves, episodes):
+        moves.isolate("n0")
+        settling = episodes.settle()
+        assert episodes.is_fair
+        yield from islice(settling, 3)
+
+    assert [step.do for step in play(story)][-5:] == ["cut", "heal", "run", "run", "run"]
