@@ -6,7 +6,7 @@ from typing import Annotated, Any, TypeAlias
 
 import msgspec
 
-from nemeses.steps import Step
+from nemeses.steps import Branch, Step
 
 Milliseconds: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=86_400_000)]
 Target: TypeAlias = str | tuple[str, ...]
@@ -58,6 +58,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     when_ready: bool = False
     steps: tuple[Step, ...] | None = None
     """for ``step:rounds``: the steps to take; None: the seed chooses them"""
+    branches: tuple[Branch, ...] = ()
+    """for ``step:rounds`` without steps: where other seeds take over"""
 
     @property
     def end_ms(self) -> int:

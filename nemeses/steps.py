@@ -89,6 +89,15 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
         return f"when {self.when}, {sentence}" if self.when and self.do != "hold" else sentence
 
 
+class Branch(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, gc=False):
+    """A moment at which the search for steps leaves its path, and goes on with the draws of another seed."""
+
+    at_us: Count
+    seed: int
+    node: str = ""
+    """the node that a fault hits at once, if any"""
+
+
 def recorded_steps(evidence: Mapping[str, Any]) -> list[Step]:
     """Return the steps in the evidence of a fault. Raises ValueError if they are malformed."""
     return msgspec.convert(evidence.get("steps", []), list[Step])

@@ -34,15 +34,16 @@ from nemeses.aiming import without_leader
 from nemeses.draws import weighted
 from nemeses.family import Slot
 from nemeses.fault import Fault
-from nemeses.steps import ROUNDS
+from nemeses.steps import ROUNDS, Branch
 from nemeses.types.clock import within_drift
 
 LENGTHS = (5, 7, 9, 11)
 """lengths of the main phase, in recovery times"""
 LENGTHS_WITH_INVARIANTS = (2, 3, 5, 7)
 """the same if a faulty step shows before it harms a client. Shorter runs try more settings"""
-BRANCH_LENGTHS = (0, 0, 2, 4)
+BRANCH_LENGTHS = (1, 2, 4)
 """the same for what follows a branch"""
+BRANCH_FAULT_PPM, AIMED_PPM, SUDDEN_END_PPM = 750_000, 800_000, 300_000
 BATCH_US = 70
 """Messages arrive one tick apart, so a batch of this length has up to four."""
 BYZANTINE_PPM, CLOCK_PPM, HAND_OVER_PPM, RETRY_PPM = 600_000, 250_000, 250_000, 500_000
@@ -98,16 +99,23 @@ def stepped_run(draft: Draft, draws: Stream) -> RunSpec:
     return with_rounds(spec, parameters={"dispensable": spec.node_names().index(last.target[0])})
 
 
-def branched_run(space: SearchSpace, parent: RunSpec, at_us: int, draws: Stream) -> RunSpec:
-    """Return a run that repeats ``parent`` up to a moment, and goes on in another way for a short time.
+def branched_run(space: SearchSpace, parent: RunSpec, at_us: int, draws: Stream, node: str = "") -> RunSpec:
+    """Return a run that repeats ``parent`` up to a moment of its rounds, and goes on in another way for a short time.
 
-    Some end within a millisecond, so that nodes fail for good before the others can repair the state.
+    Most begin with a fault, mostly at ``node``. Some of those end within a millisecond, so that nodes fail for good
+    before the others can repair the state. The parent may be a branch too.
     """
-    end_ms = at_us // 1_000 + 2 + parent.short_ns // MS * draws.choice(BRANCH_LENGTHS)
     rounds = rounds_of(parent)
     assert rounds is not None
-    parameters = {**rounds.parameters, "branch_us": at_us, "branch": draws.below(1 << 32)}
-    spec = with_rounds(parent, stop_ms=end_ms, parameters=parameters)
+    at_us = min(at_us, (rounds.stop_ms - 1) * 1_000)
+    if not draws.chance(BRANCH_FAULT_PPM):
+        node = ""
+    elif not (node and draws.chance(AIMED_PPM)):
+        node = draws.choice(parent.member_names())
+    length = 0 if node and draws.chance(SUDDEN_END_PPM) else draws.choice(BRANCH_LENGTHS)
+    end_ms = at_us // 1_000 + 2 + parent.short_ns // MS * length
+    earlier = (branch for branch in rounds.branches if branch.at_us < at_us)
+    spec = with_rounds(parent, stop_ms=end_ms, branches=(*earlier, Branch(at_us, draws.below(1 << 32), node)))
     spec.time_limit = end_ms / 1000
     return _with_permanent_failures(ending_at(spec, end_ms), space.system, draws)
 

@@ -47,8 +47,8 @@ def check_rounds(faults: Sequence[Fault], nodes: Sequence[str]) -> None:
     for number, fault in enumerate(faults):
         where = f"faults[{number}]"
         if not is_rounds(fault):
-            if fault.steps is not None:
-                raise UsageError(f"{where}.steps: only step:{ROUNDS} has steps")
+            if fault.steps is not None or fault.branches:
+                raise UsageError(f"{where}: only step:{ROUNDS} has steps or branches")
             continue
         if any(map(is_rounds, faults[:number])):
             raise UsageError(f"{where}: expected at most one step:{ROUNDS} in a run")
@@ -58,6 +58,8 @@ def check_rounds(faults: Sequence[Fault], nodes: Sequence[str]) -> None:
             raise UsageError(f"{where}.target: step:{ROUNDS} runs all nodes; expected `all`")
         for position, step in enumerate(fault.steps or ()):
             _check_nodes(step, nodes, f"{where}.steps[{position}]")
+        for position, branch in enumerate(fault.branches):
+            _check_names([branch.node] if branch.node else [], nodes, f"{where}.branches[{position}].node")
 
 
 def _check_nodes(step: Step, nodes: Sequence[str], where: str) -> None:
@@ -66,6 +68,10 @@ def _check_nodes(step: Step, nodes: Sequence[str], where: str) -> None:
             if value:
                 raise UsageError(f"{where}.{field}: `{step.do}` takes no {field}")
             continue
-        for name in value.split(" ") if step.do.startswith("cut") else [value]:
-            if name not in nodes:
-                raise UsageError(f"{where}.{field}: expected one of {', '.join(nodes)}, got {name!r}")
+        _check_names(value.split(" ") if step.do.startswith("cut") else [value], nodes, f"{where}.{field}")
+
+
+def _check_names(names: Sequence[str], nodes: Sequence[str], where: str) -> None:
+    for name in names:
+        if name not in nodes:
+            raise UsageError(f"{where}: expected one of {', '.join(nodes)}, got {name!r}")

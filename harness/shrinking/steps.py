@@ -20,7 +20,7 @@ DISPENSABLE = (("repeat",), ("release",), ("stall", "sync"), ("kill", "power-los
 def written_down(spec: RunSpec, history: Sequence[Op]) -> RunSpec:
     """Return ``spec`` with the steps that it took in ``history``, in place of the search."""
     taken = [step for fault in faults(history) for step in recorded_steps(fault.evidence)]
-    return with_rounds(spec, steps=tuple(taken), parameters={})
+    return with_rounds(spec, steps=tuple(taken), branches=(), parameters={})
 
 
 def fewest_steps(spec: RunSpec, until_ms: int, find: Find) -> RunSpec:

@@ -33,7 +33,7 @@ from harness.sim.outgoing_links import OutgoingLinks
 from harness.sim.rounds.manual_cluster import ManualCluster, Parts
 from harness.sim.rounds.moves import Setting
 from harness.sim.rounds.player import CLIENT_DELAY_NS, Player, Script
-from harness.sim.rounds.search import Branch, Search
+from harness.sim.rounds.search import Search
 from harness.sim.step_faults import Armed, Traps
 from harness.sim.storm_limit import EVENTS_IN_ROUNDS, Pace, limit
 from harness.sim.tasks import EXPIRED, SimMailbox, Task, Tasks, Wake, wait
@@ -567,16 +567,11 @@ class SimCluster:
         parts = Parts(
             self.world, self._nodes, self._in_force, self._prompts.prompt, self.restart, self._batch_ns
         )
-        streams = self.world.streams
-        branch = None
-        if "branch_us" in fault.parameters:
-            draws = streams.stream("branch", str(fault.parameters.get("branch", 0)))
-            branch = Branch(int(fault.parameters["branch_us"]), draws)
         setting = self._setting
         if "dispensable" in fault.parameters:
             position = int(fault.parameters["dispensable"]) % len(self.nodes)
             setting = setting._replace(dispensable=self.nodes[position])
-        search = partial(Search, setting, streams.stream("rounds"), branch)
+        search = partial(Search, setting, self.world.streams.stream("rounds"), fault.branches)
         steps = fault.steps
         player = Player(parts, search if steps is None else lambda _: Script(steps))
         self._manual = player.cluster

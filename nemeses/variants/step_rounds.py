@@ -33,15 +33,6 @@ VARIANT = Variant(
         (("all", 1),),
         (
             Parameter(
-                "branch_us",
-                0,
-                86_400_000_000,
-                lambda _: 0,
-                doc="when the search leaves the path of its seed",
-                optional=True,
-            ),
-            Parameter("branch", 0, 1 << 32, lambda _: 0, doc="which other path it takes", optional=True),
-            Parameter(
                 "dispensable",
                 0,
                 1 << 32,

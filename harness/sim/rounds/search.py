@@ -7,7 +7,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -28,6 +28,7 @@ from harness.sim.rounds.manual_cluster import (
     in_words,
 )
 from harness.sim.rounds.moves import Moves, Setting
+from nemeses.steps import Branch
 
 PAUSE_US = 100
 """the time between two rounds"""
@@ -37,6 +38,8 @@ ROUNDS_PER_RECOVERY = 24
 """Time jumps at the latest when a run has had this many rounds for each recovery time, which bounds its cost."""
 SPRING_PERCENT = 80
 """A trap lets some of its moments pass, so that it also meets the later messages of a round."""
+TARGET_PERCENT = 35
+"""the same for the first fault of a branch"""
 RARE_MAX = 8
 TRANSFER_PERCENT = 25
 """the chance of a fault where a rare message recurs within a round, as the parts of a snapshot do"""
@@ -45,13 +48,6 @@ SETTLE_PERCENT = 15
 TRAP_WEIGHTS = {GETS: 3, BECAME: 3, REPLIED: 3, SENT_UNSYNCED: 3, SYNCS: 3, TRACED: 1}
 
 Move = Callable[[], None]
-
-
-class Branch(NamedTuple):
-    """Makes a search leave the path of its seed: from ``at_us`` on it uses ``draws``, and injects a fault at once."""
-
-    at_us: int
-    draws: Stream
 
 
 class _Trap(NamedTuple):
@@ -86,13 +82,15 @@ class Search:
     """A source of random steps."""
 
     def __init__(
-        self, setting: Setting, draws: Stream, branch: Branch | None, cluster: ManualCluster
+        self, setting: Setting, draws: Stream, branches: Sequence[Branch], cluster: ManualCluster
     ) -> None:
         self._moves = Moves(setting, draws, cluster)
         self._episodes = Episodes(self._moves)
         self.planned = self._moves.planned
         self._setting = setting
-        self._branch = branch
+        self._branches = sorted(branches, key=lambda branch: branch.at_us)
+        self._target = ""
+        """the node that awaits the first fault of a branch"""
         self._cluster = cluster
         self._counts: dict[Kind, int] = {}
         self._late: set[Kind] = set()
@@ -112,6 +110,13 @@ class Search:
 
     def plan(self, now_us: int) -> None:
         moves = self._moves
+        self._take_due_branches()
+        if self._target:  # the round has ended without a fault
+            moves.focus, self._target = self._target, ""
+            moves.now_us = now_us
+            moves.draws.choice((self._isolate, self._crash, self._flood))()
+            if self.planned:
+                return
         self._rounds += 1
         least_us = (self._rounds - 2 * ROUNDS_PER_RECOVERY) * self._setting.recovery_us // ROUNDS_PER_RECOVERY
         moves.now_us = max(now_us + PAUSE_US, least_us)
@@ -129,11 +134,14 @@ class Search:
             self._discovered(kind)
         if kind[0] is REPLIED:
             self._unserved = 0
-        if self._branch is not None:
-            self._approach(self._branch, kind)
+        if self._branches:
+            self._take_due_branches()
         if self._episodes.is_fair:
             return False
-        if kind in self._active_traps() and self._moves.percent(SPRING_PERCENT):
+        if self._target and self._target in (node, sender) and self._moves.percent(TARGET_PERCENT):
+            trap = self._new_trap(kind)._replace(at_sender=sender == self._target)
+            self._target = ""
+        elif kind in self._active_traps() and self._moves.percent(SPRING_PERCENT):
             trap = self._active_traps().pop(kind)
         elif nth > 1 and self._may_be_transfer(kind) and self._moves.percent(TRANSFER_PERCENT):
             trap = self._new_trap(kind)
@@ -264,15 +272,17 @@ class Search:
         if moves.percent(mixture.favourite_traps):
             self._traps |= mixture.favourites
 
-    def _approach(self, branch: Branch, kind: Kind) -> None:
-        """Set a trap at one of the first moments of a branch."""
-        if self._cluster.world.time < self._moves.origin_ns + branch.at_us * US:
-            return
-        self._moves.draws = branch.draws
-        if self._moves.percent(40):
-            self._branch = None
+    def _take_due_branches(self) -> None:
+        """Go on with other draws. That ends a fair phase, which would otherwise leave little to draw."""
+        world = self._cluster.world
+        while self._branches and world.time >= self._moves.origin_ns + self._branches[0].at_us * US:
+            branch = self._branches.pop(0)
+            self._moves.draws = world.streams.stream("branch", str(branch.seed))
             self._mixture = self._new_mixture()
-            self._active_traps()[kind] = self._new_trap(kind)
+            self._target = branch.node
+            if self._episodes.is_fair:
+                self._episodes.is_fair = False
+                self._episode = None
 
     def _discovered(self, kind: Kind) -> None:
         """Note a new kind of moment. One that comes late is rare, so it may get a trap right away."""

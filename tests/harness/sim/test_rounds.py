@@ -22,7 +22,7 @@ from harness.shrinking.search import shown, shrink
 from harness.shrinking.steps import written_down
 from harness.sim.storm_limit import EVENTS
 from nemeses.fault import Fault
-from nemeses.steps import AT_ONCE, Step
+from nemeses.steps import AT_ONCE, Branch, Step
 from tests.harness.sim.rounds import ELECT, WRITE, S, generated, recorded, scripted, taken
 
 
@@ -143,6 +143,7 @@ def test_the_report_counts_the_written_steps_that_were_not_taken(tmp_path):
         (scripted(Step(0, "kill", "n7")), r"steps\[0\].node"),
         (scripted(Step(0, "cut", "n0")), r"steps\[0\].peer"),
         (scripted(Step(0, "heal", "n0")), r"steps\[0\].node"),
+        (scripted(branches=(Branch(0, 1, "n7"),)), r"branches\[0\].node"),
         (scripted(permanent=True), "permanent"),
         (scripted(target=("n1",)), "target"),
         (scripted(family="kill", shape="all"), "steps"),
@@ -175,6 +176,17 @@ def test_branches_share_the_steps_before_their_moment():
     steps = [tuple(taken(recorded(branch))) for branch in branches]
     assert all(list(one[:20]) == before for one in steps)
     assert len(set(steps)) > 2
+
+
+def test_a_branch_of_a_branch_repeats_its_parent():
+    space = prepare(RunSpec()).space
+    spec = generated(space, 1)
+    steps = taken(recorded(spec))
+    for seed, percent in enumerate((30, 80, 80, 20)):
+        before = steps[: len(steps) * percent // 100]
+        spec = branched_run(space, spec, before[-1].at_us + 1, Stream(seed), "n1")
+        steps = taken(recorded(spec))
+        assert steps[: len(before)] == before
 
 
 @pytest.mark.parametrize("system", ["raft", "bft"])
