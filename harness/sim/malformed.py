@@ -46,7 +46,7 @@ async def send_malformed(subject: Subject, cluster: SimCluster, count: int) -> N
     sent = list(cluster.examples.values())
     patience_ns = int(subject.spec.op_timeout * SECOND) // 4
     for msg_id in range(1, count + 1):
-        body = _spoiled(draws, draws.choice(sent) if sent else {}, sorted(system.requests))
+        body = spoiled(draws, draws.choice(sent) if sent else {}, sorted(system.requests))
         cluster.world.context = {"request": repr(body)[:REQUEST_MAX]}
         if system.sign is not None:
             body = system.sign(subject.config, CLIENT, msg_id, body)
@@ -60,12 +60,12 @@ async def send_malformed(subject: Subject, cluster: SimCluster, count: int) -> N
             await cluster.start(node)
 
 
-def _spoiled(draws: Stream, body: dict[str, Any], types: Sequence[str]) -> dict[str, Any]:
+def spoiled(draws: Stream, body: dict[str, Any], types: Sequence[str]) -> dict[str, Any]:
     """Return ``body`` as a request of another type, or with one value removed or replaced."""
     if not body or not draws.below(5):
         return {**body, "type": draws.choice(types)}
-    spoiled: dict[str, Any] = _changed(draws, body)
-    return spoiled
+    changed: dict[str, Any] = _changed(draws, body)
+    return changed
 
 
 def _changed(draws: Stream, value: dict[Any, Any] | list[Any]) -> Any:
