@@ -25,6 +25,7 @@ from harness.gating import (
     isolation,
     performance,
     skipped,
+    surroundings,
     untested,
 )
 from harness.gating.answers import Answer, Finding, Inquiry, Place
@@ -48,7 +49,7 @@ from splitbrain_loader.names import ROOT
 
 DEPLOYMENT_SHARE, PERFORMANCE_SHARE = 0.2, 0.4
 """the most that these questions take of a protocol's budget; the hunt gets all the rest"""
-BASE_CHECKS_SHARE = 0.5
+BASE_CHECKS_SHARE = 0.6
 """the share of the hunt's time that runs under the base's checks, if the change edits them"""
 REJECTED_SHARE, SUSPECTED_SHARE = 0.08, 0.25
 """the most that a hunt takes of the budget once the change has failed; the second if an upgrade may have met a bug"""
@@ -189,14 +190,17 @@ class Gate:
         statements = untested.statements(protocol.edits)
         files = self.change.files_of(versions.source_of(protocol.spec))
         with seldom_collecting():  # syntax trees have many objects, and no cycles
-            risky = without_refactorings(
-                self.change, selection.of_nodes(protocol.spec, protocol.edits), files
+            of_nodes = selection.of_nodes(protocol.spec, protocol.edits)
+            risky = without_refactorings(self.change, of_nodes, files)
+            sites = surroundings.sites(
+                self.change, risky or of_nodes, files & selection.node_files(protocol.spec)
             )
         self._risky |= dict.fromkeys(risky)
         targets = selection.of_change(protocol.spec, self.change, risky, has_base=not protocol.is_new)
         targets = self._mutations.still_open(targets)
         with probing(statements, [target.mutant.trigger for target in targets]) as probes:
             self._compare(protocol)
+            probes.profile(sites)  # not earlier, because it would add to the costs
             left_s = max(until - time.monotonic(), self.seconds * (1 - DEPLOYMENT_SHARE - PERFORMANCE_SHARE))
             is_complete = not (protocol.shares_edits or protocol.data_files or protocol.generator_inputs)
             left_s -= self._ask_about_checks(

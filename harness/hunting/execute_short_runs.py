@@ -18,7 +18,7 @@ from harness.campaigns.limits import Limits, SpentError, within
 from harness.campaigns.workload_totals import Scope, WorkloadTotals, add_totals
 from harness.diagnosis.severity import signs
 from harness.hunting import code_coverage
-from harness.hunting.focus import Watch, is_watched
+from harness.hunting.focus import is_compared
 from harness.hunting.frontier import Frontier, Start
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import message_types, usual_short_run
@@ -28,6 +28,7 @@ from harness.hunting.settings import varied_settings
 from harness.hunting.short_recipes import RECIPES
 from harness.hunting.situations import Situations
 from harness.hunting.space import SearchSpace
+from harness.hunting.watch import Watch
 from harness.planning.plan import Plan, make_plan
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.rounds import rounds_of
@@ -53,8 +54,8 @@ class Made(msgspec.Struct):
     elapsed_s: float = 0.0
     measured: int = 0
     """the number of runs that ``arcs`` comes from"""
-    differing: int = 0
-    """the number of watched runs in which the base version would have acted differently"""
+    differing: set[int] = set()
+    """the seeds of the runs in which the base version would have acted differently"""
 
 
 def batch(
@@ -101,9 +102,12 @@ def _execute(draft: Draft, made: Made, base: str | None) -> None:
     run = generate(RECIPES, draft)
     run.spec.faults = [fault for fault in run.spec.faults if draft.space.allows(fault)]
     draws = draft.streams.stream("derive")
-    watched = base is not None and run.gives_leads and is_watched(made.frontier, draws)
     try:
-        sign = _explored(run.spec, draft.new_ms, made, draws, base if watched else None)
+        watch = None
+        if base is not None:
+            compares = is_compared(made.frontier.corpus, draws, is_focused=draft.origin is not None)
+            watch = Watch(run.spec, draft.origin or run.origin, base if compares else None)
+        sign = _explored(run.spec, draft.new_ms, made, draws, watch)
     except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
         sign = BROKEN
     if sign is not None:
@@ -113,16 +117,15 @@ def _execute(draft: Draft, made: Made, base: str | None) -> None:
 
 
 def _explored(
-    spec: RunSpec, new_ms: int | None, made: Made, draws: Stream, base: str | None = None
+    spec: RunSpec, new_ms: int | None, made: Made, draws: Stream, watch: Watch | None = None
 ) -> str | None:
     """Execute a short run, and add what it reached from ``new_ms`` on to the frontier. Return its worst anomaly.
 
-    With None, no run is derived from this one. With ``base``, the run is watched for leads.
+    With None, no run is derived from this one.
     """
     planned = make_plan(spec)
     situations, recording = Situations(planned.sut), Recording(planned, None)
     planned.on_message = situations.sent
-    watch = None if base is None else Watch(spec, base)
     planned.on_step = None if watch is None else watch.step
     sign = _counted(planned, recording, situations, made.totals)
     sent = situations.messages()
@@ -131,13 +134,14 @@ def _explored(
         made.frontier.recoveries += recording.history[-1].time / spec.short_ns if recording.history else 0
     add_counts(made.totals.messages, {**dict.fromkeys(message_types(planned.sut.messages), 0), **sent})
     add_counts(made.totals.points, Counter(_points(recording.history)))
-    made.differing += watch is not None and watch.differs
-    if sign is not None or sum(fault.family != request.FAMILY.name for fault in spec.faults) > FAULTS_MAX:
+    if watch is not None and watch.differs:
+        made.differing.add(spec.seed)
+    if sign is not None:
         return sign
     origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
     if watch is not None:
-        watch.add_to(made.frontier, origin_ns, draws)
-    if new_ms is not None:
+        watch.add_to(made.frontier.corpus, origin_ns, draws)
+    if new_ms is not None and sum(fault.family != request.FAMILY.name for fault in spec.faults) <= FAULTS_MAX:
         new = range(new_ms, RECOVERIES_MAX * spec.short_ns // MS)
         made.frontier.add(spec, situations, origin_ns, new, draws)
         if early := next(_early_acknowledgements(planned, recording.history, situations), None):

@@ -1,110 +1,49 @@
 """Directs a hunt's short runs at a change to the protocol.
 
 A run can only show the harm of a change after the changed code has acted differently from the base version. So the
-hunt watches its usual runs for *leads*: steps at which the base would have acted differently, and steps that execute
-changed statements. The rarer a lead, the more runs follow it. These runs give no leads of their own, because the hunt
-would soon consist of the descendants of one run.
+hunt watches every run (watch.py), keeps those that came nearest to that (corpus.py), and generates runs that go on
+from them, or that resemble them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
-from typing import Any
+from collections import Counter
+from collections.abc import Sequence
 
-import msgspec
 from msgspec.structs import replace
 
-from harness.hunting.frontier import Frontier, Lead, Start
-from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_run
-from harness.hunting.generate_short_run import short_run
+from harness.hunting.corpus import Corpus, Feature, Kind, Lead
+from harness.hunting.frontier import Start
 from harness.hunting.generate_stepped_run import branched_run
-from harness.hunting.mutate_run import derived_run
-from harness.hunting.recipe import Draft, Recipe, generate
+from harness.hunting.mutate_run import FAULTS_MAX, derived_run
+from harness.hunting.recipe import Draft, Generated, Recipe, generate
 from harness.hunting.settings import varied_settings
-from harness.hunting.situations import Moment
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
-from harness.planning.system_registry import under_test
-from harness.sim import probes
-from harness.sim.shadow import Shadow
-from harness.sim.step_faults import tag_of
-from nemeses.draws import weighted
-from nodes.kernel import Send
 
-DIFFERENCE_RUNS, STATEMENT_RUNS = 24, 6
-"""the most runs that follow one lead"""
-LEADS_MAX = 40
-"""how many leads wait at most; the least promising are dropped"""
-COMMON, SAMPLE_PPM = 8, 250_000
-"""If more than one in ``COMMON`` runs differs from the base, only this share of them is watched."""
-SETTINGS = ("config", "latency", "disk")
-"""the options that a run with new faults takes over from the run of its lead"""
+COMMON, SAMPLE_PPM = 4, 250_000
+"""If less than one in ``COMMON`` runs reaches the change, or most differ, only this share of them is compared."""
 SEEDS_MAX = 40
 """how many runs are generated in search of one that varies a setting"""
+CANDIDATES = 12
+"""how many runs are generated in search of one that resembles the leads"""
+EXTENDED_PPM = 600_000
+"""the share of the focused runs that go on from their lead, if they can"""
+RECOVERIES_MAX = 14
+"""No run goes on from a later step than this many recovery times, because it must first repeat all earlier ones."""
 
 
-def is_watched(frontier: Frontier, draws: Stream) -> bool:
-    """Return whether to watch the next usual run. Watching slows it down, which pays only if differences are rare."""
-    return frontier.differing * COMMON <= frontier.watched or draws.chance(SAMPLE_PPM)
+def is_compared(corpus: Corpus, draws: Stream, *, is_focused: bool) -> bool:
+    """Return whether to compare a run with the base. That is slow, and pays only if it may find a rare difference."""
+    is_profiled = corpus.reaching or corpus.features[Kind.NEARBY]
+    may_reach = is_focused or not is_profiled or corpus.reaching * COMMON >= corpus.runs
+    return (may_reach and corpus.seldom_differs) or draws.chance(SAMPLE_PPM)
 
 
-class Watch:
-    """Collects the leads of one run. Pass ``step`` as the plan's ``on_step``."""
-
-    def __init__(self, spec: RunSpec, base: str) -> None:
-        other = under_test(replace(spec, version=base, invariants=[]))
-        self._spec = spec
-        self._shadow = Shadow(spec, other)
-        self._differences: dict[object, list[Moment]] = {}
-        self._statements: dict[object, list[Moment]] = {}
-        probes.recent.clear()
-
-    @property
-    def differs(self) -> bool:
-        """Whether the base version would have acted differently at some step."""
-        return bool(self._shadow.differences)
-
-    def step(self, time_ns: int, node: str, core: Any, event: Any, effects: Any, now: Any) -> None:
-        if probes.recent:
-            moment = _moment(time_ns, node, effects)
-            for statement in sorted(probes.recent):
-                self._statements.setdefault(statement, []).append(moment)
-        known = len(self._shadow.differences)
-        self._shadow.step(time_ns, node, core, event, effects, now)
-        for found in self._shadow.differences[known:]:
-            kind = found.event, found.only_own, found.only_other
-            self._differences.setdefault(kind, []).append(_moment(time_ns, node, effects, found.only_own))
-        probes.recent.clear()
-
-    def add_to(self, frontier: Frontier, origin_ns: int, draws: Stream) -> None:
-        """Add the run's rarest lead. Its main phase began at ``origin_ns``."""
-        frontier.watched += 1
-        frontier.differing += self.differs
-        frontier.led.update([*self._differences, *self._statements])
-        found = self._differences or self._statements
-        if not found:
-            return
-        rarest = min(found, key=frontier.led.__getitem__)
-        rarity = frontier.watched // frontier.led[rarest]
-        runs = min(rarity, DIFFERENCE_RUNS) if self.differs else min(rarity - 1, STATEMENT_RUNS)
-        if runs:
-            at = draws.choice(found[rarest])
-            us = max(0, (at.time_ns - origin_ns) // 1_000)
-            start = Start(msgspec.msgpack.encode(self._spec), 0, us // 1_000, at.node, at.message, ())
-            leads = [Lead(start, runs, self.differs, us), *frontier.leads]
-            frontier.leads = sorted(leads, key=lambda lead: -_promise(lead))[:LEADS_MAX]
-
-
-def _moment(time_ns: int, node: str, effects: Any, differing: Container[str] = ()) -> Moment:
-    """Return the moment of a step, with one of its messages: if possible one that the base would not have sent."""
-    sent = [tag_of(type(effect.message)) for effect in effects or () if type(effect) is Send]
-    tags = [tag for tag in sent if f"send {tag}" in differing] or sent
-    return Moment(time_ns, node, tags[0] if tags else "", ())
-
-
-def _promise(lead: Lead) -> int:
-    return lead.runs * (DIFFERENCE_RUNS // STATEMENT_RUNS if lead.differs else 1)
+def _other_run(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> tuple[Generated, Draft]:
+    other = Draft(draft.space, Streams(draws.below(1 << 31)), draft.make_usual, draft.frontier)
+    return generate(recipes, other), other
 
 
 def run_with_setting(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> RunSpec | None:
@@ -114,47 +53,74 @@ def run_with_setting(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> 
     """
     name = draws.choice(draft.space.focused_settings)
     for _ in range(SEEDS_MAX):
-        other = Draft(draft.space, Streams(draws.below(1 << 31)), draft.make_usual, draft.frontier)
-        spec = generate(recipes, other).spec
-        if varied_settings(draft.space, spec).get(name):
+        run, other = _other_run(recipes, draft, draws)
+        if varied_settings(draft.space, run.spec).get(name):
             draft.new_ms = other.new_ms
-            return spec
+            draft.origin = run.origin
+            return run.spec
     return None
 
 
 def focused_ppm(draft: Draft) -> int:
-    """Return the share of the runs that follow leads, which is greater if one of them is a difference."""
-    return max((600_000 if lead.differs else 250_000 for lead in draft.frontier.leads), default=0)
+    """Return the share of the runs that follow leads, which is greatest if few runs differ from the base."""
+    corpus = draft.frontier.corpus
+    if corpus.rare(Kind.DIFFERENCE) and corpus.seldom_differs:
+        return 700_000
+    if any(map(corpus.rare, Kind)):
+        return 500_000
+    return 250_000 if corpus.features[Kind.DIFFERENCE] else 0
 
 
-def focused_run(draft: Draft, draws: Stream) -> RunSpec | None:
-    """Return a run that follows a lead; None if no fault fits there.
+def focused_run(recipes: Sequence[Recipe], draft: Draft, draws: Stream) -> RunSpec:
+    """Return a run that goes on from a lead, repeats it with another seed, or is a similar one of ``recipes``."""
+    feature = draft.frontier.corpus.choose(draws)
+    lead = draws.choice(feature.leads)
+    draft.origin = lead.origin
+    if lead.origin.may_add_faults and draws.chance(EXTENDED_PPM) and (spec := _extended(draft, lead, draws)):
+        return spec
+    parent = lead.spec()
+    if parent.short_ns and draws.below(2):
+        return replace(parent, seed=draft.streams.seed)
+    same = [recipe._replace(share_ppm=None) for recipe in recipes if recipe.name == lead.origin.recipe]
+    candidates = [_other_run([*same, *recipes], draft, draws)[0] for _ in range(CANDIDATES)]
+    run = most_similar(candidates, feature)
+    draft.origin = run.origin
+    return run.spec
 
-    The run adds faults at the moment of the lead, repeats the lead's schedule with another seed, or keeps only its
-    workload and settings. It is dense only if the hunt would otherwise have made a dense run. A run in rounds
-    branches at the very step.
-    """
-    space, frontier, seed = draft.space, draft.frontier, draft.streams.seed
-    dense = Streams(seed).stream(DENSE_STREAM).chance(dense_ppm(draft))
-    lead = weighted(draws, [(lead, _promise(lead)) for lead in frontier.leads])
-    lead.runs -= 1
-    frontier.leads = [one for one in frontier.leads if one.runs]
-    start, parent = lead.start, lead.start.spec()
+
+def _extended(draft: Draft, lead: Lead, draws: Stream) -> RunSpec | None:
+    """Return a run with other faults from the lead's step on, or from a little earlier; None if none fits."""
+    parent = lead.spec()
+    recovery_us = parent.short_ns // 1_000
+    us = lead.us if draws.below(4) else max(0, lead.us - draws.below(recovery_us))
+    if us > RECOVERIES_MAX * recovery_us:
+        return None
     if rounds_of(parent) is not None:
-        return branched_run(space, parent, lead.us + 1, draws)
-    if not dense and draws.below(4):
-        derived = derived_run(space, start, draws)
-        draft.new_ms = start.ms if derived else None
-        return derived
-    if draws.below(2):
-        kept = {name: parent.options[name] for name in SETTINGS if name in parent.options}
-        base = replace(space.base, options={**space.base.options, **kept})
-        alike = replace(space, base=base, workloads=[parent.workload])
-        rates = frontier.rates
-        if start.message in rates and draws.below(2):
-            rates = {start.message: rates[start.message]}
-        spec = dense_run(alike, seed, rates) if dense else short_run(alike, seed)
-        if spec.recovery_s == parent.recovery_s:  # otherwise its times were chosen for another network
-            draft.new_ms = None if dense else 0
-            return replace(spec, op_timeout=max(spec.op_timeout, parent.op_timeout))
-    return replace(parent, seed=seed)
+        end_us = round(parent.time_limit * 1e6)
+        return branched_run(draft.space, parent, min(us + 1, end_us), draws, lead.node)
+    if len(parent.faults) > FAULTS_MAX:
+        return None
+    spec = derived_run(draft.space, Start(lead.run, 0, us // 1_000, lead.node, lead.message, ()), draws)
+    draft.new_ms = us // 1_000 if spec else None
+    return spec
+
+
+def most_similar(candidates: Sequence[Generated], feature: Feature) -> Generated:
+    """Return the candidate with the most traits that the leads share, and that few other candidates have.
+
+    This is directed swarm testing (Alipour et al., ISSTA 2016).
+    """
+    shared = Counter(trait for lead in feature.leads for trait in _traits(lead.spec()))
+    traits = [_traits(run.spec) for run in candidates]
+    usual = Counter(trait for some in traits for trait in some)
+    scores = [sum(shared[one] ** 4 * (len(candidates) - usual[one]) for one in some) for some in traits]
+    return candidates[scores.index(max(scores))]
+
+
+def _traits(spec: RunSpec) -> set[tuple[str, object]]:
+    """Return a run's workload, size, types of faults, options and settings."""
+    values = {**spec.options, **spec.options.get("config", {}), "run": spec.workload, "nodes": spec.nodes}
+    traits: set[tuple[str, object]] = {(name, None) for name in values}
+    traits.update((name, value) for name, value in values.items() if isinstance(value, str | int))
+    traits.update((fault.family, shape) for fault in spec.faults for shape in (fault.shape, ""))
+    return traits

@@ -12,6 +12,7 @@ from zlib import crc32
 
 import msgspec
 
+from harness.hunting.corpus import Corpus
 from harness.hunting.situations import Moment, Situation, Situations
 from harness.planning.random_streams import Stream
 from harness.planning.spec import MS, RunSpec
@@ -50,17 +51,6 @@ class Entry(msgspec.Struct, array_like=True, gc=False):
     """whether ``start`` has had its turn, and so gives way to the next run that reaches the situation. It
     always gives way to a much shorter one.
     """
-
-
-class Lead(msgspec.Struct, array_like=True, gc=False):
-    """A step that has to do with a change to the protocol (focus.py), and how many more ``runs`` are to follow it."""
-
-    start: Start
-    runs: int
-    differs: bool
-    """whether the base version would have acted differently there"""
-    us: int = 0
-    """its time in the main phase, which rounds need more exactly than ``start`` has it"""
 
 
 class Table:
@@ -116,11 +106,8 @@ class Frontier:
 
     def __init__(self) -> None:
         self.tables = (Table(), Table())
-        self.leads: list[Lead] = []
-        self.watched = self.differing = 0
-        """how many runs were watched for leads, and in how many the base version would have acted differently"""
-        self.led: Counter[object] = Counter()
-        """how many runs had each kind of lead"""
+        self.corpus = Corpus()
+        """what the runs have shown of a change to the protocol, if the hunt is directed at one"""
         self.sent: Counter[str] = Counter()
         """how many messages of each type the runs have sent"""
         self.recoveries = 0.0

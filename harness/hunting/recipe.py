@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.hunting.corpus import Origin
 from harness.hunting.frontier import Frontier
 from harness.hunting.real_state import RealState
 from harness.hunting.space import SearchSpace
@@ -32,6 +33,8 @@ class Draft:
     """If further runs may be derived from this one, its recipe sets this to the time from which it is new."""
     hunt: RealState = field(default_factory=RealState)
     """on real clusters, what the hunt has done so far"""
+    origin: Origin | None = None
+    """A recipe sets this if it takes its run from another recipe, or from an earlier run."""
 
     @cached_property
     def usual(self) -> RunSpec:
@@ -70,6 +73,10 @@ class Generated(NamedTuple):
     recipe: str
     spec: RunSpec
     gives_leads: bool = False
+
+    @property
+    def origin(self) -> Origin:
+        return Origin(self.recipe, self.spec.seed, self.gives_leads)
 
 
 def generate(recipes: Iterable[Recipe], draft: Draft) -> Generated:

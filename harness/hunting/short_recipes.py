@@ -27,6 +27,11 @@ def _derived(draft: Draft, draws: Stream) -> RunSpec | None:
     return None
 
 
+def _focused(draft: Draft, draws: Stream) -> RunSpec:
+    independent = [recipe for recipe in RECIPES if recipe.name not in ("focused", "setting", "derived")]
+    return focused_run(independent, draft, draws)
+
+
 def _with_setting(draft: Draft, draws: Stream) -> RunSpec | None:
     with_new_settings = [recipe for recipe in RECIPES if recipe.name in ("steps", "dense", "fresh")]
     return run_with_setting(with_new_settings, draft, draws)
@@ -35,7 +40,7 @@ def _with_setting(draft: Draft, draws: Stream) -> RunSpec | None:
 RECIPES = (
     Recipe("large-values", heavy_run, 12_000, may_be_heavy, sets=("op_timeout",), stream="strained"),
     Recipe("drift", drifting_run, 60_000, lambda draft: drifts_as_byzantine(draft.space), stream="strained"),
-    Recipe("focused", focused_run, focused_ppm, stream="derive"),
+    Recipe("focused", _focused, focused_ppm, stream="derive"),
     Recipe(
         "setting", _with_setting, 300_000, lambda draft: bool(draft.space.focused_settings), gives_leads=True
     ),

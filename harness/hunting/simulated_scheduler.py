@@ -34,6 +34,8 @@ SERIES_MIN = 500
 """the least length of such a series"""
 LONG_SHARE = 0.2
 """the share of the time that goes into long runs"""
+DIRECTED_BATCH, DIRECTED_LONG_SHARE = 25, 0.1
+"""the same in a hunt of a change, whose short runs are slower, and are the only ones that aim at it"""
 SHORT_PER_LONG = 25
 """short runs for each long one, if only the long runs are limited in number"""
 MEASURED = 20
@@ -55,8 +57,9 @@ class SimulatedScheduler(Scheduler):
     ) -> None:
         super().__init__(prepared, seed, bounds, progress, goal)
         space = self.space
-        self.differing = 0
-        """how many short runs had a step at which the goal's ``base`` would have acted differently"""
+        self._differing: set[int] = set()
+        self._batch_runs = BATCH if goal.base is None else DIRECTED_BATCH
+        self._long_share = LONG_SHARE if goal.base is None else DIRECTED_LONG_SHARE
         self._short_s = 0.0
         self._short_max = bounds.short_runs
         if space.nemesis and all(aim(name, space.places).length_ms for name in space.nemesis):
@@ -80,6 +83,11 @@ class SimulatedScheduler(Scheduler):
         if self._short_max is None and self._owed:
             self._postponed.append(self._owed.pop())
         self.simulated_jobs = bounds.runs + (self._short_max or 0) // BATCH if bounds.runs else UNLIMITED_JOBS
+
+    @property
+    def differing(self) -> int:
+        """In how many short runs the goal's ``base`` would have acted differently. Branches of one run count once."""
+        return len(self._differing)
 
     @property
     def cpu_share(self) -> float:
@@ -115,20 +123,20 @@ class SimulatedScheduler(Scheduler):
         if not self._has_short_runs_left():
             return self._short_max == 0
         spent_s = self._long_begun * self._long_s / self.long_ended if self.long_ended else math.inf
-        return spent_s * (1 - LONG_SHARE) < self._short_s * LONG_SHARE
+        return spent_s * (1 - self._long_share) < self._short_s * self._long_share
 
     def _batch(self, search_s: float) -> Batch:
         """Return the next batch of a series that waits, or the first of a new one."""
         seeds, frontier = self._series.popleft() if self._series else (self._new_series(), None)
         name = f"{SHORT} runs from seed {seeds[0]}"
-        self._continued[name] = seeds[BATCH:]
+        self._continued[name] = seeds[self._batch_runs :]
         self._batches += 1
         if self._short_max is not None or search_s < LAST_BATCH_S:
             self._first_measured = min(self._first_measured, self._batches)
         work = partial(
             execute_short_runs.batch,
             self.space,
-            seeds[:BATCH],
+            seeds[: self._batch_runs],
             frontier,
             first=self._bounds.first and not self._kept,  # after an unwanted failure, more will come
             measure=self._goal.base is None and self._batches % MEASURED == self._first_measured,
@@ -152,7 +160,7 @@ class SimulatedScheduler(Scheduler):
         self.short.add(result.totals)
         self._short_s += result.elapsed_s
         self._measured += result.measured
-        self.differing += result.differing
+        self._differing |= result.differing
         for name, arcs in result.arcs.items():
             self._arcs.setdefault(name, set()).update(arcs)
         for run, sign in result.failed:

@@ -3,7 +3,7 @@
 A tracer would slow down every line of a protocol. Instead, each function with a chosen statement gets new code, with
 a call in front of that statement. Line numbers and behaviour stay the same. Workers learn of the statements from an
 environment variable, and all processes mark them in one file, so no run is missed. The same code reports the
-triggers of mutants (triggers.py).
+triggers of mutants (triggers.py), and the values that guide a hunt (value_profile.py).
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ from typing import Any
 import msgspec
 
 from harness.planning.spec import RunSpec
-from harness.sim import triggers
+from harness.sim import triggers, value_profile
 
 VARIABLE = "SPLITBRAIN_PROBES"
 PROBE = "__splitbrain_probe__"
-STATEMENTS_FILE, MARKS_FILE = "statements.json", "marks"
+STATEMENTS_FILE, MARKS_FILE, SITES_FILE = "statements.json", "marks", "sites.json"
 Statement = tuple[str, int]
 """the real path of a file, and the first line of a statement in one of its functions"""
 
@@ -47,9 +47,14 @@ class Probes:
             self._marks = mmap.mmap(file.fileno(), 0)
         self._codes: dict[tuple[str, str, int], CodeType] = {}
         self.triggers = triggers.Triggers(directory)
-        for path in {path for path, _ in self.statements} | {one.file for one in self.triggers.all}:
+        self._sites_file = directory / SITES_FILE
+        sites = msgspec.json.decode(self._sites_file.read_bytes(), type=list[value_profile.Site])
+        self._profile = value_profile.Profile(sites)
+        paths = {one.file for one in self.triggers.all} | {site.file for site in sites}
+        for path in paths.union(path for path, _ in self.statements):
             numbers = {line: n for n, (file, line) in enumerate(self.statements) if file == path}
             tree = ast.parse(Path(path).read_bytes(), path)
+            self._profile.rewrite(path, tree)
             self.triggers.rewrite(path, tree)
             self._codes |= {(path, c.co_qualname, c.co_firstlineno): c for c in _probed(path, tree, numbers)}
         self._originals: list[tuple[FunctionType, CodeType]] = []
@@ -58,6 +63,10 @@ class Probes:
     def executed(self) -> set[Statement]:
         """Return the statements that any process has executed."""
         return {statement for n, statement in enumerate(self.statements) if self._marks[n]}
+
+    def profile(self, sites: Sequence[value_profile.Site]) -> None:
+        """Have the workers that are started from now on record the values at these sites."""
+        self._sites_file.write_bytes(msgspec.json.encode(sites))
 
     def _mark(self, number: int) -> None:
         if number not in recent:
@@ -77,6 +86,7 @@ class Probes:
                 self._originals.append((function, code))
                 function.__globals__[PROBE] = self._mark
                 function.__globals__[triggers.NAME] = self.triggers
+                function.__globals__[value_profile.NAME] = self._profile
                 function.__code__ = probed.replace(co_filename=code.co_filename)
 
     def close(self) -> None:
@@ -110,6 +120,7 @@ def probing(statements: Sequence[Statement], watched: Sequence[triggers.Trigger]
         directory = Path(name)
         (directory / STATEMENTS_FILE).write_bytes(msgspec.json.encode(statements))
         (directory / MARKS_FILE).write_bytes(bytes(len(statements) + 1))  # an empty file cannot be mapped
+        (directory / SITES_FILE).write_bytes(b"[]")
         triggers.announce(directory, watched)
         probes = _of_directory(directory)
         os.environ[VARIABLE] = name
@@ -168,4 +179,5 @@ def _inner(code: CodeType) -> list[CodeType]:
 
 
 def _has_probe(code: CodeType) -> bool:
-    return PROBE in code.co_names or triggers.NAME in code.co_names or any(map(_has_probe, _inner(code)))
+    names = PROBE, triggers.NAME, value_profile.NAME
+    return any(name in code.co_names for name in names) or any(map(_has_probe, _inner(code)))

@@ -19,6 +19,7 @@ import msgspec
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from harness.planning.upgrades import old_settings
+from harness.sim.state_differences import differing_fields
 from harness.sim.step_faults import tag_of
 from nodes import kernel
 from nodes.description import System
@@ -84,6 +85,12 @@ class Shadow:
             self._compare(time_ns, node, event, effects, now)
         if node in self._choices:
             self._choices[node].catch_up()
+
+    def differing_fields(self, node: str, core: kernel.Core | None) -> list[str]:
+        """Return the fields in which a node's versions differ, if they have acted alike so far."""
+        with suppress(Exception):  # the node is no longer compared, or its own code fails to give a value
+            return list(differing_fields(core, self._cores[node]))
+        return []
 
     def _start(self, node: str, start: Any) -> None:
         if node not in self._choices:

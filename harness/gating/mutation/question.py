@@ -15,7 +15,7 @@ from harness.gating.mutation.selection import Target
 from harness.planning.spec import RunSpec
 from harness.sim.triggers import Sightings, Trigger
 
-SHARE = 0.25
+SHARE = 0.2
 """the most that the mutants take of the hunt's time"""
 START_S, USUAL_S, CPU_S = 3.0, 5.0, 10.0
 """the time that is set aside for starting workers and for each mutant, and the most CPU time that one gets"""

@@ -18,18 +18,22 @@ from harness.campaigns.limits import SpentError, within
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
 from harness.gating.origin import in_version, signs_of
+from harness.hunting.corpus import Kind, Origin
 from harness.hunting.execute_short_runs import LIMITS, batch
-from harness.hunting.focus import DIFFERENCE_RUNS, Watch
 from harness.hunting.frontier import Frontier
 from harness.hunting.space import SearchSpace
+from harness.hunting.watch import Watch
 from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
+from harness.planning.rounds import rounds_of
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.running.run import Recording
 
 FIRST_REPLAYS, REPLAY_EVERY = 4, 3
 """After the first replays, one in this many runs is a replay while there are differences to follow."""
+COMPARED_RUNS = 24
+"""The replays were picked from many runs, so their differences count as if this many others had shown none."""
 TRIED_RUNS, TRIED_S = 8, 3.0
 """A survivor counts as tried after this many runs, or this much CPU time if its runs are slow."""
 USELESS_RUNS = 30
@@ -74,7 +78,10 @@ class Search:
 
     def differences(self) -> Iterator[str]:
         """Yield the actions, such as ``send vote``, in which the mutant differed from the original."""
-        kinds = (kind for kind, _ in self.frontier.led.most_common() if isinstance(kind, tuple))
+        found = self.frontier.corpus.features[Kind.DIFFERENCE]
+        kinds = (
+            kind for kind in sorted(found, key=lambda kind: -found[kind].runs) if isinstance(kind, tuple)
+        )
         yield from dict.fromkeys(chain.from_iterable(own + other for _, own, other in kinds))
 
     def advanced(self, cpu_s: float) -> Search:
@@ -85,11 +92,12 @@ class Search:
         except UsageError:
             self.error = "it does not load"
             return self
-        # The replays were picked from many runs, so their differences are rarer than they seem.
-        self.frontier.watched = max(self.frontier.watched, DIFFERENCE_RUNS)
+        corpus = self.frontier.corpus
+        corpus.compared = max(corpus.compared, COMPARED_RUNS)
         while self.cpu_s < cpu_s and not self.is_over:
             began = time.process_time()
-            is_due = self.runs < FIRST_REPLAYS or self.runs % REPLAY_EVERY == 0 or not self.frontier.leads
+            focused = any(map(corpus.rare, Kind))
+            is_due = self.runs < FIRST_REPLAYS or self.runs % REPLAY_EVERY == 0 or not focused
             try:
                 if self.replays and is_due:
                     self._replay(in_version(self.replays.pop(0), self.version))
@@ -102,7 +110,7 @@ class Search:
         return self
 
     def _replay(self, spec: RunSpec) -> None:
-        watch = Watch(spec, self.original)
+        watch = Watch(spec, Origin("", spec.seed, may_add_faults=rounds_of(spec) is not None), self.original)
         try:
             planned = make_plan(spec)
             planned.on_step = watch.step
@@ -121,11 +129,8 @@ class Search:
         if found:
             self._check(spec, found[0])
             return
-        leads = self.frontier.leads
         origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
-        watch.add_to(self.frontier, origin_ns, Streams(self.seed + self.runs).stream("derive"))
-        if not spec.short_ns:  # no run can be derived from a long one
-            self.frontier.leads = leads
+        watch.add_to(self.frontier.corpus, origin_ns, Streams(self.seed + self.runs).stream("derive"))
 
     def _explore(self, space: SearchSpace) -> None:
         seed = self.seed + self.new_runs

@@ -51,6 +51,11 @@ def of_protocol(spec: RunSpec) -> list[Target]:
     ]
 
 
+def node_files(spec: RunSpec) -> set[Path]:
+    """Return the files with code that the protocol's nodes can run."""
+    return {file for file, _ in _names(Checks(as_declared(spec)).protocol.definitions) - _planted(spec)}
+
+
 def of_change(spec: RunSpec, change: Change, changed: Sequence[Edit], *, has_base: bool) -> list[Target]:
     """Return the mutants of the changed statements, and of the guards that the change has moved or removed.
 
