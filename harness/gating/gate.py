@@ -37,7 +37,7 @@ from harness.gating.mutation.question import Mutations, wanted_s
 from harness.gating.real import tested
 from harness.gating.real.questions import RealQuestions
 from harness.gating.real.subject import Subject
-from harness.gating.refactorings import without_refactorings
+from harness.gating.refactorings import simplifications, without_refactorings
 from harness.planning import versions
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
@@ -174,8 +174,11 @@ class Gate:
                 changed, self._executed, required=self.require_tested, risky=[*self._risky]
             )
             self._mutations.add_to(answer, may_pass=self._may_pass())
-            if self._may_pass() and (runs := self._mutations.rare_differences):
-                untested.add_barely_reached(answer, [*self._risky], runs)
+            if self._may_pass() and (runs := self._mutations.rare_differences) is not None:
+                doubtful = [*self._risky]
+                if not runs and self._mutations.has_shown_any:
+                    doubtful = simplifications(self.change, doubtful)
+                untested.add_barely_reached(answer, doubtful, runs)
         else:
             answer = skipped.not_simulated()
         if not has_real_nodes:
@@ -222,7 +225,7 @@ class Gate:
             )
             self._executed |= probes.executed()
             sightings = probes.triggers.sightings()
-        if risky and self._may_pass():
+        if risky and hunter.origins.base_is_complete and self._may_pass():
             self._mutations.count_differences(hunter)
         if mutants_s and not (hunter.new or hunter.aborted):
             failed = self._mutations.hunt(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -21,6 +22,8 @@ COMMANDS = frozenset(
     {"pop", "popleft", "popitem", "setdefault", "next", "heappop", "heappushpop", "heapreplace", "below"}
 )
 """library functions that have both a result and an effect"""
+USED_NAME = re.compile(r"(?:attr=|func=Name\(id=)'(\w+)'")
+"""finds the attributes and the called functions in a statement's syntax"""
 Bodies = Mapping[Function, Sequence[ast.AST]]
 """function -> all its nodes"""
 Key = tuple[str, str]
@@ -87,6 +90,23 @@ def without_refactorings(change: Change, changed: Sequence[Edit], files: Iterabl
     known = {pair for statements in sources for pair in _with_predecessors(statements)}
     rest = (edit for edit in changed if (edit.file, edit.function) not in same)
     return [_without_moved(edit, known) if edit.is_new else edit for edit in rest]
+
+
+def simplifications(change: Change, risky: Sequence[Edit]) -> list[Edit]:
+    """Return the new logic that uses nothing but what its function used before.
+
+    Another algorithm or data structure often gives the base's results. Other logic from the same parts seldom does.
+    """
+
+    def names(edit: Edit, source: bytes) -> set[str]:
+        statements = by_function(source, edit.file).get(edit.function, [])
+        return {name for one in statements for name in USED_NAME.findall(one.syntax)}
+
+    kept = (edit for edit in risky if edit.function and not (edit.is_new or edit.is_deleted))
+    files = ((edit, Path(edit.file)) for edit in kept)
+    return [
+        edit for edit, file in files if names(edit, file.read_bytes()) <= names(edit, change.before(file))
+    ]
 
 
 def _without_moved(edit: Edit, known: set[tuple[str, int, str]]) -> Edit:

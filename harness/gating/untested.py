@@ -53,11 +53,12 @@ def answer(
 
 def add_barely_reached(answer: Answer, risky: Sequence[Edit], runs: int) -> None:
     """Use the remaining annotations for the functions of a change that differed from the base in few ``runs``."""
+    few = f"only {count(runs, 'run')}" if runs else "its logic has changed, but no run"
     marked = {(place.file, place.first) for finding in answer.findings for place in finding.places}
     for edit in risky:
         lines = {(edit.file, line) for first, last in edit.statements for line in range(first, last + 1)}
         if edit.function and lines and not lines & marked and len(answer.findings) < ANNOTATIONS_MAX:
-            text = f"Check {edit.function} by hand: only {count(runs, 'run')} reached a difference from the base."
+            text = f"Check {edit.function} by hand: {few} reached a difference from the base."
             places = [Place(edit.file, *span) for span in _joined(edit.statements)]
             answer.findings.append(Finding(text=text, level="warning", places=places))
             answer.skipped = False

@@ -19,6 +19,7 @@ from harness.planning.subject import fair_damage
 from harness.running.caller import expel, farewell
 from harness.running.membership_changes import Roster
 from harness.runtime import Believe, Mailbox
+from harness.sim import value_profile
 from harness.sim.costs import Costs
 from harness.sim.event_loop import Observer, World
 from harness.sim.frame_balance import balance, leaked
@@ -205,6 +206,7 @@ class SimCluster:
             on_step(self.world.time, *step)
             if check_step is not None:
                 check_step(*step)
+                value_profile.recent.clear()  # an invariant may run the protocol's code on copies
 
         for name in self.nodes:
             book = {n: addresses[n] for n in (*spec.member_names(), name)} if introduced else {}

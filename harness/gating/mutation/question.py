@@ -20,7 +20,7 @@ SHARE = 0.2
 START_S, USUAL_S, CPU_S = 3.0, 5.0, 10.0
 """the time that is set aside for starting workers and for each mutant, and the most CPU time that one gets"""
 DETAILS_MAX = 3
-RARE_SHARE = 0.01
+RARE_SHARE = 0.03
 """a change that differs from the base in a smaller share of the runs needs a reviewer"""
 
 
@@ -44,9 +44,15 @@ class Mutations:
         self._runs = max(self._runs, hunter.scheduler.runs)
 
     @property
-    def rare_differences(self) -> int:
-        """How many runs of the change differed from the base, if these were few; otherwise 0."""
-        return self._differing if self._differing < max(DIFFERING_MIN, RARE_SHARE * self._runs) else 0
+    def rare_differences(self) -> int | None:
+        """How many runs of the change differed from the base, if these were few or none."""
+        is_rare = self._runs and self._differing < max(DIFFERING_MIN, RARE_SHARE * self._runs)
+        return self._differing if is_rare else None
+
+    @property
+    def has_shown_any(self) -> bool:
+        """Whether the runs have told any mutant from the unmutated code."""
+        return any(outcome.state >= State.DIFFERED for outcome in self.outcomes.values())
 
     def still_open(self, targets: Sequence[Target]) -> list[Target]:
         """Leave out the mutants that the hunt of another protocol has noticed."""
