@@ -19,7 +19,7 @@ from harness.sim.shadow import Shadow, event_name
 from harness.sim.step_faults import tag_of
 from nodes.kernel import Send
 
-STATE_STEPS = 50
+STATE_STEPS = 80
 """States are compared after this many steps, and after one that takes a new path through the change."""
 MOMENTS_MAX = 12
 """how many steps with one feature are kept"""
