@@ -2,16 +2,8 @@
 
 from nodes.bft.messages import NO_ROUND, PRECOMMIT, PREVOTE, Certificate, Chunk, Proposal, Statement
 from nodes.kernel import Receive
+from tests.benchmarks.unseen_bugs.bft_steps import is_vote, wait
 from tests.nodes.bft.chain import Chain, nothing, write
-
-
-def wait(chain, rounds):
-    for timer in ("status", "propose", "prevote", "precommit") * rounds:
-        chain.pass_time(timer)
-
-
-def is_vote(message, kind):
-    return isinstance(message, Statement) and message.kind == kind
 
 
 def test_cached_signature():

@@ -1,20 +1,8 @@
 """Each test fails with the patch of its name, benchmarks/unseen_bugs/first/gossip-NAME.patch."""
 
 from nodes.gossip.messages import Missing
-from splitbrain import Stepper
+from tests.benchmarks.unseen_bugs.gossip_steps import ask, started
 from tests.nodes.gossip.one import One
-
-
-def started(nodes, **config):
-    cluster = Stepper("gossip", nodes, config=config)
-    cluster.run_for(3)
-    return cluster
-
-
-def ask(cluster, node, **body):
-    call = cluster.request(node, body)
-    cluster.sync(node)
-    return call.reply
 
 
 def test_compacted_initial_sync():

@@ -1,6 +1,6 @@
 """Each test fails with the patch of its name, benchmarks/unseen_bugs/first/primary-backup-NAME.patch."""
 
-from tests.benchmarks.test_primary_backup import R0, R1, R2, READ, M, read_anywhere, started, write
+from tests.benchmarks.primary_backup_steps import R0, R1, R2, READ, M, read_anywhere, started, write
 
 
 def propose_without_r1(cluster):

@@ -1,7 +1,7 @@
 """Each test fails with the patch of its name, benchmarks/unseen_bugs/first/zab-NAME.patch."""
 
 from splitbrain import Stepper
-from tests.benchmarks.test_zab import PROTOCOL, elect, exchange, read, stand, write
+from tests.benchmarks.zab_steps import PROTOCOL, elect, exchange, read, stand, write
 
 OK = {"type": "write_ok"}
 

@@ -14,7 +14,7 @@ from harness.running.driver_calls import DriverCalls
 from harness.running.functions import Functions
 from harness.running.history_recorder import Recorder
 from splitbrain._api import spec_of
-from tests.harness.running.test_functions import SHOP, Nodes
+from tests.harness.running.stacks import SHOP, Nodes
 
 CALLER = SimpleNamespace(answered_by=None)
 

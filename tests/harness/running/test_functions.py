@@ -16,7 +16,6 @@ from checkers.record import Record
 from checkers.runs.assertions import Assertions
 from harness.campaigns import campaign
 from harness.errors import UsageError, UserCodeError
-from harness.live.runtime import LiveRuntime
 from harness.planning.plan import make_plan
 from harness.running import failed_assertion
 from harness.running.failed_assertion import failure_of
@@ -24,20 +23,10 @@ from harness.running.functions import Functions
 from harness.running.history_recorder import Recorder
 from harness.running.stack import Call, Stack
 from splitbrain._api import spec_of
+from tests.harness.running.stacks import SHOP, Nodes
 
-SHOP = str(Path(__file__).with_name("shop") / "shop.py")
 BRIEF = {"time_limit": 1.2, "quiet": 0.1, "rate": 30, "options": {"settling_s": 0.2, "eventually_s": 10}}
 KILL = {"start_ms": 700, "stop_ms": 800, "family": "kill", "shape": "explicit", "target": ["worker"]}
-
-
-class Nodes(LiveRuntime):
-    down = ()
-
-    def serving(self, node):
-        return node not in self.down
-
-    def address(self, node, port):
-        return f"{node}:{port}"
 
 
 def played(calls=0, options=None, **fields):

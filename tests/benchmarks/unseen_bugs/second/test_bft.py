@@ -1,7 +1,7 @@
 """Each test fails with the patch of its name, benchmarks/unseen_bugs/second/bft-NAME.patch."""
 
 from nodes.bft.messages import PRECOMMIT, PREVOTE, Certificate, Proposal
-from tests.benchmarks.unseen_bugs.test_bft import is_vote, wait
+from tests.benchmarks.unseen_bugs.bft_steps import is_vote, wait
 from tests.nodes.bft.chain import Chain, nothing, write
 
 

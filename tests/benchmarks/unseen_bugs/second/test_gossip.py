@@ -1,6 +1,6 @@
 """Each test fails with the patch of its name, benchmarks/unseen_bugs/second/gossip-NAME.patch."""
 
-from tests.benchmarks.unseen_bugs.test_gossip import ask, started
+from tests.benchmarks.unseen_bugs.gossip_steps import ask, started
 
 
 def test_last_sibling_stamp():

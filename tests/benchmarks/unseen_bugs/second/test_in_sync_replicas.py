@@ -1,7 +1,7 @@
 """Each test fails with the patch of its name, benchmarks/unseen_bugs/second/in-sync-replicas-NAME.patch."""
 
 from splitbrain import Stepper
-from tests.benchmarks.test_in_sync_replicas import CONTROLLER, PROTOCOL, A, B, C, elect, read, write
+from tests.benchmarks.in_sync_replicas_steps import CONTROLLER, PROTOCOL, A, B, C, elect, read, write
 
 
 def started():

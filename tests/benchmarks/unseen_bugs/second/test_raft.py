@@ -2,7 +2,7 @@
 
 from nodes.raft.messages import InstallSnapshot, Vote
 from splitbrain import Stepper
-from tests.benchmarks.unseen_bugs.test_raft import READ, ask, campaign, started, write
+from tests.benchmarks.unseen_bugs.raft_steps import READ, ask, campaign, started, write
 
 OK = {"type": "write_ok"}
 

@@ -1,6 +1,6 @@
 """Each test fails with the patch of its name, benchmarks/unseen_bugs/second/two-phase-commit-NAME.patch."""
 
-from tests.benchmarks.test_two_phase_commit import (
+from tests.benchmarks.two_phase_commit_steps import (
     C0,
     C1,
     S0,
