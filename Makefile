@@ -33,7 +33,7 @@ help:
 	@echo "make wheel          build two wheels in dist/: a compiled one for Linux and a pure-Python one"
 	@echo "make modules        say what each module of PACKAGE=harness does"
 	@echo "make reference      regenerate the reference pages of faults, checkers, workloads and System"
-	@echo "make screenshot     regenerate the pictures in the README (needs Chromium)"
+	@echo "make screenshot     regenerate the pictures in docs/ (needs Chromium)"
 
 # Python starts hundreds of times, which takes much longer without cached bytecode.
 unexport PYTHONDONTWRITEBYTECODE
@@ -128,7 +128,7 @@ reference: $(STAMP)
 	$(BIN)/python docs/system_reference.py docs/system-reference.md
 
 screenshot: $(STAMP)
-	$(BIN)/python docs/screenshot.py docs/report.png docs/protocols.png
+	$(BIN)/python docs/screenshot.py
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .import_linter_cache

@@ -64,6 +64,7 @@ KNOWN: dict[str, Expected | str] = {
     r"make (demo|fleet-demo|gate)": Expected(),
     r"make test": Expected(shows=r"\d+ passed", minutes=60),
     r"splitbrain run protocols( --env \w+)?": Expected(minutes=20),
+    r"splitbrain run three\.yaml": Expected("campaign", shows="9 valid"),
     r"splitbrain gate --base main": Expected(),
     r"splitbrain hunt --system examples/shop/.*": Expected("shop", 1, "charged_once", minutes=20),
     r"mkdir example && cd example": Expected("."),

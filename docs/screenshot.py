@@ -1,12 +1,15 @@
-"""Makes the README's pictures: a report of a planted bug, the campaign ``protocols``, and a sequence diagram.
+"""Makes the pictures of the README and the manual, and saves them beside this file.
 
-python docs/screenshot.py docs/report.png docs/protocols.png
+python docs/screenshot.py                        # all of them
+python docs/screenshot.py --gate-store STORE     # only the walkthrough's, from a gate that has run
 
-The diagram is saved as ``steps.png``, beside the first picture.
+Another build may find another failing run, so compare docs/walkthrough.md with its new pictures.
 """
 
 from __future__ import annotations
 
+import argparse
+import json
 import os
 import shutil
 import subprocess
@@ -14,6 +17,9 @@ import sys
 import tempfile
 from pathlib import Path
 
+DOCS = Path(__file__).resolve().parent
+PULL_REQUEST = "gossip-bug-trimmed-replay"
+GATE_SIZE, FAILURE_SIZE = "1100,990", "1280,644"
 RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 1"
 STEPS_RUN = "--bug short-read-quorum --nodes 3 --nemesis partition,clock --time-limit 3 --seed 3"
 STEPS_SIZE = "1440,960"
@@ -44,10 +50,10 @@ def run(command: list[str], directory: str, code: int = 0) -> None:
         )
 
 
-def photograph(browser: str, report: Path, picture: Path, size: str, directory: str) -> None:
+def photograph(browser: str, report: Path, picture: str, size: str, directory: str) -> None:
     """Save the top of a report, as a window of ``size`` shows it."""
     sandbox = ["--no-sandbox"] if os.geteuid() == 0 else []  # Chromium refuses to start its sandbox as root
-    files = [f"--user-data-dir={directory}/profile", f"--screenshot={picture.absolute()}"]
+    files = [f"--user-data-dir={directory}/profile", f"--screenshot={DOCS / picture}"]
     run([browser, *FLAGS, f"--window-size={size}", *sandbox, *files, report.as_uri()], directory)
 
 
@@ -57,21 +63,57 @@ def fail_and_shrink(flags: str, directory: str) -> None:
     run([*SPLITBRAIN, "shrink", "latest", "--jobs", "1", "--store", "store"], directory)
 
 
-def main(run_picture: Path, campaign_picture: Path | None = None) -> None:
+def readme_pictures(browser: str, directory: str) -> None:
+    """Photograph the report of a planted bug, a sequence diagram, and the campaign ``protocols``."""
+    report = Path(directory, "store", "latest", "report.html")
+    fail_and_shrink(RUN, directory)
+    photograph(browser, report, "report.png", RUN_SIZE, directory)
+    fail_and_shrink(STEPS_RUN, directory)
+    report.write_text(report.read_text("utf-8") + ONLY_STEPS, "utf-8")
+    photograph(browser, report, "steps.png", STEPS_SIZE, directory)
+    run([*SPLITBRAIN, "run", "protocols", "--env", "sim", "--store", "store"], directory)
+    photograph(browser, report, "protocols.png", CAMPAIGN_SIZE, directory)
+
+
+def failed_gate(directory: str) -> Path:
+    """Gate the walkthrough's change in a clone of the last commit, and return the store."""
+    run(
+        [sys.executable, "benchmarks/gate.py", f"hard/{PULL_REQUEST}", "--store", directory], str(DOCS.parent)
+    )
+    return Path(directory, f"{PULL_REQUEST}-1")
+
+
+def walkthrough_pictures(browser: str, store: Path, directory: str) -> None:
+    """Photograph a failed gate's report, and that of its first failing run."""
+    gate, page = store / "gate" / "latest", Path(directory, "page.html")
+    sections = json.loads((gate / "gate.json").read_bytes())["sections"]
+    runs = [one["run"] for section in sections for one in section["answer"]["findings"] if one.get("run")]
+    if not runs:
+        sys.exit(f"{gate}: this gate has no failing run")
+    for source, picture, size, style in (
+        (gate, "gate.png", GATE_SIZE, ""),
+        (Path(runs[0]), "gate-run.png", FAILURE_SIZE, ""),
+        (Path(runs[0]), "gate-steps.png", STEPS_SIZE, ONLY_STEPS),
+    ):
+        # The pictures show the default store, and no path of this machine.
+        text = (source / "report.html").read_text("utf-8").replace(str(store), "store")
+        page.write_text(text + style, "utf-8")
+        photograph(browser, page, picture, size, directory)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("--gate-store", type=Path, metavar="STORE")
+    store = parser.parse_args().gate_store
     browser = next(filter(None, map(shutil.which, BROWSERS)), None)
     if browser is None:
         sys.exit(f"no browser on the PATH; expected one of {', '.join(BROWSERS)}")
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory:
-        report = Path(directory, "store", "latest", "report.html")
-        fail_and_shrink(RUN, directory)
-        photograph(browser, report, run_picture, RUN_SIZE, directory)
-        fail_and_shrink(STEPS_RUN, directory)
-        report.write_text(report.read_text("utf-8") + ONLY_STEPS, "utf-8")
-        photograph(browser, report, run_picture.with_name("steps.png"), STEPS_SIZE, directory)
-        if campaign_picture is not None:
-            run([*SPLITBRAIN, "run", "protocols", "--env", "sim", "--store", "store"], directory)
-            photograph(browser, report, campaign_picture, CAMPAIGN_SIZE, directory)
+        if store is None:
+            readme_pictures(browser, directory)
+            store = failed_gate(directory)
+        walkthrough_pictures(browser, store.resolve(), directory)
 
 
 if __name__ == "__main__":
-    main(*map(Path, sys.argv[1:3]))
+    main()

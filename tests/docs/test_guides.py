@@ -20,9 +20,18 @@ def test_the_first_command(tmp_path, page, call):
 
 
 @pytest.mark.nightly
+def test_the_campaign_of_the_readme(tmp_path, call):
+    pages.write("../README.md", tmp_path)
+    done = call("run", "three.yaml", "--jobs", "1")
+    assert done.code == 0
+    pages.check_output("../README.md", done.out)
+
+
+@pytest.mark.nightly
 @pytest.mark.needs("git")
-def test_the_gate(tmp_path, monkeypatch):
-    for name in PACKAGES:
+@pytest.mark.parametrize(("page", "commands"), [("gate.md", 3), ("walkthrough.md", 6)])
+def test_the_gate(tmp_path, monkeypatch, page, commands):
+    for name in (*PACKAGES, "benchmarks/pull_requests"):
         shutil.copytree(
             pages.DOCS.parent / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__")
         )
@@ -35,7 +44,7 @@ def test_the_gate(tmp_path, monkeypatch):
         [sys.executable, "-c", "import nodes; print(nodes.__file__)"], text=True, cwd="/"
     )
     assert where.startswith(str(tmp_path)), "the gate must test the copy"
-    assert pages.follow("gate.md", tmp_path) == 3
+    assert pages.follow(page, tmp_path) == commands
 
 
 def test_the_line_that_the_guide_of_the_gate_edits_exists():
