@@ -1,7 +1,8 @@
 """Derives lies from a message's type: one field, at any depth, is forged, swapped or replayed.
 
 A receiver checks each field in its own place, and a message that is wrong in many ways fails the first check.
-So a lie changes one field only. A flag often selects other checks, so some lies also flip one.
+So most lies change one field only. A flag often selects other checks, so some also flip one. Some change a second
+field, in case a receiver checks the two only against each other.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ T = TypeVar("T")
 ATTEMPTS = 4
 """how often a field is chosen, in search of a change that the message's type allows"""
 FLAG_ONE_IN = 3
+SECOND_ONE_IN = 5
 
 
 class _Field(NamedTuple):
@@ -33,17 +35,25 @@ class _Field(NamedTuple):
 
 
 def tampered(message: T, earlier: Iterable[Any], choices: Choices) -> T:
-    """Return a copy of the message with one false field, which may come from an ``earlier`` message.
+    """Return a copy of the message with one or two false fields, which may come from an ``earlier`` message.
 
     The copy has the message's type, so the receiver can decode it. If there is no such copy, return ``message``.
     """
+    known = [field for one in (message, *earlier) for field in (_Field((), "", one, None), *_fields(one))]
+    lie = _with_false_field(message, known, choices)
+    second = message if choices.below(SECOND_ONE_IN) else _with_false_field(lie, known, choices)
+    return lie if second == message else second
+
+
+def _with_false_field(message: T, known: list[_Field], choices: Choices) -> T:
     fields = list(_fields(message))
-    known = [*fields, *(field for other in earlier for field in _fields(other))]
+    outer = [field for field in fields if len(field.path) == 1]
     flags = [field for field in fields if type(field.value) is bool]
     for _ in range(ATTEMPTS if fields else 0):
-        # Each name is as likely as any other, however many elements have it.
-        name = _pick(sorted({field.name for field in fields}), choices)
-        field = _pick([field for field in fields if field.name == name], choices)
+        # Each name is as likely as any other, however many elements have it. The outer fields get an extra share.
+        among = _pick((outer, fields, fields), choices)
+        name = _pick(sorted({field.name for field in among}), choices)
+        field = _pick([field for field in among if field.name == name], choices)
         with suppress(TypeError, ValueError, OverflowError, msgspec.ValidationError):  # its type rejects it
             lie = message
             if flags and not choices.below(FLAG_ONE_IN):
@@ -64,9 +74,15 @@ def _falsified(message: Any, field: _Field, own: list[_Field], known: list[_Fiel
         if alike := [other for other in siblings if type(other.value) is type(field.value)]:
             other = _pick(alike, choices)
             return _with(_with(message, field.path, other.value), other.path, field.value)
-    old = [other.value for other in known if other.name == field.name and other.value != field.value]
+    old = [other.value for other in known if _fits(other, field) and other.value != field.value]
     values = old if way == "replay" and old else _declared(field) or _forged(field.value)
     return _with(message, field.path, _pick(values, choices))
+
+
+def _fits(other: _Field, field: _Field) -> bool:
+    """Return whether ``other`` can stand in for a field: it has the same name, or is a struct of the same type."""
+    is_struct = isinstance(field.value, msgspec.Struct)
+    return type(other.value) is type(field.value) if is_struct else other.name == field.name
 
 
 def _declared(field: _Field) -> list[Any]:
@@ -94,9 +110,10 @@ def _forged(value: Any) -> Sequence[Any]:
         case str() | bytes() if value:
             return value[::-1], value[:0], None
         case list() | tuple():
-            return value[1:], value[:-1], [*value, *value[:1]], ()
+            return value[1:], value[:-1], [*value, *value[:1]], value[::-1], ()
         case dict():
-            return dict([*value.items()][1:]), {}
+            items = [*value.items()]
+            return dict(items[1:]), dict(items[:1]), {f"{key} ": part for key, part in items}, {}
     return None, 0, "0"
 
 

@@ -10,6 +10,7 @@ import msgspec
 from nodes.bft import config
 from nodes.bft.config import BftConfig, Millis
 from nodes.description import Draws
+from nodes.unusual_settings import unusual
 
 
 class BoardConfig(BftConfig, frozen=True, forbid_unknown_fields=True):
@@ -35,6 +36,14 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     step_ms = max(1, trip_ms + sync_ms)
     bounds = {"precision_ms": step_ms * draws.choice((1, 2)), "delay_ms": step_ms * draws.choice((2, 4))}
     return config.tuned(draws, trip_ms, sync_ms) | bounds
+
+
+def small(draws: Draws, settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Choose limits for short runs. Ordinary blocks never count as large, because that would lengthen leases."""
+    sizes = unusual(
+        draws, pool_max=(100,), batch_bytes=(2000,), window_bytes=(4000,), large_bytes=(32 << 10,)
+    )
+    return config.small_counts(draws, settings) | sizes
 
 
 def recovery_s(settings: Mapping[str, Any]) -> float:

@@ -34,6 +34,7 @@ SYSTEM = replace(
     bugs=BUGS,
     step_invariants=(*BFT.step_invariants, BoardBlocks),
     tuned=config.tuned,
+    small=config.small,
     recovery_s=config.recovery_s,
     checker_options=lambda n, given: {**BFT.checker_options(n, given), "grace_ms": config.grace_ms(given)},
     drift_ppm=constant(0),  # block time needs synchronized clocks, and a drift leaves them apart for good

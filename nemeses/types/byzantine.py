@@ -151,7 +151,7 @@ FAMILY = Family(
         ),
         _shape(
             TAMPER,
-            "a node forges, swaps or replays one field of a message, such as a signature",
+            "a node forges, swaps or replays one or two fields of a message, such as a signature",
             4,
             _SHARE,
             by_name=True,

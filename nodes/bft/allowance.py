@@ -1,6 +1,6 @@
 """Limits what a peer can make this member send, since a request of a few bytes can ask for megabytes.
 
-A tick is ``status_ms``. This module limits responses; the table lists all limits that hold for each peer.
+A tick is ``status_ms``. This module limits responses; the table lists all limits that hold for each peer by default.
 
 | resource | limit |
 |---|---|
@@ -33,8 +33,8 @@ from nodes.bft.messages import Chunk
 from nodes.bft.transfers import LARGE_BYTES
 from nodes.kernel import Message
 
-TICK_BYTES = 16 << 20
-"""a peer gets no more responses in a tick once it has got this many bytes"""
+TICK_WINDOWS = 4
+"""a peer gets no more responses in a tick once it has got this many times ``window_bytes``"""
 
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -42,9 +42,10 @@ _encode = msgspec.msgpack.Encoder().encode
 class Allowance:
     """The responses recently sent to each peer. It is true if there were any."""
 
-    __slots__ = ("_bytes", "_sent")
+    __slots__ = ("_bytes", "_sent", "_tick_bytes")
 
-    def __init__(self) -> None:
+    def __init__(self, window_bytes: int) -> None:
+        self._tick_bytes = TICK_WINDOWS * window_bytes
         self._sent: dict[tuple[str, Hashable], int] = {}
         """(peer, name) -> the ticks that must pass, after the next one, before it is sent again"""
         self._bytes: dict[str, int] = {}
@@ -55,7 +56,7 @@ class Allowance:
     def spend(self, peer: str, name: Hashable, message: Message) -> bool:
         """Charge ``peer`` for a message and return True, unless it has had the one called ``name``, or too much."""
         spent = self._bytes.get(peer, 0)
-        if spent >= TICK_BYTES or (peer, name) in self._sent:
+        if spent >= self._tick_bytes or (peer, name) in self._sent:
             return False
         size = len(_encode(message))
         # A download backs off by itself, and would give up on a peer that holds a chunk back.

@@ -7,12 +7,17 @@ from typing import Annotated, Any
 
 import msgspec
 
+from nodes.bft.pool import BATCH_BYTES, POOL_MAX
+from nodes.bft.transfers import LARGE_BYTES, WINDOW_BYTES
 from nodes.description import Draws
 from nodes.unusual_settings import unusual
 
 Count = Annotated[int, msgspec.Meta(ge=1)]
 Millis = Annotated[int, msgspec.Meta(ge=1, le=3_600_000)]
 Name = Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9._-]{1,64}$")]
+
+LARGE_TICKS = 4
+"""the ticks that large messages add to a recovery: timeouts allow for them, and responses wait for a tick"""
 
 
 class BftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -37,6 +42,14 @@ class BftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """the most decisions that are sent at a time to a node that fell behind"""
     snapshot_bytes: Count = 32 << 20
     """a snapshot is also due once the batches since the last one have this many bytes, and half of its size"""
+    pool_max: Annotated[int, msgspec.Meta(ge=1, le=POOL_MAX)] = POOL_MAX
+    """the most requests in the mempool"""
+    batch_bytes: Annotated[int, msgspec.Meta(ge=1, le=BATCH_BYTES)] = BATCH_BYTES
+    """the size at which a batch is full"""
+    large_bytes: Annotated[int, msgspec.Meta(ge=1, le=LARGE_BYTES)] = LARGE_BYTES
+    """the size from which a message is repeated only if it was lost, and timeouts allow for a batch's transfer"""
+    window_bytes: Count = WINDOW_BYTES
+    """a peer gets no large response, except a chunk, while this many bytes are on their way to it"""
 
 
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
@@ -56,14 +69,26 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     return {**settings, "wait_ms": patient_ms, **snapshots}
 
 
-def small(draws: Draws, _config: Mapping[str, Any]) -> dict[str, Any]:
-    """Choose limits that a dozen requests reach."""
+def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
+    """Choose limits that a dozen requests reach. In some runs, a few requests of about 200 bytes count as large."""
+    sizes = unusual(draws, large_bytes=(350, 700, 1000), window_bytes=(1000, 2000), batch_bytes=(300, 700))
+    counts = small_counts(draws, config)
+    if "large_bytes" in sizes:  # a lagging node then gets one page in a tick, which must outpace the chain
+        status_ms = min(config.get(name, BftConfig().status_ms) for name in ("status_ms", "propose_ms"))
+        sizes |= {"page_heights": max(4, counts["page_heights"]), "status_ms": status_ms}
+    return counts | sizes | unusual(draws, pool_max=(6, 12), snapshot_heights=(7, 1000))
+
+
+def small_counts(draws: Draws, _config: Mapping[str, Any]) -> dict[str, Any]:
+    """Choose the limits of batches, snapshots and pages."""
     return {
         "batch_max": draws.choice((2, 2, 16)),
         "snapshot_heights": draws.choice((1, 1, 2, 3)),
         "chunk_chars": draws.choice((64, 200, 64, 1 << 20)),
         "page_heights": draws.choice((1, 2, 4, 16)),
-        **unusual(draws, chain=("other-chain.1",), wait_ms=(1, 20)),
+        **unusual(
+            draws, chain=("other-chain.1",), wait_ms=(1, 20), batch_max=(1, 3, 200), page_heights=(3, 100)
+        ),
         "snapshot_bytes": draws.choice((150, 600, 400_000)),
     }
 
@@ -77,4 +102,5 @@ def serves(config: Mapping[str, Any], broadcast_ms: int) -> float:
 def recovery_s(config: Mapping[str, Any]) -> float:
     """Estimate the seconds to decide when a proposer is down: one timed-out round plus one successful round."""
     settings = msgspec.convert(dict(config), BftConfig)
-    return 2 * (settings.propose_ms + 2 * settings.vote_ms + settings.growth_ms) / 1000
+    large_ms = LARGE_TICKS * settings.status_ms if settings.large_bytes < LARGE_BYTES else 0
+    return (2 * (settings.propose_ms + 2 * settings.vote_ms + settings.growth_ms) + large_ms) / 1000

@@ -59,7 +59,7 @@ class Tendermint(Rules):
         super().__init__(node_id, node_ids, config)
         self.asked: set[str] = set()
         """the peers that this member has asked for missing decisions, since its last tick or decision"""
-        self.allowance = Allowance()
+        self.allowance = Allowance(config.window_bytes)
         self.compacted: int | None = None
         """the token of the write that holds the latest certified snapshot, unless that was recovered from the log"""
         self._now = Now(0, 0)
@@ -143,7 +143,7 @@ class Tendermint(Rules):
     def _on_start(self, recovered: tuple[Any, ...]) -> None:
         """Recover from the write-ahead log, including this member's votes and lock at the undecided height."""
         self.ledger, self.recovered = recover(recovered, self.config, self._new_ledger())
-        self.pool = Pool(self.ledger.sessions)
+        self.pool = Pool(self.ledger.sessions, self.config.pool_max, self.config.large_bytes)
         self._reset()
         self._resume()
         self._trace("started", {"height": self.height, "round": self.round})
@@ -314,7 +314,7 @@ class Tendermint(Rules):
         proposal = self.proposals.get(round_)
         if proposal is None or (value := proposal.statement.value) not in self.values:
             return None
-        if proposal.statement.by != self.id and self.sizes[value] >= LARGE_BYTES:
+        if proposal.statement.by != self.id and self.sizes[value] >= self.config.large_bytes:
             return None
         # A proposal that seemed invalid was kept without its content, which a certificate has brought since.
         return Proposal(proposal.statement, *self.values[value])
@@ -468,7 +468,7 @@ class Tendermint(Rules):
             echo=echo,
             busy=self._has_work(),
             fetching=self.sync.fetches,
-            has=tuple(value for value, size in self.sizes.items() if size >= LARGE_BYTES),
+            has=tuple(value for value, size in self.sizes.items() if size >= self.config.large_bytes),
             all_upgraded=self._count_upgraded() == len(self.members),
         )
 

@@ -1,6 +1,7 @@
 """Near misses: messages that a Byzantine node builds from real signatures, and that fail exactly one check.
 
-A random change to a message breaks a signature or a hash, so it never gets to the later checks.
+A random change to a message breaks a signature or a hash, so it never gets to the later checks. So ``consistent``
+repairs what depends on the change, as far as the node can. ``near_miss`` adds the changes that chance seldom finds.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from nodes.bft.messages import (
+    NUMBER_MAX,
     PRECOMMIT,
     PREVOTE,
     PROPOSAL,
@@ -28,15 +30,47 @@ from nodes.bft.messages import (
 )
 from nodes.kernel import Message
 from nodes.liar import Liar
+from nodes.tampering import tampered
 
 WRONG_STATE = "5" * 64
+
+
+def false_variant(liar: Liar, true: Any, other: Message) -> Any:
+    """Return a near miss of any message, or one whose false fields are chosen at random, maybe from ``other``."""
+    if isinstance(true, Statement | Proposal | Certificate | Offer | Requests) and liar.choices.below(2):
+        return near_miss(liar, true)
+    return consistent(liar, true, tampered(true, [other], liar.choices))
+
+
+def consistent(liar: Liar, true: Any, false: Any) -> Any:
+    """Fit digests to a message's false fields, and have the node sign it. Each link of that chain may be left out."""
+    below = liar.choices.below
+    match false:
+        case Statement() if false.signature == true.signature and false != true and below(4):
+            return replace(false, by=liar.name, signature="") if false.by == true.by else false
+        case Proposal():
+            said = false.statement
+            if content_of(false) != content_of(true) and below(2):
+                said = replace(said, value=value_of(*content_of(false)))
+            return replace(false, statement=consistent(liar, true.statement, said))
+        case Certificate() if content_of(false) != content_of(true) and below(2):
+            signatures = false.signatures if below(3) else {}
+            return replace(false, value=value_of(*content_of(false)), signatures=signatures)
+        case Offer():
+            proof = false.proof
+            if (false.height, false.chunks) != (true.height, true.chunks) and below(4):
+                proof = replace(proof, state=digest_of(false.height, false.chunks))
+            return replace(false, proof=consistent(liar, true.proof, proof))
+    return false
 
 
 def near_miss(liar: Liar, true: Statement | Proposal | Certificate | Offer | Requests) -> Message:
     """Return a false variant of a message that the node has received or could send."""
     match true:
         case Statement():
-            return replace(true, **liar.pick([*_other_claims(true), {"by": liar.name}]))
+            too_late = {"by": liar.name, "signature": "", liar.pick(("height", "round")): NUMBER_MAX + 1}
+            changes: list[dict[str, Any]] = [*_other_claims(true), {"by": liar.name}, too_late]
+            return replace(true, **liar.pick(changes))
         case Proposal():
             return _proposal(liar, true)
         case Certificate():
@@ -111,15 +145,15 @@ def _certificate(liar: Liar, true: Certificate) -> Certificate:
         {"signatures": dict.fromkeys(true.signatures, *first.values())},
         {"signatures": {**first, **{f"not {by}": signature for by, signature in true.signatures.items()}}},
     ]
-    return replace(true, bare=not liar.choices.below(4), **liar.pick(changes))
+    return replace(true, bare=_is_bare(liar), **liar.pick(changes))
+
+
+def _is_bare(liar: Liar) -> bool:
+    return not liar.choices.below(3)
 
 
 def _offer(liar: Liar, true: Offer) -> Offer:
     """Offer a snapshot with a false proof, or a later one that no quorum has signed."""
-    height = true.height + liar.pick((1, 8))
-    state = digest_of(height, true.chunks)
-    unsigned = replace(true.proof, state=state, value=value_of(true.proof.batch, state, true.proof.time))
-    proof = liar.pick(
-        (true.proof, replace(true.proof, state=state), unsigned, replace(unsigned, signatures={}))
-    )
-    return liar.pick((replace(true, proof=_certificate(liar, true.proof)), Offer(height, true.chunks, proof)))
+    later = Offer(true.height + liar.pick((1, 8)), true.chunks, replace(true.proof, bare=_is_bare(liar)))
+    offers: list[Offer] = [replace(true, proof=_certificate(liar, true.proof)), consistent(liar, true, later)]
+    return liar.pick(offers)

@@ -9,9 +9,9 @@ It chooses a tactic for each height:
 | ``BABBLE`` | sends arbitrary votes, proposals, certificates and requests for nearby heights and rounds |
 
 With any tactic it makes up its proposals and their times, and offers its snapshot to peers that lag. It also edits
-the lists in some of its messages: it duplicates, drops or swaps elements, or inserts one that it saw earlier. A
-client colludes with it, and signs requests that every honest host would reject. Between its votes it sends near
-misses (forgery.py) and votes for rounds that nobody has reached, none of which may move an honest node.
+batches: it duplicates, drops or swaps requests, or inserts one that it saw earlier. A client colludes with it, and
+signs requests that skip numbers, or that every honest host would reject. Between its votes it sends false variants
+of any message (forgery.py) and votes for rounds that nobody has reached, none of which may move an honest node.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ import msgspec
 from msgspec.structs import replace
 
 from nodes.bft.core import Tendermint
-from nodes.bft.forgery import WRONG_STATE, false_content, near_miss
+from nodes.bft.forgery import WRONG_STATE, false_content, false_variant
 from nodes.bft.messages import (
     NO_ROUND,
     PRECOMMIT,
@@ -36,7 +36,6 @@ from nodes.bft.messages import (
     Command,
     Content,
     Kind,
-    Offer,
     Proposal,
     Requests,
     Stamp,
@@ -46,6 +45,7 @@ from nodes.bft.messages import (
     content_of,
     value_of,
 )
+from nodes.bft.sessions import NUMBERS
 from nodes.kernel import Effect, Message, Receive, Send
 from nodes.liar import Liar
 
@@ -67,6 +67,8 @@ MALFORMED: tuple[tuple[int, dict[str, Any]], ...] = (
     (1, {"type": "add"}),
 )
 """(``msg_id``, fields) that make a read malformed: a huge number, a reserved or missing field, a wrong type"""
+SKIPS = (1, 2, NUMBERS - 1, NUMBERS, NUMBERS + 1, 1 << 20)
+"""distances between the numbers of the colluding client's well-formed requests"""
 
 T = TypeVar("T")
 
@@ -99,10 +101,12 @@ class Improviser:
         self._signing: list[Statement] = []
         """made-up votes that the node has sent to itself, which is how it gets them signed for certificates"""
         self._requests: deque[Command] = deque(maxlen=REMEMBERED)
+        self._latest: dict[type, Message] = {}
+        """the latest message of each type that it has heard"""
 
     def hear(self, event: Receive) -> bool:
         """Learn from a message. Return whether the honest core should get it."""
-        message = event.message
+        message = self._latest[type(event.message)] = event.message
         if isinstance(message, Statement | Status):
             self._reached[event.src] = message.height
         if isinstance(message, Proposal) and event.src != self._liar.name:
@@ -162,13 +166,17 @@ class Improviser:
         self._requests += [command for command in proposal.batch if command not in self._requests]
 
     def _extras(self) -> Sequence[Command]:
-        """Return requests to slip into a batch: earlier ones, or a malformed one that the colluding client signs."""
-        if not self._one_in(3):
+        """Return requests to slip into a batch: earlier ones, or one that the colluding client signs."""
+        if self._one_in(2):
             return self._requests
         from nodes.bft import ed25519, keys  # noqa: PLC0415  need a package that not every machine has
 
         chain, client = self._core.config.chain, f"client of {self._liar.name}"
         msg_id, fields = self._liar.pick(MALFORMED)
+        if self._one_in(2):
+            client = f"hasty {client}"
+            session = self._core.ledger.sessions.get(client)
+            msg_id, fields = (session.last if session else -1) + self._liar.pick(SKIPS), {}
         body = {"type": "read", "key": client, **fields}
         key = keys.derived_key(chain, keys.CLIENTS)
         return [Command(client, msg_id, body, ed25519.sign(key, command_bytes(chain, client, msg_id, body)))]
@@ -187,17 +195,10 @@ class Improviser:
         return tuple(edited)
 
     def _tampered(self, message: Any) -> Any:
-        """Edit the list in a message that carries no signature of its sender."""
-        match message:
-            case Requests():
-                return Requests(self._edited(message.batch, self._extras()))
-            case Offer():
-                return replace(message, chunks=self._edited(message.chunks))
-            case Certificate() if self._one_in(2):
-                return replace(message, batch=self._edited(message.batch, self._requests))
-            case Certificate():
-                return replace(message, signatures=dict(self._edited(sorted(message.signatures.items()))))
-        return message
+        """Falsify a message that carries no signature of its sender."""
+        if isinstance(message, Requests):
+            return Requests(self._edited(message.batch, self._extras()))
+        return false_variant(self._liar, message, self._liar.pick([message, *self._latest.values()]))
 
     def _chosen(self, height: int, round_: int) -> tuple[str, str]:
         chosen = self._at(height).chosen
@@ -212,7 +213,7 @@ class Improviser:
         return [Send(peer, offer)] if offer is not None and self._reached.get(peer, 0) <= offer.height else []
 
     def _provocations(self) -> Sequence[Message]:
-        """Return a near miss of something that the node knows, or both votes for a later round."""
+        """Return false variants of what the node knows, unasked requests, or both votes for a later round."""
         pick, core = self._liar.pick, self._core
         known: list[Sequence[Any]] = [
             [*core.tally.said(core.round, PREVOTE), *core.tally.said(core.round, PRECOMMIT)],
@@ -221,9 +222,14 @@ class Improviser:
             core.ledger.decisions[-1:],
             [offer] if (offer := core.ledger.offer()) else [],
             [Requests(core.pool.next(1))],
+            [*self._latest.values()],
+            [ChunkRequest(checkpoint.height, 0) for checkpoint in core.ledger.certified],
         ]
-        if not self._one_in(8):
-            return [near_miss(self._liar, pick(pick([some for some in known if some])))]
+        if not self._one_in(6):
+            one, other = (pick(pick([some for some in known if some])) for _ in range(2))
+            return [false_variant(self._liar, one, other), false_variant(self._liar, other, one)]
+        if self._one_in(3):
+            return [Requests(self._edited((), self._extras()))]
         height, round_ = core.height + pick(HEIGHTS), core.round + pick((1, 2, 5))
         return [Statement(self._liar.name, kind, height, round_, None) for kind in (PREVOTE, PRECOMMIT)]
 

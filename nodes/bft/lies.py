@@ -6,12 +6,12 @@ communicating. ``improvise`` chooses them at random.
 
 from __future__ import annotations
 
-from typing import Any
 from zlib import crc32
 
 from msgspec.structs import replace
 
 from nodes.bft.core import Tendermint
+from nodes.bft.forgery import consistent
 from nodes.bft.improviser import Improviser
 from nodes.bft.messages import (
     NO_ROUND,
@@ -184,23 +184,8 @@ def _listen(liar: Liar, event: Event, now: Now) -> list[Effect]:
     return liar.core.handle(event, now)
 
 
-def _consistent(liar: Liar, true: Any, false: Any) -> Any:
-    """Have the node sign its own false statement, and in half of the cases fit a digest to the false content."""
-    if isinstance(false, Statement):
-        is_outdated = false.by == liar.name and false.signature == true.signature
-        return replace(false, signature="") if is_outdated else false
-    if not isinstance(false, Proposal | Certificate):
-        return false
-    said = false.statement if isinstance(false, Proposal) else false
-    if content_of(false) != content_of(true) and liar.choices.below(2):
-        said = replace(said, value=value_of(*content_of(false)))
-    if isinstance(false, Certificate):
-        return said
-    return replace(false, statement=_consistent(liar, true.statement, said))
-
-
 LIES = {
-    "tamper": tampering(_consistent),
+    "tamper": tampering(consistent),
     "improvise": Way(_improvise, _listen),
     "equivocate": Way(_equivocate, _learn),
     "amnesia": Way(hear=_forget),

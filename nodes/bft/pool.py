@@ -50,18 +50,20 @@ def is_admissible(command: Command) -> bool:
     return "msg_id" not in body and "signature" not in body and rejection(command.client, sent) is None
 
 
-def fits(batch: Batch) -> bool:
-    """Return whether a batch and its requests respect the limits. Only the last may take it past ``BATCH_BYTES``."""
+def fits(batch: Batch, room: int = BATCH_BYTES) -> bool:
+    """Return whether a batch and its requests respect the limits. Only the last may take it past ``room`` bytes."""
     size = sum(map(size_of, batch[:-1]))
-    return size < BATCH_BYTES and all(map(is_admissible, batch))
+    return size < room and all(map(is_admissible, batch))
 
 
 class Pool:
     """The mempool of undecided requests. ``sessions`` is used to filter out those already executed."""
 
-    __slots__ = ("_owed", "_sessions", "_sizes", "_ticks", "_waiting", "bytes")
+    __slots__ = ("_large_bytes", "_most", "_owed", "_sessions", "_sizes", "_ticks", "_waiting", "bytes")
 
-    def __init__(self, sessions: Sessions) -> None:
+    def __init__(self, sessions: Sessions, most: int = POOL_MAX, large_bytes: int = LARGE_BYTES) -> None:
+        self._most = most
+        self._large_bytes = large_bytes
         self._sessions = sessions
         self._waiting: dict[Identity, Command] = {}
         self._owed: dict[Identity, None] = {}
@@ -87,7 +89,7 @@ class Pool:
 
     def next_bytes(self, size: int, room: int = BATCH_BYTES) -> int:
         """Return the size of the next batch of at most ``size`` requests, or 0 if it is certainly small."""
-        return self.bytes_of(self.next(size, room=room)) if self.bytes >= LARGE_BYTES else 0
+        return self.bytes_of(self.next(size, room=room)) if self.bytes >= self._large_bytes else 0
 
     def ask(self, command: Command, objection: dict[str, Any] | None = None) -> dict[str, Any] | None:
         """Queue a client's request. Return the reply if one can be given immediately, else None.
@@ -107,7 +109,11 @@ class Pool:
     def add(self, command: Command) -> None:
         """Queue a request, unless it is a duplicate, it is obsolete, or the pool is full."""
         identity = (command.client, command.msg_id)
-        if len(self._waiting) >= POOL_MAX or identity in self._waiting or self._sessions.has_seen(*identity):
+        if (
+            len(self._waiting) >= self._most
+            or identity in self._waiting
+            or self._sessions.has_seen(*identity)
+        ):
             return
         size = size_of(command)
         if self.bytes < POOL_BYTES or size <= SMALL_BYTES:
@@ -164,7 +170,6 @@ class Pool:
         # Of the newest, take only each client's latest, so that no request overtakes its own withdrawal.
         last = {client: msg_id - 1 for client, msg_id in sorted(self._waiting)} if newest else {}
         chosen: list[Command] = []
-        room = min(room, BATCH_BYTES)
         for command in reversed(self._waiting.values()) if newest else self._waiting.values():
             if len(chosen) == size or room <= 0:
                 break
@@ -200,7 +205,7 @@ class Pool:
         A peer needs only one to take part in the rounds. This member proposes the others in its turn.
         """
         oldest = self.oldest()
-        is_due = oldest is not None and self._ticks.get(oldest) and self.next_bytes(size) >= LARGE_BYTES
+        is_due = oldest is not None and self._ticks.get(oldest) and self.next_bytes(size) >= self._large_bytes
         return self.next(1) if is_due else ()
 
     def late(self, size: int) -> Batch:
@@ -210,7 +215,7 @@ class Pool:
         be followed by an equally long wait. A large batch is not forwarded: its copies would hold up the votes.
         """
         self._ticks = {key: self._ticks.get(key, -1) + 1 for key in self._waiting}
-        if self.next_bytes(size) >= LARGE_BYTES:
+        if self.next_bytes(size) >= self._large_bytes:
             return ()
         due = {
             key

@@ -49,7 +49,7 @@ from nodes.bft.messages import (
     value_of,
 )
 from nodes.bft.pace import Pace
-from nodes.bft.pool import BATCH_BYTES, POOL_MAX, Pool, fits
+from nodes.bft.pool import POOL_MAX, Pool, fits
 from nodes.bft.tally import Tally
 from nodes.bft.transfers import LARGE_BYTES, Transfers
 from nodes.bft.vote_log import lock
@@ -69,10 +69,12 @@ class Rules:
         self.config = config
         self.liars_max = (len(node_ids) - 1) // 3
         self.ledger = self._new_ledger()
-        self.pool = Pool(self.ledger.sessions)
+        self.pool = Pool(self.ledger.sessions, config.pool_max, config.large_bytes)
         self.pace = Pace()
         self.backlog = Backlog()
-        self.transfers = Transfers(self.liars_max, config.status_ms * MS)
+        self.transfers = Transfers(
+            self.liars_max, config.status_ms * MS, config.large_bytes, config.window_bytes
+        )
         self.token = 0
         self.carried = 0
         """the rounds that timed out here at earlier heights, while the oldest waiting request was not decided;
@@ -367,7 +369,7 @@ class Rules:
         if value is None or value in self.values:
             return value is not None
         if not (
-            fits(m.batch)
+            fits(m.batch, self.config.batch_bytes)
             and (self.ledger.expects(m.state) or self._certifies_early())
             and self.ledger.is_valid(m.batch, m.state, self.config.batch_max, m.time)
         ):
@@ -467,7 +469,8 @@ class Rules:
     def _batch_bytes(self) -> int:
         """Return the size at which a batch is full: less on slow links, where a round that fails costs much."""
         slowdown = self.transfers.ticks(LARGE_BYTES, self.round)
-        return max(LARGE_BYTES, BATCH_BYTES // slowdown**2)
+        most = self.config.batch_bytes
+        return min(most, max(LARGE_BYTES, most // slowdown**2))
 
     def _broadcast(self, message: Statement | Proposal, after: int | None = None) -> None:
         """Send a vote or proposal to all members, including this one, so that it is also counted locally."""

@@ -9,7 +9,7 @@ from typing import Any
 from nodes.bft import config
 from nodes.bft.bugs import BUGS
 from nodes.bft.config import BftConfig
-from nodes.bft.invariants import CatchUp, Duties, Execution, Responses, Timeouts, Voting
+from nodes.bft.invariants import CatchUp, Duties, Execution, Recovery, Responses, Timeouts, Voting
 from nodes.bft.lies import LIES
 from nodes.bft.member import Member
 from nodes.bft.messages import BftMessage, BftRecord, command_bytes
@@ -73,7 +73,7 @@ SYSTEM = System(
         "growth",
     ),
     bugs=BUGS,
-    step_invariants=(Voting, Execution, Responses, CatchUp, Timeouts, Duties),
+    step_invariants=(Voting, Execution, Responses, CatchUp, Timeouts, Duties, Recovery),
     tuned=config.tuned,
     small=config.small,
     timeouts_grow=True,

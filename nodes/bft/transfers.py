@@ -17,17 +17,16 @@ from nodes.bft.messages import Certificate, Chunk, Offer, Proposal, Requests
 from nodes.kernel import Message
 
 LARGE_BYTES = 64 << 10
-"""the size from which a message is large. Members first assume that a link carries this much in a tick"""
+"""members first assume that a link carries this much in a tick. By default, a message of this size is large"""
 DOUBLINGS_MAX = 4
 """the assumed speed is halved in each of this many rounds after the first"""
 SLOWDOWN_MAX = 64
 """the most ticks that are allowed for ``LARGE_BYTES`` because of measurements"""
 WINDOW_BYTES = 4 << 20
-"""a peer gets no large response, except a chunk, while this many bytes are on their way to it"""
 TRACKED_MAX = 64
-COSTLY_BYTES = 4 << 10
+COSTLY_PART = 16
 SIZES_MAX = 4096
-"""a member remembers the sizes of this many messages of at least ``COSTLY_BYTES``"""
+"""a member remembers the sizes of this many messages that have 1/``COSTLY_PART`` of a large one's size"""
 BULKY = (Proposal, Certificate, Requests, Offer, Chunk)
 """the messages that can be large"""
 
@@ -82,9 +81,23 @@ class _Sent(NamedTuple):
 class Transfers:
     """The large messages that each peer has not confirmed yet, and the speed of the link to it."""
 
-    __slots__ = ("_liars_max", "_marks", "_sizes", "_slowdowns", "_tick_ns", "_unconfirmed", "unmarked")
+    __slots__ = (
+        "_large_bytes",
+        "_liars_max",
+        "_marks",
+        "_sizes",
+        "_slowdowns",
+        "_tick_ns",
+        "_unconfirmed",
+        "_window_bytes",
+        "unmarked",
+    )
 
-    def __init__(self, liars_max: int, tick_ns: int) -> None:
+    def __init__(
+        self, liars_max: int, tick_ns: int, large_bytes: int = LARGE_BYTES, window_bytes: int = WINDOW_BYTES
+    ) -> None:
+        self._large_bytes = large_bytes
+        self._window_bytes = window_bytes
         self._liars_max = liars_max
         self._tick_ns = tick_ns
         self._marks: dict[str, int] = {}
@@ -103,18 +116,18 @@ class Transfers:
         The f slowest links do not count, since a Byzantine peer can delay its echo.
         """
         if size < LARGE_BYTES:
-            return 0
+            return int(size >= self._large_bytes)
         slowdowns = sorted(self._slowdowns.values(), reverse=True)[self._liars_max :]
         return size // LARGE_BYTES * max([1 << min(round_, DOUBLINGS_MAX), *slowdowns])
 
     def is_large(self, message: Message) -> bool:
-        return isinstance(message, BULKY) and self._size(message) >= LARGE_BYTES
+        return isinstance(message, BULKY) and self._size(message) >= self._large_bytes
 
     def _size(self, message: Message) -> int:
         """Return a message's size in bytes. A costly one is encoded only once, however often peers ask for it."""
         content = _content(message)
         size = self._sizes.get(content) or len(_encode(message))
-        if content is not None and size >= COSTLY_BYTES:
+        if content is not None and size >= self._large_bytes // COSTLY_PART:
             self._sizes[content] = size
             if len(self._sizes) > SIZES_MAX:
                 del self._sizes[next(iter(self._sizes))]
@@ -169,5 +182,5 @@ class Transfers:
             return False
         if _payload(message) in unconfirmed:
             return not (isinstance(message, Certificate) and message.bare)
-        is_full = sum(sent.size for sent in unconfirmed.values()) >= WINDOW_BYTES
+        is_full = sum(sent.size for sent in unconfirmed.values()) >= self._window_bytes
         return is_full and self.is_large(message) and not isinstance(message, Chunk)

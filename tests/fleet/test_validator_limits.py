@@ -84,9 +84,8 @@ def test_an_overloaded_board_grants_no_lock_whose_withdrawal_is_queued():
 
 @pytest.mark.parametrize("flooder", ["agent", "new keys"])
 def test_a_flood_leaves_room_for_the_requests_of_others(flooder, monkeypatch):
-    monkeypatch.setattr("nodes.bft.pool.POOL_MAX", 8)
     monkeypatch.setattr("fleet.bft.validator.SHARE_MAX", 3)
-    chain = Validators()
+    chain = Validators(pool_max=8)
     for number in range(8):
         key = OTHER if flooder == "agent" else keys.derived_key(CONFIG.chain, f"x{number}")
         flood = Requests((command(chain.signed(PUT, key)),))

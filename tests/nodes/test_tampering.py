@@ -31,17 +31,28 @@ class Empty(Message, frozen=True, tag="empty"):
     pass
 
 
-def test_one_field_is_forged_swapped_or_replayed_within_its_type():
+def test_one_or_two_fields_are_forged_swapped_or_replayed_within_its_type():
     true, earlier = Proof("yes", 1, {"a": b"12", "b": b"34"}), Proof("yes", 77, {"a": b"56"})
     lies = [tampered(true, [earlier], Stream(seed)) for seed in range(500)]
     assert true == Proof("yes", 1, {"a": b"12", "b": b"34"})
-    for lie in lies:
-        assert (lie.kind != "yes") + (lie.term != 1) + (lie.signatures != true.signatures) <= 1
+    counts = [(lie.kind != "yes") + (lie.term != 1) + (lie.signatures != true.signatures) for lie in lies]
+    assert max(counts) == 2
+    assert counts.count(1) > 3 * counts.count(2)
     assert {lie.kind for lie in lies} == {"yes", "no"}
-    assert {lie.term for lie in lies} == {1, 2, 77, 1001}
+    assert {lie.term for lie in lies} >= {1, 2, 77, 1001}
+    assert min(lie.term for lie in lies) == 1
     for a, b in ((b"21", b"34"), (b"34", b"12"), (b"56", b"34")):
         assert {"a": a, "b": b} in [lie.signatures for lie in lies]
     assert any(lie.short and lie.signatures != true.signatures for lie in lies)
+
+
+class Claim(Message, frozen=True, tag="claim"):
+    proof: Proof
+
+
+def test_a_whole_message_can_be_spliced_into_another():
+    other = Proof("no", 77, {"c": b"56"})
+    assert Claim(other) in (tampered(Claim(Proof("yes", 1, {})), [other], Stream(seed)) for seed in range(50))
 
 
 def test_json_keeps_its_type_and_a_message_without_fields_stays():

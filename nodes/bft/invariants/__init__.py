@@ -6,10 +6,12 @@ logged, from its events and effects, and share no logic with the rules.
 
 Progress rests on single steps too. A node that omits one is usually rescued by a retry or by another peer, and stalls
 only against a persistent adversary. ``CatchUp``, ``Timeouts`` and ``Duties`` therefore check those steps.
+``Recovery`` checks what a restart would do.
 
 | part of ``Duties`` | what must hold |
 |---|---|
-| authenticity, evidence | nothing forged is recorded, held or sent; conflicting statements are reported, no others |
+| authenticity, evidence | nothing forged is recorded or sent, nothing honest refused; only offenses are reported |
+| holdings | nothing forged, outdated or far ahead is kept |
 | progress | votes are counted once, also after a restart; enabled rules have fired; each wait has a timer |
 | delivery | statuses are true and regular; a peer gets what its status calls for, and no needless large copy |
 | clients | a request stays queued until it is decided and answered; only overload rejects one, and it does |
@@ -22,7 +24,8 @@ Keep all modules in this package: a hunt counts those next to the core as part o
 from nodes.bft.invariants.catch_up import CatchUp, Responses
 from nodes.bft.invariants.duties import Duties
 from nodes.bft.invariants.execution import Execution
+from nodes.bft.invariants.recovery import Recovery
 from nodes.bft.invariants.timeouts import Timeouts
 from nodes.bft.invariants.voting import Voting
 
-__all__ = ["CatchUp", "Duties", "Execution", "Responses", "Timeouts", "Voting"]
+__all__ = ["CatchUp", "Duties", "Execution", "Recovery", "Responses", "Timeouts", "Voting"]

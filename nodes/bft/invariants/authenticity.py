@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from hashlib import sha256
 from typing import Any
 
+import msgspec
+
 from nodes import kernel
-from nodes.bft.invariants.observed import encode
+from nodes.bft.invariants.observed import encode, is_board
 from nodes.bft.messages import (
     NO_ROUND,
     NUMBER_MAX,
@@ -34,20 +38,36 @@ def _remember(known: dict[Any, Any], key: Any, value: Any, most: int) -> None:
     known[key] = value
 
 
-class Signatures:
-    """Verifies messages for all nodes of a run, with the public keys of ``member``."""
+def _fingerprint(message: Any) -> bytes:
+    return sha256(msgspec.msgpack.encode(message)).digest()
 
-    def __init__(self, member: Any) -> None:
+
+class Signatures:
+    """Verifies messages for all nodes of a run, with the public keys that ``member`` traced at its start."""
+
+    def __init__(self, member: Any, started: Sequence[kernel.Effect]) -> None:
         from nodes.bft.ed25519 import is_signed  # noqa: PLC0415  needs a package that not every machine has
 
         self._is_signed = is_signed
-        self._keys, self._key_of = member._public.members, member._key_of  # noqa: SLF001
+        traced = next((e.data for e in started if type(e) is kernel.Trace and e.kind == "started"), {})
+        assert "keys" in traced, (
+            "the node did not trace its start with the public keys, without which evidence cannot be verified"
+        )
+        self._keys, self._clients = traced["keys"], traced["clients"]
+        self._key_of = member._key_of if is_board(member.core) else None  # noqa: SLF001
         self._prefix = f"splitbrain-bft/1 {member.core.config.chain}"
         self._batch_max: int = member.core.config.batch_max
         self._statements: dict[Statement, bool] = {}
         self._contents: dict[str | None, Content] = {}
         self.honest: dict[str, Statement] = {}
         """signature -> a recent statement that its author sent while it was honest"""
+        self._sent: dict[bytes, None] = {}
+
+    def was_sent(self, message: Any) -> bool:
+        """Return whether an honest node has recently sent this very message."""
+        if type(message) is Statement:
+            return self.honest.get(message.signature) == message
+        return _fingerprint(message) in self._sent
 
     def check_sent(self, node: str, message: Any) -> None:
         """Peers can accept all that the node sends."""
@@ -57,6 +77,8 @@ class Signatures:
         )
         if type(said) is Statement and said.by == node:
             _remember(self.honest, said.signature, said, REMEMBERED)
+        if type(message) is not Statement:
+            _remember(self._sent, _fingerprint(message), None, REMEMBERED)
 
     def is_authentic(self, m: Any) -> bool:
         kind = type(m)
@@ -94,7 +116,7 @@ class Signatures:
         return verdict
 
     def is_request(self, command: Command) -> bool:
-        key = self._key_of(command.client, command.body)
+        key = self._key_of(command.client, command.body) if self._key_of else self._clients
         line = f"{self._prefix} request ".encode() + encode((command.client, command.msg_id, command.body))
         signature = command.signature.removeprefix(REFUSAL)
         return key is not None and kernel.is_msg_id(command.msg_id) and self._is_signed(key, signature, line)

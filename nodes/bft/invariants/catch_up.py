@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from nodes.bft.invariants.observed import encode
+from nodes.bft.invariants.authenticity import Signatures
 from nodes.bft.messages import (
     PRECOMMIT,
     Certificate,
@@ -17,7 +17,6 @@ from nodes.bft.messages import (
     Statement,
     Status,
 )
-from nodes.bft.transfers import LARGE_BYTES
 from nodes.kernel import Effect, Now, Receive, Send, Start, Timer
 
 
@@ -58,25 +57,25 @@ class _Lag(msgspec.Struct):
     owing: dict[str, int] = {}
     """peer -> the chunk of that snapshot that it was last asked for and has not sent"""
     asked: set[str] = set()
-    served: set[str] = set()
-    """the peers that have got its status, and those that have got a decision or a chunk, since the last tick"""
+    """the peers that have got its status since the last tick"""
 
 
 class CatchUp:
-    """A lagging node uses what it receives and never depends on f peers alone. Its peers serve what they have."""
+    """A lagging node uses what it receives and never depends on f peers alone."""
 
     tolerates_byzantine = True
 
     def __init__(self) -> None:
         self._lags: dict[str, _Lag] = {}
+        self._signatures: Signatures
 
     def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
         core, ticks = member.core, type(event) is Timer and event.name == "status"
         if type(event) is Start:
-            self._lags[node] = _Lag(core.height)
+            self._lags[node], self._signatures = _Lag(core.height), Signatures(member, effects)
         lag, f = self._lags[node], core.liars_max
         if ticks:
-            lag.asked, lag.served = set(), set()
+            lag.asked = set()
         for one in event if type(event) is list else (event,):
             if type(one) is Receive and type(one.message) in (Certificate, Chunk):
                 self._receive(lag, member, one.src, one.message)
@@ -84,8 +83,6 @@ class CatchUp:
             if type(effect) is Send and (kind := type(m := effect.message)) is not Statement:
                 if kind is Status:
                     lag.asked.add(effect.to)
-                elif kind in (Certificate, Chunk):
-                    lag.served.add(effect.to)
                 elif kind is ChunkRequest:
                     assert not ticks or m.height >= lag.height, (
                         "the node requested a snapshot for a height that it had already passed"
@@ -97,15 +94,6 @@ class CatchUp:
             assert event.src in lag.asked or len(lag.asked) > f, (
                 f"{event.src} reported a later height, but the node had sent its status neither to it nor to "
                 "f+1 peers in this tick"
-            )
-        elif type(event) is Receive and type(m) is ChunkRequest and event.src not in lag.served:
-            held = filter(None, (*core.ledger.certified, core.ledger.pending))
-            chunks = [
-                s.chunks[m.number] for s in held if s.height == m.height and 0 <= m.number < len(s.chunks)
-            ]
-            # A large chunk is not repeated while it may be on its way.
-            assert not chunks or len(encode(Chunk(m.height, m.number, chunks[0]))) >= LARGE_BYTES, (
-                f"the node did not send a requested chunk of its snapshot for height {m.height}"
             )
         elif ticks and lag.fetching >= core.height:
             assert len(lag.owing) > f, (
@@ -119,8 +107,7 @@ class CatchUp:
             lag.decided = {height for height in lag.decided if height > core.height}
         lag.height, lag.values = core.height, tuple(core.values)
 
-    @staticmethod
-    def _receive(lag: _Lag, member: Any, src: str, m: Certificate | Chunk) -> None:
+    def _receive(self, lag: _Lag, member: Any, src: str, m: Certificate | Chunk) -> None:
         if isinstance(m, Chunk):
             # A late chunk for an earlier request leaves the latest request pending.
             if (m.height, m.number) == (lag.fetching, lag.owing.get(src)):
@@ -131,7 +118,7 @@ class CatchUp:
             and (not m.bare or (m.height == lag.height and m.value in lag.values))
             and 0 <= m.height - lag.height <= member.core.config.page_heights
             and 3 * len(m.signatures) > 2 * len(member.core.members)
-            # The signatures are not what is checked here.
-            and (member._verified_votes(m) if m.bare else member._verified(m)) is not None  # noqa: SLF001
+            and m.height >= member.core.height
+            and self._signatures.is_authentic(m)
         ):
             lag.decided.add(m.height)

@@ -5,13 +5,13 @@ from __future__ import annotations
 
 from nodes import kernel
 from nodes.bft.invariants.authenticity import Signatures
-from nodes.bft.invariants.observed import Observed, is_well_formed
+from nodes.bft.invariants.observed import Observed, is_board, is_well_formed
 from nodes.bft.messages import (
     Command,
     Proposal,
     size_of,
 )
-from nodes.bft.pool import POOL_BYTES, POOL_MAX
+from nodes.bft.pool import POOL_BYTES
 from nodes.bft.rules import MS
 from nodes.bft.transfers import LARGE_BYTES
 from nodes.kernel import (
@@ -79,7 +79,10 @@ class Clients:
             assert not any(map(self._is_decided, core.pool)), "the node kept a decided request in its mempool"
             size = sum(size for _, size in self.queued.values())
             assert core.pool.bytes == size, f"the node counted {core.pool.bytes} bytes in a mempool of {size}"
-        has_room = len(before) + len(self.arrived) < POOL_MAX and core.pool.bytes < POOL_BYTES // 2
+        assert len(core.pool) <= core.config.pool_max, "the node's mempool exceeded `pool_max`"
+        has_room = (
+            len(before) + len(self.arrived) <= core.config.pool_max and core.pool.bytes < POOL_BYTES // 2
+        )
         gone = [before[key][0] for key in sorted(before.keys() - self.queued.keys())]
         for command in gone + self.arrived if has_room else gone:
             identity = command.client, command.msg_id
@@ -108,7 +111,7 @@ class Clients:
         return (
             self._is_decided(command)
             or not is_well_formed(core, command)
-            or core._objection(command) is not None  # noqa: SLF001
+            or (is_board(core) and core._objection(command) is not None)  # noqa: SLF001
         )
 
     def propose(self, m: Proposal) -> None:
@@ -124,13 +127,20 @@ class Clients:
         assert any(c.client == pool[0].client and not c.refused for c in m.batch), (
             f"the node's proposal passed over its oldest request, {pool[0].identity}"
         )
+        oldest = {command.client: command.msg_id for command in reversed(pool)}
+        for command in m.batch:
+            assert command.msg_id <= oldest.pop(command.client, command.msg_id), (
+                f"the node proposed {command.identity}, which cancels a request of that client that came before"
+            )
         batches, wait_ns = (len(pool) - 1) // config.batch_max, config.wait_ms * MS
         fastest_ns, slowest_ns = self._paces_ns or (0, 0)
         if any(command.refused for command in m.batch):
             assert MARGIN * (batches + 1) * slowest_ns > wait_ns, (
                 "the node rejected a request without overload"
             )
-        elif len(m.batch) == config.batch_max and self._core.pool.bytes < LARGE_BYTES:
+        elif len(m.batch) == config.batch_max and self._core.pool.bytes < min(
+            LARGE_BYTES, config.batch_bytes // 2
+        ):
             # A rejection would also cancel the client's other requests.
             is_spared = pool[-1] in m.batch or any(c.client == pool[-1].client for c in pool[:-1])
             assert is_spared or batches * fastest_ns <= MARGIN * wait_ns, (

@@ -6,12 +6,13 @@ This takes the place of the gossip that the paper assumes.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Sequence
+from itertools import islice
 from typing import Any
 
 import msgspec
-from msgspec.structs import replace
 
-from nodes.bft.invariants.observed import Observed, name_of
+from nodes.bft.allowance import TICK_WINDOWS
+from nodes.bft.invariants.observed import Observed, is_board, name_of
 from nodes.bft.messages import (
     NO_ROUND,
     PRECOMMIT,
@@ -27,7 +28,7 @@ from nodes.bft.messages import (
     Status,
     size_of,
 )
-from nodes.bft.transfers import LARGE_BYTES, TRACKED_MAX
+from nodes.bft.transfers import BULKY, LARGE_BYTES, TRACKED_MAX
 from nodes.kernel import (
     Effect,
     Send,
@@ -38,6 +39,8 @@ PATIENCE = 1
 STALLED_TICKS = 3
 """a node that stays at one step for this many ticks must have told every peer"""
 REMEMBERED_TICKS = 256
+STATEMENT_BYTES = 400
+"""no vote is larger"""
 
 _pack = msgspec.msgpack.Encoder().encode
 
@@ -72,6 +75,8 @@ class _Link(msgspec.Struct):
     """the peer's mark that has yet to be echoed"""
     deferred: set[Hashable] = set()
     """the subjects of the large messages that its latest status called for, which may wait for the next tick"""
+    spent: int = 0
+    """at least the bytes of the responses since the last tick"""
 
 
 class Delivery:
@@ -86,6 +91,11 @@ class Delivery:
         self._stall: tuple[Any, int] = (None, 0)
         self._oldest: tuple[Any, int] = (None, 0)
         """its step and its oldest request at the latest tick, each with the first tick that saw it"""
+        self._large_bytes: int = seen.core.config.large_bytes
+
+    def begin_tick(self) -> None:
+        for link in self._links.values():
+            link.spent = 0
 
     def receive_status(self, peer: str, m: Status) -> None:
         link = self._links[peer]
@@ -105,25 +115,27 @@ class Delivery:
 
     def send(self, peers: Sequence[str], m: Any) -> None:
         kind, subject, ticks = type(m), _subject(m), self._seen.ticks
-        is_large = kind is not Statement and kind is not Status and self._is_large(m)
+        size = 0 if kind is Status else STATEMENT_BYTES if kind is Statement else len(_pack(m))
+        # A node measures its own proposal before signing it.
+        margin = len(m.statement.signature) + 1 if kind is Proposal and m.statement.by == self._core.id else 0
+        is_large = kind in BULKY and size - margin >= self._large_bytes
+        is_bare = kind is Certificate and m.bare
         for peer in peers:
             link = self._links[peer]
             link.sent[subject] = ticks
+            link.spent += size
+            assert not is_bare or peer in self._seen.upgraded, (
+                f"the node sent a bare certificate to {peer}, which had reported no version that knows them"
+            )
             if kind is Status:
                 self._send_status(peer, link, m)
             elif is_large:
-                is_response = kind is Chunk or (kind is Certificate and m.kind == PRECOMMIT)
+                is_response = kind is Chunk or (kind is Certificate and m.kind == PRECOMMIT and not is_bare)
                 assert not (is_response and subject in link.large and len(link.large) < TRACKED_MAX // 2), (
                     f"the node sent {peer} a large {_describe(m)} while a copy was on its way"
                 )
                 link.large[subject] = 0
                 self.unmarked.add(peer)
-
-    def _is_large(self, m: Any) -> bool:
-        """A node measures its own proposal before signing it."""
-        is_own = type(m) is Proposal and m.statement.by == self._core.id
-        measured = replace(m, statement=replace(m.statement, signature="")) if is_own else m
-        return len(_pack(measured)) >= LARGE_BYTES
 
     def _send_status(self, peer: str, link: _Link, m: Status) -> None:
         """A status claims nothing that the node lacks, or its peers would not send that."""
@@ -135,6 +147,11 @@ class Delivery:
             and (not m.proposed or m.round in core.proposals)
             and (not m.has or core.values.keys() >= set(m.has))
         ), "the node's status claimed a round, a quorum, a proposal or a value that it did not have"
+        assert not m.all_upgraded or self._seen.may_all_be_upgraded(), (
+            "the node reported that all members were upgraded, without their word or that of f+1 peers"
+        )
+        has_work = core.pool or len(core.speakers) > self._seen.f or is_board(core)
+        assert not m.busy or m.height < core.height or has_work, "the node reported work that it did not have"
         if m.echo == link.echo:
             link.echo = 0
         if m.mark:
@@ -169,6 +186,9 @@ class Delivery:
         if isinstance(m, ChunkRequest):
             if ledger.certified and m.height < ledger.height - len(ledger.decisions):
                 self._check_sent(peer, ledger.offer(peer))
+            for held in filter(None, (*ledger.certified, ledger.pending)):
+                if held.height == m.height and 0 <= m.number < len(held.chunks):
+                    self._check_chunk(peer, Chunk(m.height, m.number, held.chunks[m.number]))
             return
         for needed in self._needs(peer, m):
             self._check_sent(peer, needed)
@@ -177,6 +197,17 @@ class Delivery:
                 assert proof.value in m.has, (
                     f"the node left out a batch that {peer} lacked ({name_of(proof)})"
                 )
+
+    def _check_chunk(self, peer: str, m: Chunk) -> None:
+        """A chunk is sent in each tick in which it is requested, unless a large copy is on its way."""
+        link = self._links[peer]
+        is_sent = link.sent.get(_subject(m)) == self._seen.ticks or _subject(m) in link.large
+        assert is_sent or self._is_spent(link), (
+            f"the node did not send a requested chunk of its snapshot for height {m.height}"
+        )
+
+    def _is_spent(self, link: _Link) -> bool:
+        return bool(link.spent >= TICK_WINDOWS * self._core.config.window_bytes)
 
     def _needs(self, peer: str, m: Status) -> Iterator[Any]:
         """Yield what the node has, and a peer with this status may be unable to go on without."""
@@ -199,22 +230,23 @@ class Delivery:
                     yield said
         if core.valid is not None and core.valid.round > m.valid_round:
             yield core.valid
-        if not m.busy and core.pool.bytes >= LARGE_BYTES and self._oldest[0] == core.pool.oldest():
-            oldest = next(iter(core.pool))
-            if seen.ticks > self._oldest[1] + PATIENCE and size_of(oldest) >= LARGE_BYTES:
-                yield Requests((oldest,))
+        if not m.busy and core.pool.bytes >= self._large_bytes and self._oldest[0] == core.pool.oldest():
+            first = tuple(islice(core.pool, core.config.batch_max))
+            batch = {command.client: command for command in reversed(first)}.values()
+            if seen.ticks > self._oldest[1] + PATIENCE and sum(map(size_of, batch)) >= self._large_bytes:
+                yield Requests(first[:1])
 
     def _check_sent(self, peer: str, m: Any, *, may_defer: bool = True) -> None:
         assert m is not None, f"the node had neither the decisions nor a snapshot for {peer}"
         link, subject = self._links[peer], _subject(m)
         ago = self._seen.ticks - link.sent.get(subject, -REMEMBERED_TICKS)
-        if ago <= PATIENCE or (link.mark and type(m) is not Statement):
+        if ago <= PATIENCE or (link.mark and type(m) is not Statement) or self._is_spent(link):
             return
-        transfer_ticks = len(_pack(m)) // LARGE_BYTES
-        if transfer_ticks and may_defer:
+        size = len(_pack(m))
+        if size >= self._large_bytes and may_defer:
             link.deferred.add(subject)
         else:
-            assert ago <= PATIENCE + transfer_ticks, (
+            assert ago <= PATIENCE + size // LARGE_BYTES, (
                 f"the node did not send {peer} the {_describe(m)} that it needed"
             )
 

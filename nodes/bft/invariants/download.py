@@ -15,6 +15,8 @@ from nodes.bft.transfers import LARGE_BYTES
 
 RETRY_TICKS = 4
 """the most ticks before the first retry for a small chunk. Later ones may back off exponentially"""
+HASTY_MAX = 5
+"""the most retries in a row within two ticks each. Without a backoff, a slow link would fill with copies"""
 
 
 class Download:
@@ -33,6 +35,10 @@ class Download:
         self._received: set[int] = set()
         self._liars: set[str] = set()
         """the peers that sent a false chunk. That may have cancelled a request of the same step"""
+        self._doubted: set[str] = set()
+        """the peers that may have timed out in this download"""
+        self._retries: dict[str, tuple[int, int]] = {}
+        """peer -> the tick of its latest request, and the number of hasty retries up to it"""
         self._began = self._asked = 0
         """the ticks of the first and the latest request"""
         self._chunk_ticks = 0
@@ -68,14 +74,31 @@ class Download:
                 assert not self._is_vouched(old.height), (
                     "the node abandoned a snapshot that f+1 peers offered"
                 )
+                assert len(self._doubted | self._liars) > seen.f, (
+                    "the node abandoned a snapshot that at most f peers had failed to serve"
+                )
+            assert not alone or m.height >= self._floor(), (
+                "the node chose an older snapshot than f+1 peers offered"
+            )
+            self._doubted.clear()
             self.offer, self._owing, self._failing, self._received = self._offers[m.height], {}, set(), set()
-        if alone and self._owing.get(peer) == m.number:
+        is_retry = self._owing.get(peer) == m.number
+        if is_retry or not alone:
+            self._doubted.add(peer)
+        asked, hasty = self._retries.get(peer, (0, 0))
+        assert hasty <= HASTY_MAX, f"the node kept repeating a request to {peer} without backing off"
+        self._retries[peer] = seen.ticks, hasty + 1 if alone and is_retry and seen.ticks - asked <= 2 else 0
+        if alone and is_retry:
             self._failing.add(peer)
         elif alone:
             assert m.number not in self._received, (
                 f"the node requested chunk {m.number}, which it had received"
             )
         self._owing[peer], self._asked = m.number, seen.ticks
+
+    def _floor(self) -> int:
+        """Return the greatest height that the offers of f+1 peers reach."""
+        return max(sorted(self._newest.values(), reverse=True)[self._seen.f :], default=0)
 
     def _is_vouched(self, height: int) -> bool:
         return [*self._newest.values()].count(height) > self._seen.f
@@ -85,8 +108,11 @@ class Download:
         if self._offers.get(m.height) is not m or m.height < self._core.height:
             return
         assert self.offer is not None, f"the node ignored the offer of a snapshot for height {m.height}"
+        usable = {
+            height for height in self._newest.values() if height >= max(self._floor(), self._core.height)
+        }
         assert (
-            m.height <= self.offer.height
+            usable <= {self.offer.height}
             or len(self._failing) <= self._seen.f
             or self._is_vouched(self.offer.height)
         ), (

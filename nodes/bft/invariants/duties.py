@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from nodes.bft.invariants import holdings
 from nodes.bft.invariants.authenticity import Signatures
 from nodes.bft.invariants.clients import Clients
 from nodes.bft.invariants.delivery import Delivery
@@ -55,10 +56,7 @@ class Duties:
 
     def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], now: Now) -> None:
         if type(event) is Start:
-            assert any(type(e) is Trace and e.kind == "started" and "keys" in e.data for e in effects), (
-                "the node did not trace its start with the public keys, without which evidence cannot be verified"
-            )
-            self._signatures = self._signatures or Signatures(member)
+            self._signatures = self._signatures or Signatures(member, effects)
             self._processes[node] = _Process(member.core, self._signatures, event.recovered)
         self._processes[node].step(event if type(event) is list else (event,), effects, now)
 
@@ -90,7 +88,7 @@ class _Process:
         for event in events:
             if type(event) is not Receive:
                 self._take(event)
-            elif self._signatures.is_authentic(event.message) and event.src in seen.peers:
+            elif self._is_authentic(event.src, event.message):
                 self._receive(event.src, event.message)
                 received = event
         if effects:
@@ -104,6 +102,16 @@ class _Process:
                 self._download.check_response(received.message)
         self._settle()
 
+    def _is_authentic(self, peer: str, m: Any) -> bool:
+        is_peer = peer in self._seen.peers
+        if is_peer and self._signatures.was_sent(m):
+            return True
+        self._evidence.suspects.add(peer)
+        if self._signatures.is_authentic(m):
+            return is_peer
+        holdings.check_discarded(self._core, m)
+        return False
+
     def _settle(self) -> None:
         core, clients = self._core, self._clients
         seen = self._seen
@@ -113,6 +121,7 @@ class _Process:
         if self._delivery.unsent or self._delivery.unmarked:
             self._delivery.settle()
         if has_moved:
+            holdings.check_relevance(seen)
             self._history.settle()
             clients.settle()
         elif clients.arrived or len(clients.queued) != len(core.pool):
@@ -131,7 +140,10 @@ class _Process:
             self._seen.stored = event.token
             self._progress.has_news = True
         elif type(event) is Timer:
-            self._seen.ticks += event.name == "status"
+            if event.name == "status":
+                self._seen.ticks += 1
+                self._delivery.begin_tick()
+                holdings.check_relevance(self._seen)
             self._progress.end_timer(event.name, fired=True)
         elif type(event) is Request:
             self._clients.request(event)
@@ -145,7 +157,7 @@ class _Process:
             if m.height >= seen.height:
                 self._hear(m, counts=m.kind != PROPOSAL)
         elif kind is Status:
-            seen.statuses[peer] = m
+            seen.note_status(peer, m)
             self._delivery.receive_status(peer, m)
             self._history.receive_height(peer, m.height)
         elif kind is Proposal:
@@ -208,12 +220,16 @@ class _Process:
 
     def _send(self, peers: Sequence[str], m: Any, *, alone: bool) -> None:
         self._delivery.send(peers, m)
-        if type(m) is Status:
-            return
         self._signatures.check_sent(self._core.id, m)
         if type(m) is ChunkRequest:
             for peer in peers:
                 self._download.request(peer, m, alone=alone)
+        elif type(m) is Offer:
+            self._history.offer(peers, m, alone=alone)
+        elif type(m) is Chunk:
+            self._history.serve(m)
+        elif type(m) is Status and m.fetching and alone:
+            assert self._download.offer or self._core.sync.fetches, "the node reported a download without one"
         elif type(m) is Proposal and (m.statement.height, m.statement.round) == self._proposed:
             self._clients.propose(m)
             self._history.propose(m)

@@ -38,6 +38,8 @@ class Evidence:
         self._accused: set[str] = set()
         self.unreported: set[str] = set()
         """the nodes against which it has a proof, and has reported none"""
+        self.suspects: set[str] = set()
+        """the peers from which it has got a message that no honest node has sent"""
 
     def receive(self, said: Statement) -> None:
         if said.height != self._seen.height or said.by in self._accused:
@@ -54,6 +56,9 @@ class Evidence:
         if effect.kind == "heard":
             said = Statement(**effect.data)
             assert self._signatures.is_statement(said), f"the node accepted a forged {name_of(said)}"
+        elif effect.kind == "refused":
+            for peer in effect.data["from"]:
+                assert peer in self.suspects, f"the node refused an honest message of {peer} as invalid"
         elif effect.kind == "conflict":
             one, other = (Statement(**data) for data in effect.data["statements"])
             assert _is_offense(one, other), f"the node accused {one.by} with statements that do not conflict"

@@ -19,13 +19,13 @@ from nodes.bft.messages import (
     Statement,
     value_of,
 )
-from nodes.bft.sessions import FORGOTTEN, data_of
+from nodes.bft.sessions import FORGOTTEN, NUMBERS, data_of
 from nodes.kernel import Effect, Now, Persist, Reply, Start, Trace
 
 STATE_BYTES_MAX = 1 << 12
 """states are compared in full until one is larger than this; after that, by the digests of their snapshots"""
-RETRIED = 3
-"""for how many requests before a client's latest its session is checked"""
+RETRIED = (1, 2, 3, NUMBERS - 1, NUMBERS, NUMBERS + 1)
+"""the distances from a client's latest request at which its session is checked"""
 REMEMBERED = 1 << 12
 """the number of latest heights and requests whose outcome is kept"""
 
@@ -113,7 +113,11 @@ class Execution:
         assert sessions.answer(client, last + 1) is None and sessions.answer(client, last) is not None, (
             f"the node's session of {client} did not end with its last decided request, {last}"
         )
-        for msg_id in range(last - RETRIED, last):
+        if (client, last) not in self._answers:
+            assert sessions.answer(client, last).get("code") == kernel.TEMPORARILY_UNAVAILABLE, (
+                f"the node's session had a result for the rejected request {client}:{last}"
+            )
+        for msg_id in (last - ago for ago in RETRIED):
             answer = sessions.answer(client, msg_id)
             if (client, msg_id) in self._answers:
                 is_true = answer is not None and answer.get("code") != kernel.ABORT

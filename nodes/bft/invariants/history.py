@@ -13,9 +13,11 @@ from nodes.bft.messages import (
     PRECOMMIT,
     Certificate,
     Checkpoint,
+    Chunk,
     ChunkRequest,
     Decided,
     Locked,
+    Offer,
     Proposal,
     chunk_digest,
     content_of,
@@ -24,6 +26,8 @@ from nodes.bft.messages import (
     value_of,
 )
 
+LOAN_MAX = 4
+"""a loan must end before its decisions have this many times the size that makes a snapshot due"""
 RECOUNTED = 8
 """the size of the history is recounted while it has at most this many decisions"""
 
@@ -62,6 +66,9 @@ class History:
         elif type(record) is Checkpoint:
             self._logged = self._checkpoint = record.height
             self._batches.clear()
+            assert not is_new or max(map(len, record.chunks)) <= self._core.config.chunk_chars, (
+                "the node's snapshot had a chunk of more than `chunk_chars` characters"
+            )
             assert certifies(
                 record.proof, record.height, [*map(chunk_digest, record.chunks)], self._seen.quorum
             ), f"the node logged a snapshot for height {record.height} that no quorum had certified"
@@ -85,6 +92,22 @@ class History:
         if peer in self._loans and height > self._loans[peer][0]:
             del self._loans[peer]
 
+    def offer(self, peers: Sequence[str], m: Offer, *, alone: bool) -> None:
+        """An offer has its proof. A newer one than a peer is downloading would make that peer start again."""
+        assert certifies(m.proof, m.height, m.chunks, self._seen.quorum), (
+            f"the node offered a snapshot for height {m.height} that its proof did not certify"
+        )
+        for peer in peers if alone and self._core.height == self._seen.height else ():
+            assert peer not in self._loans or self._loans[peer][0] == m.height, (
+                f"the node offered {peer} another snapshot than the one that it was downloading"
+            )
+
+    def serve(self, m: Chunk) -> None:
+        for held in self._core.ledger.certified if self._core.height == self._seen.height else ():
+            assert held.height != m.height or held.chunks[m.number : m.number + 1] == (m.text,), (
+                f"the node sent a false chunk of its snapshot for height {m.height}"
+            )
+
     def propose(self, m: Proposal) -> None:
         """The first round names a snapshot that is due. An early one waits until all peers can follow it."""
         ledger, seen = self._core.ledger, self._seen
@@ -95,7 +118,8 @@ class History:
                 f"the node's proposal for height {m.statement.height} did not name the snapshot that was due"
             )
         elif ledger.pending is None:
-            assert ledger.is_overgrown and (0 not in versions or ledger.history_bytes >= HELD_BYTES), (
+            may_follow = 0 not in versions and seen.may_all_be_upgraded()
+            assert ledger.is_overgrown and (may_follow or ledger.history_bytes >= HELD_BYTES), (
                 "the node proposed an early snapshot that was not due, or that a peer could not follow"
             )
 
@@ -122,6 +146,11 @@ class History:
                 and self._checkpoint == heights[-1]
             ), f"the node did not keep and log the snapshot that height {ledger.height} certified"
         self._check_schedule()
+        if len(heights) > 1 and pruned < heights[-2] and ledger.certified[-1].proof.height == ledger.height:
+            most = max(self._core.config.snapshot_bytes, sum(map(len, ledger.certified[-1].chunks)) // 2)
+            assert sum(map(_cost, ledger.decisions)) <= LOAN_MAX * most, (
+                f"the node kept the snapshot for height {pruned} for a peer far beyond the limit of a loan"
+            )
         self._check_loans()
 
     def _check_schedule(self) -> None:

@@ -22,6 +22,11 @@ def name_of(said: Statement | Certificate) -> str:
     return f"{said.kind} for {(said.value or 'nil')[:8]} in round {said.round} of height {said.height}"
 
 
+def is_board(core: Any) -> bool:
+    """Return whether this is a validator of the board, which has block time and its own policy for requests."""
+    return hasattr(core.ledger, "is_due")
+
+
 def is_well_formed(core: Any, command: Command) -> bool:
     """Return whether a host and the state machine would both accept a request."""
     return (
@@ -52,8 +57,21 @@ class Observed:
         self.heard_ns: dict[str, int] = {}
         self.statuses: dict[str, Status] = {}
         """peer -> when its latest authentic message arrived, and its latest status"""
+        self.upgraded: set[str] = set()
+        self.vouchers: set[str] = set()
+        """the peers that have ever reported a version, and those that have reported that all have one"""
         self.signed: dict[int, dict[tuple[int, str], Statement]] = {}
         """undecided height -> (round, kind) -> the statement in its log"""
+
+    def note_status(self, peer: str, m: Status) -> None:
+        self.statuses[peer] = m
+        if m.version >= 1:
+            self.upgraded.add(peer)
+        if m.all_upgraded:
+            self.vouchers.add(peer)
+
+    def may_all_be_upgraded(self) -> bool:
+        return len(self.upgraded) == len(self.peers) or len(self.vouchers) > self.f
 
     def proposer(self, height: int, round_: int) -> str:
         return self.members[(height + round_) % len(self.members)]

@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from nodes.bft.invariants.authenticity import Signatures
-from nodes.bft.invariants.observed import Observed, name_of
+from nodes.bft.invariants.observed import Observed, is_board, name_of
 from nodes.bft.messages import (
     NO_ROUND,
     PRECOMMIT,
@@ -54,6 +54,8 @@ class Progress:
         """(author, kind) -> the latest statement for a round or height that it has not reached"""
         self._just_set: set[str] = set()
         self._just_fired = False
+        self._precommit_ms: dict[int, int] = {}
+        """round -> its first precommit timeout in that round of any height"""
         self.has_news = True
         """whether anything has happened since the last check that can enable a rule"""
         self._enter_height()
@@ -111,6 +113,10 @@ class Progress:
         if said.kind == PROPOSAL:
             assert valid is None or valid.height != said.height or said.valid_round >= valid.round, (
                 f"the node signed a {name_of(said)} that ignored its valid value"
+            )
+        elif said.value in core.values and said.height == core.height and core.valid is None:
+            assert sum(map(size_of, core.values[said.value][0][:-1])) < core.config.batch_bytes, (
+                f"the node signed a {name_of(said)}, whose batch exceeded `batch_bytes`"
             )
         elif said.value is None and place == (core.height, core.round):
             if said.kind == PREVOTE:
@@ -173,7 +179,7 @@ class Progress:
     def _is_block_due(self) -> bool:
         """Return whether the time alone calls for a block, as when a lease on the board ends."""
         core = self._core
-        return hasattr(core.ledger, "is_due") and core.ledger.is_due(core._clock_ms)  # noqa: SLF001
+        return is_board(core) and core.ledger.is_due(core._clock_ms)  # noqa: SLF001
 
     def _look_ahead(self) -> None:
         core, later = self._core, set()
@@ -263,7 +269,12 @@ class Progress:
         timer.is_checked = True
         assert timer.restarts <= RESTARTS_MAX, f"the node kept restarting its {name} timer in one round"
         least_ms = base_ms + core.round * core.config.growth_ms
-        if name in self._just_set:
+        if name == PRECOMMIT:  # otherwise nodes would enter the next round at different times
+            delays_ms = timer.delay_ms, self._precommit_ms.setdefault(core.round, timer.delay_ms)
+            assert max(delays_ms) < 2 * min(delays_ms), (
+                f"the node's precommit timeout for round {core.round} differed widely from height to height"
+            )
+        elif name in self._just_set:
             least_ms += self._transfer_ms(name)
         assert timer.delay_ms >= least_ms, (
             f"the node's {name} timeout in round {core.round} was {timer.delay_ms} ms; expected at least {least_ms}"
@@ -272,7 +283,7 @@ class Progress:
     def _transfer_ms(self, name: str) -> int:
         """Return the least time that a timeout must allow for a large batch to reach or leave a live peer."""
         core, seen, tick_ms = self._core, self._seen, int(self._core.config.status_ms)
-        if name == PROPOSE and core.pool.bytes >= LARGE_BYTES:
+        if name == PROPOSE and core.pool.bytes >= core.config.large_bytes:
             size, awaited = min(map(size_of, core.pool)), {seen.proposer(core.height, core.round)}
         elif name == PREVOTE and (own := seen.own(core.round, PREVOTE)) and self._may_agree():
             size = core.sizes.get(own.value, 0)
@@ -281,4 +292,4 @@ class Progress:
             return 0
         since_ns = seen.now_ns - RECENT_TICKS * tick_ms * MS
         is_live = any(seen.heard_ns.get(peer, since_ns) > since_ns for peer in awaited)
-        return size // LARGE_BYTES * tick_ms if is_live else 0
+        return max(1, size // LARGE_BYTES) * tick_ms if is_live and size >= core.config.large_bytes else 0

@@ -15,7 +15,6 @@ from nodes.bft.messages import (
 )
 from nodes.bft.pool import BACKOFF_MAX
 from nodes.bft.rules import MS, PROPOSE
-from nodes.bft.transfers import LARGE_BYTES
 from nodes.kernel import Effect, Now, Send, SetTimer, Start, Timer, Trace
 
 
@@ -68,11 +67,14 @@ class Timeouts:
 
     @staticmethod
     def _tick(wait: _Wait, core: Any, effects: Sequence[Effect]) -> None:
-        forwards = any(type(effect) is Send and type(effect.message) is Requests for effect in effects)
-        may_wait = wait.request is None or len(core.members) == 1 or core.pool.bytes >= LARGE_BYTES // 2
+        sent = (e.message for e in effects if type(e) is Send and type(e.message) is Requests)
+        forwards = any((c.client, c.msg_id) == wait.request for m in sent for c in m.batch)
+        may_wait = (
+            wait.request is None or len(core.members) == 1 or core.pool.bytes >= core.config.large_bytes
+        )
         wait.ticks = 0 if forwards or may_wait else wait.ticks + 1
         assert wait.ticks <= BACKOFF_MAX, (
-            f"the node did not forward any pending request for {wait.ticks} ticks"
+            f"the node did not forward its oldest request for {wait.ticks} ticks"
         )
 
     @staticmethod
@@ -92,7 +94,7 @@ class Timeouts:
             *core.sizes.values(),
             *(len(encode(d.batch)) for d in core.ledger.decisions[-1:]),
         )
-        if delay_ns is not None and core.step == PROPOSE and max(sizes) < LARGE_BYTES:
+        if delay_ns is not None and core.step == PROPOSE and max(sizes) < config.large_bytes:
             grown = (delay_ns // MS - config.propose_ms) // config.growth_ms - core.round
             assert wait.must_grow <= grown <= len(wait.expired), (
                 f"the node's timeout at height {core.height} amounted to {grown} increases; expected "

@@ -293,7 +293,13 @@ class Voting:
             elif type(effect) is Trace and effect.kind == "heard":
                 data = effect.data
                 claim = data["kind"], data["round"], data["value"], data["valid_round"]
-                process.at(data["height"]).heard.setdefault(claim, set()).add(data["by"])
+                at = process.at(data["height"])
+                at.heard.setdefault(claim, set()).add(data["by"])
+                assert (
+                    data["by"] != node
+                    or data["kind"] == PROPOSAL
+                    or at.logged.get(claim, 0) <= process.stored
+                ), f"the node counted its own {data['kind']} before logging it durably"
             elif type(effect) is Persist:
                 process.write(effect)
                 acted = True

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nodes.bft import ledger, pool, transfers
+from nodes.bft.allowance import Allowance
 from nodes.bft.messages import ChunkRequest, Command, Proposal, Requests, Statement, Status, value_of
 from nodes.bft.sessions import Sessions
 from nodes.kernel import Receive
@@ -47,8 +48,8 @@ def test_repeating_a_request_costs_nothing_until_the_next_tick(chain, monkeypatc
     assert responses(chain, request) == first
 
 
-def test_a_peer_gets_a_limited_number_of_bytes_per_tick(chain, monkeypatch):
-    monkeypatch.setattr("nodes.bft.allowance.TICK_BYTES", 100)
+def test_a_peer_gets_a_limited_number_of_bytes_per_tick(chain):
+    chain.members["n0"].core.allowance = Allowance(window_bytes=25)
     snapshot = chain.members["n0"].core.ledger.certified[-1]
     requests = [ChunkRequest(snapshot.height, number) for number in range(len(snapshot.chunks))]
     assert len(responses(chain, *requests)) == 2 < len(requests)
@@ -56,13 +57,12 @@ def test_a_peer_gets_a_limited_number_of_bytes_per_tick(chain, monkeypatch):
     assert len(responses(chain, *requests[2:])) == 2
 
 
-def test_long_client_names_count_towards_the_size_of_a_batch(monkeypatch):
+def test_long_client_names_count_towards_the_size_of_a_batch():
     """A proposal that fits into no message would be made again in every round."""
-    monkeypatch.setattr(pool, "BATCH_BYTES", 1000)
     waiting = pool.Pool(Sessions())
     for number in range(10):
         waiting.add(Command(str(number) * 600, 1, write(1), ""))
-    assert len(waiting.next(64)) == 2
+    assert len(waiting.next(64, room=1000)) == 2
 
 
 @pytest.mark.parametrize("excess", [0, 1])
@@ -76,15 +76,14 @@ def test_a_batch_that_no_honest_node_would_send_is_rejected_unverified(monkeypat
     assert bool(checked) != bool(excess)
 
 
-def test_every_batch_of_an_honest_proposer_fits(monkeypatch):
+def test_every_batch_of_an_honest_proposer_fits():
     waiting = pool.Pool(Sessions())
     for number in range(8):
         waiting.add(Command(f"c{number}", 1, write(1), "5" * 128))
     lengths = set()
     for limit in range(1, 1500):
-        monkeypatch.setattr(pool, "BATCH_BYTES", limit)
-        batch = waiting.next(2, waiting_max=2)
-        assert pool.fits(batch)
+        batch = waiting.next(2, waiting_max=2, room=limit)
+        assert pool.fits(batch, limit)
         lengths.add(len(batch))
     assert lengths == set(range(1, 9))
 

@@ -11,17 +11,20 @@ from msgspec.structs import replace
 from harness.planning.random_streams import Streams
 from nodes.bft.core import RECEIVERS, Tendermint
 from nodes.bft.forgery import near_miss
+from nodes.bft.member import Member
 from nodes.bft.messages import (
     PRECOMMIT,
     PREVOTE,
     Certificate,
     Chunk,
     ChunkRequest,
+    Offer,
     Proposal,
     Requests,
     Statement,
     Status,
 )
+from nodes.bft.pool import Pool
 from nodes.bft.rules import MS, PROPOSE, RULES, Rules
 from nodes.bft.state_sync import StateSync
 from nodes.bft.transfers import LARGE_BYTES
@@ -86,7 +89,7 @@ def near_misses():
 def forwarded():
     chain = checked_chain()
     chain.ask("c", 1, write(1), "n0")
-    tick(chain, 2)
+    tick(chain, 3)
 
 
 def overload(wait_ms):
@@ -121,6 +124,36 @@ def loan():
     chain = lagging(2, snapshot_heights=1)
     chain.give("n1", Receive("n0", ChunkRequest(1, 0)))
     grow(chain, 8)
+
+
+def small_limits():
+    chain = checked_chain(pool_max=3, batch_bytes=300, large_bytes=350)
+    for client in "abcd":
+        chain.ask(client, 1, write(1), "n0")
+    tick(chain, 5)
+    for timer in (PROPOSE, PRECOMMIT) * 4:
+        chain.pass_time(timer)
+    assert len(chain.told("n0", "decide")) > 1
+
+
+def unanswered_download():
+    chain = lagging(5, snapshot_heights=1)
+    chain.lost = lambda _src, _dst, m: type(m) is Chunk
+    tick(chain, 20, "n0")
+
+
+def compact_without_votes(core, summary):
+    core.compacted = core._persist(summary, compacts="whole")
+
+
+def keep_values(core, reset=Rules._reset):
+    values = getattr(core, "values", {})
+    reset(core)
+    core.values = values
+
+
+def verifying(kind, result, verified=Member._verified):
+    return lambda member, m: result if type(m) is kind else verified(member, m)
 
 
 def skip(*_):
@@ -167,7 +200,8 @@ def boast(core, status=Tendermint._status, **marks):
         (steady, "rules.fits", skip, "rejected an honest"),
         (steady, "core.RECEIVERS", {**RECEIVERS, Proposal: lambda *_: False}, "did not keep"),
         (steady, "rules.Rules._next_batch", lambda _: (), "passed over"),
-        (steady, "rules.Rules._has_work", lambda _: True, "nothing to decide"),
+        (steady, "rules.Rules._has_work", lambda core: bool(core.at_tick), "nothing to decide"),
+        (steady, "rules.Rules._has_work", lambda _: True, "reported work"),
         (steady, "pool.Pool._remove", skip, "kept a decided"),
         (steady, "core.Tendermint._go_on", lambda core, _: core._reset(), "neither responded"),
         (steady, "sessions._ALL", 0, "session was wrong"),
@@ -200,6 +234,19 @@ def boast(core, status=Tendermint._status, **marks):
         (interrupted_download, "state_sync.StateSync.tick", lambda *_: [], "did not repeat"),
         (interrupted_download, "state_sync.StateSync._begin", keep_chunks, "no part"),
         (interrupted_download, "core.Tendermint._restore", skip, "did not install"),
+        (steady, "ledger.Ledger._load", skip, "restart would change"),
+        (steady, "sessions.Sessions.data", lambda _: {}, "node's sessions"),
+        (steady, "core.Tendermint._compact", compact_without_votes, "rehearsal.*compaction dropped"),
+        (later_round, "core.Tendermint._resume", skip, "rehearsal.*locked round"),
+        (steady, "rules.Rules._reset", keep_values, "earlier height"),
+        (steady, "core.Tendermint._count_upgraded", lambda _: 4, "were upgraded"),
+        (forwarded, "member.Member._verified", verifying(Status, None), "refused an honest"),
+        (near_misses, "member.Member._verified", verifying(Offer, ()), "kept a forged"),
+        (small_limits, "core.Pool", lambda sessions, *_: Pool(sessions), "pool_max"),
+        (small_limits, "pool.Pool.for_idle_peer", skip, "that it needed"),
+        (unanswered_download, "state_sync.StateSync._step", lambda _: 0, "backing off"),
+        (interrupted_download, "ledger.Ledger.chunk", lambda *_: "", "false chunk"),
+        (interrupted_download, "ledger.Ledger._bytes_after", lambda *_: 0, "of a loan"),
         (loan, "ledger.Ledger.lend", skip, "discarded the snapshot"),
     ],
 )

@@ -236,7 +236,7 @@ def carrying(rounds, time=Rules._time):
         (malformed_proposal, "core.RECEIVERS", {**RECEIVERS, Status: relay}, "hold as valid"),
         (unheard_request, "rules.Rules._time", carrying(0), "amounted to 0"),
         (unheard_request, "rules.Rules._time", carrying(2), "amounted to 2"),
-        (unheard_request, "pool.BACKOFF_MAX", 1000, "forward any pending"),
+        (unheard_request, "pool.BACKOFF_MAX", 1000, "forward its oldest"),
     ],
 )
 def test_a_step_that_endangers_progress_is_reported(monkeypatch, steps, target, broken, why):

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from nodes import request_limits
-from nodes.bft import ed25519, keys, pool, vote_log
+from nodes.bft import ed25519, keys, vote_log
 from nodes.bft.messages import (
     PRECOMMIT,
     PREVOTE,
@@ -94,9 +94,9 @@ def test_a_batch_that_is_too_large_to_be_passed_on_gets_no_vote():
         assert vote == (None if large is batch else value_of(large))
 
 
-def prevote_for(batch):
+def prevote_for(batch, **config):
     """Return whether an honest node prevotes this batch when n1 proposes it."""
-    chain = Chain()
+    chain = Chain(**config)
     said = chain.members["n1"]._sign_statement(Statement("n1", PROPOSAL, 1, 0, value_of(batch)))
     chain.give("n0", Receive("n1", Proposal(said, batch)))
     (vote,) = {m.value for _, _, m in chain.said if isinstance(m, Statement) and m.by == "n0"}
@@ -140,10 +140,9 @@ def test_a_quorum_for_an_oversized_batch_is_followed(monkeypatch, kind):
 
 
 @pytest.mark.parametrize(("length", "fits"), [(100, True), (400, False)])
-def test_client_names_and_signatures_count_towards_the_size_of_a_proposal(monkeypatch, length, fits):
+def test_client_names_and_signatures_count_towards_the_size_of_a_proposal(length, fits):
     """Otherwise a proposal could fill a frame, and the certificate of its decision would fit in none."""
-    monkeypatch.setattr(pool, "BATCH_BYTES", 1000)
-    assert prevote_for(tuple(signed(name * length, 1, write(1)) for name in "abc")) == fits
+    assert prevote_for(tuple(signed(name * length, 1, write(1)) for name in "abc"), batch_bytes=1000) == fits
 
 
 def test_who_says_much_is_convicted_all_the_same():

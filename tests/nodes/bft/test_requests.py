@@ -41,9 +41,8 @@ def test_an_overtaken_request_gets_the_same_definite_answer_from_all():
     assert sessions.OVERTAKEN["code"] in DEFINITE
 
 
-def test_a_full_pool_promises_nothing(monkeypatch):
-    monkeypatch.setattr(pool, "POOL_MAX", 2)
-    chain = Chain(lost=lambda *_: True)
+def test_a_full_pool_promises_nothing():
+    chain = Chain(lost=lambda *_: True, pool_max=2)
     for number in (1, 2):
         assert not chain.ask(f"c{number}", 1, write(number), "n0")
     assert chain.ask("c3", 1, write(3)) == {"n0": pool.FULL}

@@ -1,0 +1,65 @@
+"""Checks the messages that a node keeps for later use, in whatever containers it keeps them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from nodes.bft.invariants.observed import Observed, name_of
+from nodes.bft.messages import Certificate, Statement
+from nodes.kernel import Message
+
+BUFFERS = ("backlog", "early", "sync", "proposals", "proofs")
+PAGES_MAX = 4
+"""a node keeps no decisions from more than this many pages ahead"""
+
+
+def _held(core: Any, *names: str) -> Iterator[Any]:
+    """Yield the messages in those of these attributes that the core has."""
+    parts: list[Any] = []
+    for name in names:
+        part = getattr(core, name, None)
+        fields = getattr(part, "__slots__", None) or getattr(part, "__dict__", ())
+        parts += part, *(getattr(part, field, None) for field in fields)
+    while parts:
+        part = parts.pop()
+        if isinstance(part, Message):
+            yield part
+        elif isinstance(part, dict):
+            parts += part.values()
+        elif isinstance(part, (list, tuple)):
+            parts += part
+
+
+def check_discarded(core: Any, forged: Any) -> None:
+    """A forged message would do its harm only once the node gets to use it."""
+    assert not any(m is forged for m in _held(core, *BUFFERS)), (
+        f"the node kept a forged message of type {type(forged).__name__}"
+    )
+
+
+def check_relevance(seen: Observed) -> None:
+    """Nothing is left of earlier heights, and no peer can fill the node's memory, or the place of a true message."""
+    core = seen.core
+    for round_, proposal in core.proposals.items():
+        said = proposal.statement
+        assert (said.height, said.round, said.by) == (
+            core.height,
+            round_,
+            seen.proposer(core.height, round_),
+        ), f"the node held the {name_of(said)} by {said.by} for round {round_} of height {core.height}"
+    named = {proposal.statement.value for proposal in core.proposals.values()}
+    for m in _held(core, "tally", "proofs", "valid"):
+        if isinstance(m, (Statement, Certificate)):
+            named.add(m.value)
+            assert m.height == core.height and m.round <= core.round + 1, (  # noqa: PT018
+                f"the node counted a {name_of(m)} in round {core.round} of height {core.height}"
+            )
+    assert named or not (core.values or core.speakers), (
+        "the node kept values or speakers of an earlier height"
+    )
+    for m in _held(core, "early"):
+        is_near = abs(m.height - core.height) <= PAGES_MAX * core.config.page_heights
+        assert is_near and len(m.signatures) >= seen.quorum, (  # noqa: PT018
+            f"at height {core.height}, the node kept a distant or incomplete certificate ({name_of(m)})"
+        )
