@@ -15,7 +15,15 @@ WIDEST_TOLERANCE = 0.5
 """for amounts that a new helper function, index or field raises noticeably"""
 CPU_TOLERANCE = 0.15
 PERCENT_MAX = 1000
-RESOURCES = ("work", "work_growth", "memory", "memory_growth", "snapshot_bytes", "disk_bytes")
+RESOURCES = (
+    "work",
+    "work_growth",
+    "memory",
+    "memory_growth",
+    "snapshot_bytes",
+    "disk_bytes",
+    "backlog_bytes",
+)
 """the metrics of the gate's long runs"""
 COSTS = ("messages", "bytes", "syncs")
 """the metrics per operation. With the prefix ``idle_`` they are per second without requests"""
@@ -79,6 +87,7 @@ METRICS = {
         Metric("memory_growth", "bytes of memory that each operation leaves", "number", 2, WIDEST_TOLERANCE),
         Metric("snapshot_bytes", "bytes in snapshots", "number", 1000, WIDE_TOLERANCE),
         Metric("disk_bytes", "bytes in the data directories", "number", 10_000, WIDEST_TOLERANCE),
+        Metric("backlog_bytes", "bytes sent per request", "number", 100, WIDEST_TOLERANCE),
     )
 }
 OF_CAMPAIGNS = tuple(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -33,6 +34,14 @@ def uses_of(system: System, owner: str, attribute: str) -> list[Place]:
         if isinstance(node, ast.Attribute) and node.attr == attribute and isinstance(node.ctx, ast.Load)
     )
     return sorted(set(places), key=lambda place: (place.file, place.first))
+
+
+def has_limit(system: System, owner: str, attribute: str) -> bool:
+    """Return whether the class ``owner`` compares the length of an attribute with a limit, or keeps only its end."""
+    name = rf"self\.{re.escape(attribute)}"
+    limit = re.compile(rf"len\({name}\) (>=?|<=?|==) (?!len\(|\d\b)|{name}\[(-[\w.]+:|:-[\w.]+)\]")
+    classes = (one for one in Checks(system).protocol.definitions if one.name == owner)
+    return any(limit.search(ast.unparse(one.statements[0])) for one in classes)
 
 
 def is_instantiated(owner: type) -> bool:

@@ -32,7 +32,7 @@ from splitbrain_io.platforms import is_linux
 
 MIXED = "mixed-versions"
 """the key of a failure that needs both versions, although each can decode what the other writes"""
-REAL_S = 15.0
+REAL_S = 60.0
 """with less time than this, real nodes run only if they must"""
 TEXTS: dict[Origin, str] = {
     "base": "The base fails when its nodes are restarted, even without an upgrade, so this does not stop the change",

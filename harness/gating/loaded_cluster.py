@@ -106,6 +106,8 @@ class LoadedCluster:
         self.patience_ns = max(PATIENCE_NS, PATIENCE * self.recovery_ns)
         self.synced_ns: dict[str, int] = {}
         """node -> when it last completed a sync"""
+        self.flooded = 0
+        """the number of operations in the latest flood"""
         self._defect = ""
         self.cluster = SimCluster(
             replace(spec, options={**spec.options, "short": True}),  # nodes then do not measure their state
@@ -143,6 +145,12 @@ class LoadedCluster:
         self._generation += 1
         self._clients = self._interpreter((2 + self._generation) * 10**6, CLIENTS)
 
+    def serving(self, away: Collection[str] = ()) -> Sequence[str]:
+        """Return the nodes that take requests, without the spares, and without those ``away`` if any remain."""
+        spares = self.cluster.nodes[self.cluster.size :]
+        nodes = [node for node in self.planned.served if node not in spares]
+        return [node for node in nodes if node not in away] or nodes
+
     def _observe(self, _index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         if kind == "synced":
             self.synced_ns[node] = time
@@ -178,7 +186,7 @@ class LoadedCluster:
         call = phases.setup_caller(planned, cluster, cluster)
         try:
             await requests.set_up(
-                planned.workload, cluster, call, absent=set(cluster.nodes) - set(planned.served)
+                planned.workload, cluster, call, absent=set(cluster.nodes) - set(self.serving())
             )
         except UsageError as e:
             raise StallError(str(e)) from e
@@ -204,12 +212,22 @@ class LoadedCluster:
     ) -> list[Done]:
         """Perform ``count`` operations, about ``gap_ns`` apart, at the nodes that are not ``away``."""
         return await self._run(
-            self._clients, count, lambda: gap_ns, clients, away, only_writes, lambda: False
+            self._clients, count, lambda: gap_ns, clients, self.serving(away), only_writes, lambda: False
         )
 
     async def offer(self, count: int, gap_ns: int, away: Collection[str] = ()) -> None:
         """Send ``count`` writes that may well fail, and do not retry them."""
-        await self._run(self._probes, count, lambda: gap_ns, CLIENTS, away, True, lambda: False)
+        await self._run(self._probes, count, lambda: gap_ns, CLIENTS, self.serving(away), True, lambda: False)
+
+    async def flood(self, count: int, nodes: Sequence[str], within_ns: int, end_ns: int) -> None:
+        """Let new clients send ``count`` operations to ``nodes`` in turn. They give up at about ``end_ns``."""
+        self._generation += 1
+        self.flooded = count
+        timeout_ns = end_ns - self.cluster.now() - within_ns
+        clients = self._interpreter(
+            (2 + self._generation) * 10**6, count, sessions=False, timeout_ns=timeout_ns
+        )
+        await self._run(clients, count, lambda: within_ns // count, count, nodes, False, lambda: False)
 
     async def first_write(self, when: str, away: Collection[str] = ()) -> int:
         """Send writes until one is acknowledged, and return how long that took. Raises StallError."""
@@ -223,7 +241,13 @@ class LoadedCluster:
             )
 
         await self._run(
-            self._probes, float("inf"), partial(self._poll_ns, began), CLIENTS, away, True, is_over
+            self._probes,
+            float("inf"),
+            partial(self._poll_ns, began),
+            CLIENTS,
+            self.serving(away),
+            True,
+            is_over,
         )
         if self._written_ns is None:
             raise self._stalled(f"no write was acknowledged {when}")
@@ -235,12 +259,11 @@ class LoadedCluster:
         count: float,
         gap_ns: Callable[[], int],
         clients: int,
-        away: Collection[str],
+        nodes: Sequence[str],
         only_writes: bool,
         is_over: Callable[[], bool],
     ) -> list[Done]:
         self._done, self._written_ns = [], None
-        nodes = [node for node in self.planned.served if node not in away] or self.planned.served
 
         def wanted(op: Op) -> bool:
             return not (only_writes and self._is_read(op))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from statistics import median
@@ -23,10 +23,14 @@ from harness.comparing.metrics import parse_tolerances as parse_tolerances  # no
 from harness.comparing.sequential import LOOKS
 from harness.errors import UsageError, one_line
 from harness.gating.answers import Answer, Finding, Inquiry
+from harness.gating.edits import Edit
 from harness.gating.resources import comparison as resources
 from harness.gating.resources.comparison import LongTrial
 from harness.gating.resources.long_runs import Usage, long_setups, measure_pair
-from harness.gating.scenarios import REPAIR_MESSAGES, SCENARIOS, Key, Measurements, measure
+from harness.gating.resources.stress_runs import measure_stress
+from harness.gating.resources.stress_setups import stress_setups
+from harness.gating.resources.stress_trials import StressTrials
+from harness.gating.scenarios import REPAIR_MESSAGES, Key, Measurements, measure
 from harness.gating.setups import Setup, setups
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
@@ -34,7 +38,9 @@ from harness.planning.system_under_test import SystemUnderTest
 from nemeses.phrases import count, listing
 
 IDENTICAL = 2
-"""After this many pairs in which every step had the same time, equal values need no test."""
+"""After this many pairs in which every step had the same time, equal values need no test. One pair is enough if
+the versions differ in no setup.
+"""
 SERIES_MAX = 8
 """the most series that one scenario measures, including its stalls"""
 FIELD_BYTES = 20
@@ -46,6 +52,7 @@ STALLS: Key = ("stalls", "")
 HEADINGS = ["Metric", "Worst setup", "Base", "Change", "Difference", "Tolerance", "Its pairs", "Outcome"]
 
 Pair = tuple[Measurements, Measurements]
+AnyPair = Pair | tuple[Usage, Usage]
 Series = dict[Key, list[sequential.Pair]]
 
 
@@ -72,7 +79,7 @@ class _Trial:
     setup: Setup
     pairs: dict[int, Pair] = field(default_factory=dict)
     begun: int = 0
-    wanted: int = IDENTICAL
+    wanted: int = 1
     """the number of pairs at the next look; 0 if no more are needed"""
     results: dict[Key, Result] = field(default_factory=dict)
     error: str = ""
@@ -92,7 +99,7 @@ class _Trial:
         """Test the open series, and decide how many pairs are wanted next."""
         pairs = [self.pairs[number] for number in sorted(self.pairs)]
         last = last or len(pairs) >= LOOKS[-1]
-        is_identical = len(pairs) >= IDENTICAL and all(old.digest == new.digest for old, new in pairs)
+        is_identical = all(old.digest == new.digest for old, new in pairs)
         series = _series(pairs)
         compared = [key for key in series if key[0] in METRICS]
         for key in filter(self.is_open, compared):
@@ -109,8 +116,11 @@ class _Trial:
         return next((pair[side].stall for _, pair in sorted(self.pairs.items()) if pair[side].stall), "")
 
 
-def answer(inquiry: Inquiry, tolerances: Mapping[str, float]) -> Answer:
-    """Compare the working tree with the base. ``tolerances`` has the percentages that the user has set."""
+def answer(inquiry: Inquiry, tolerances: Mapping[str, float], changed: Sequence[Edit] = ()) -> Answer:
+    """Compare the working tree with the base. ``tolerances`` has the percentages that the user has set.
+
+    The statements of ``changed`` must have probes.
+    """
     old, new = inquiry.systems
     trials = [_Trial(setup) for setup in setups(inquiry.spec, inquiry.base, old, new)]
     if not trials:
@@ -119,28 +129,36 @@ def answer(inquiry: Inquiry, tolerances: Mapping[str, float]) -> Answer:
     has_new_field = _fields(new) > _fields(old)
     rule = _Rule(tolerances, FIELD_BYTES * has_new_field, sequential.level(SERIES_MAX * len(trials)))
     long = [LongTrial(setup) for setup in long_setups([trial.setup for trial in trials], inquiry.base, old)]
-    inquiry.note(f"measuring both versions in {count(len(trials) + len(long), 'setup')}")
-    _run_pairs(inquiry, trials, long, rule)
+    inquiry.note(
+        f"measuring both versions in {count(len(trials) + len(long), 'setup')}, and then under faults"
+    )
+    stress = StressTrials(stress_setups(inquiry, [trial.setup for trial in long]), changed)
+    _run_pairs(inquiry, trials, long, stress, rule)
+    unmeasured = list(_unmeasured([*trials, *long]))
+    long = [*(trial for trial in stress.all if trial.pairs), *long]
+    late = sum(bool(trial.wanted or trial.error) and not trial.pairs for trial in stress.all)
     for trial in trials:
         if trial.pairs and (trial.wanted or trial.error):
             trial.look(rule, last=True)
     return Answer(
-        summary=_summary(trials, long),
+        summary=_summary(trials, long, late),
         findings=[
             *_slowdowns(trials),
             *resources.findings(long),
             *resources.possible_leaks(long, new),
-            *_unmeasured([*trials, *long]),
+            *unmeasured,
         ],
         undecided=_undecided(trials) or resources.undecided(long),
         table=[HEADINGS, *_rows(trials), *resources.rows(long)],
     )
 
 
-def _run_pairs(inquiry: Inquiry, trials: list[_Trial], long: list[LongTrial], rule: _Rule) -> None:
+def _run_pairs(
+    inquiry: Inquiry, trials: list[_Trial], long: list[LongTrial], stress: StressTrials, rule: _Rule
+) -> None:
     """Give the trials the pairs that they want, while there is time."""
     running: dict[str, tuple[_Trial | LongTrial, int]] = {}
-    everything: list[_Trial | LongTrial] = [*long, *trials]
+    everything: list[_Trial | LongTrial] = [*long, *trials, *stress.all]
 
     def next_pair() -> Batch | None:
         waiting = [trial for trial in everything if trial.begun < trial.wanted]
@@ -148,10 +166,13 @@ def _run_pairs(inquiry: Inquiry, trials: list[_Trial], long: list[LongTrial], ru
             return None
         trial = min(waiting, key=lambda trial: trial.urgency)
         name = f"{trial.setup}, pair {trial.begun}"
+        if isinstance(trial, LongTrial) and trial.is_optional:  # some differ only in their settings
+            name += f" of setup {stress.all.index(trial)}"
         running[name] = trial, trial.begun
         trial.begun += 1
         spec = replace(trial.setup.spec, seed=Streams(inquiry.seed).stream(name).bits() >> 1)
-        return Batch(name, partial(_pair, spec, trial.setup.scenario, inquiry.base, inquiry.left_s()), spec)
+        measured = partial(_measurer(trial, stress), spec, trial.setup.scenario, inquiry.base)
+        return Batch(name, partial(_pair, measured, inquiry.left_s()), spec)
 
     with LocalPool(inquiry.jobs) as pool:
         for batch, pair in results(pool, next_pair):
@@ -162,22 +183,37 @@ def _run_pairs(inquiry: Inquiry, trials: list[_Trial], long: list[LongTrial], ru
                 trial.error, trial.wanted = pair.message, 0
             elif isinstance(trial, LongTrial):
                 trial.add_in_turn(number, pair, rule.tolerances)
+                stress.drop_needless()
             else:
                 trial.pairs[number] = pair
+                if pair[0] != pair[1]:
+                    _want_second_pairs(trials)
                 if len(trial.pairs) == trial.wanted:
                     trial.look(rule)
 
 
-def _pair(
-    spec: RunSpec, scenario: str, base: str, left_s: float
-) -> Pair | tuple[Usage, Usage] | Failure | None:
+def _want_second_pairs(trials: list[_Trial]) -> None:
+    for trial in trials:
+        if max(trial.begun, trial.wanted) < IDENTICAL and not trial.error:
+            trial.wanted, trial.results = IDENTICAL, {}
+
+
+def _measurer(trial: _Trial | LongTrial, stress: StressTrials) -> Callable[[RunSpec, str, str], AnyPair]:
+    if isinstance(trial, _Trial):
+        return _short_pair
+    return partial(measure_stress, ignored=stress.ignored(trial)) if trial.is_optional else measure_pair
+
+
+def _short_pair(spec: RunSpec, scenario: str, base: str) -> Pair:
+    return measure(replace(spec, version=base), scenario), measure(spec, scenario)
+
+
+def _pair(measured: Callable[[], AnyPair], left_s: float) -> AnyPair | Failure | None:
     """In a worker, run a scenario on the base and on the working tree. Return None if time runs out."""
     end = time.monotonic() + left_s
     try:
         with within(Limits(real_s=math.ceil(max(left_s, 1)))):
-            if scenario not in SCENARIOS:
-                return measure_pair(spec, scenario, base)
-            return measure(replace(spec, version=base), scenario), measure(spec, scenario)
+            return measured()
     except SpentError as e:
         return None if time.monotonic() >= end else Failure(str(e), "")
     except UsageError as e:
@@ -327,7 +363,7 @@ def table_row(result: Result, where: str, *, decides: bool = True) -> list[str]:
     return [result.name, where, *values, sentences.change(result), tolerance, str(result.runs[0]), outcome]
 
 
-def _summary(trials: list[_Trial], long: list[LongTrial]) -> str:
+def _summary(trials: list[_Trial], long: list[LongTrial], late: int) -> str:
     pairs = [pair for trial in trials for pair in trial.pairs.values()]
     measured = [*_by_metric(trials), *resources.worst(long)]
     total = len(pairs) + sum(len(trial.pairs) for trial in long)
@@ -341,5 +377,6 @@ def _summary(trials: list[_Trial], long: list[LongTrial]) -> str:
             if pairs and all(old == new for old, new in pairs)
             else ""
         )
+        + (f"; {count(late, 'further setup')} with faults did not finish" if late else "")
         + (f"; not measured: {', '.join(absent)}." if pairs and absent else ".")
     )

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
-from itertools import permutations
+from itertools import cycle, permutations
 from statistics import fmean
 
 import msgspec
@@ -54,6 +54,7 @@ class Run(LoadedCluster):
         super().__init__(planned, make_node)
         self.values: dict[Key, list[float]] = defaultdict(list)
         self.settle_ns = int(planned.sut.settle_s * SECOND)
+        self.spares = cycle(self.cluster.nodes[self.cluster.size :])
 
     def perform(self, scenario: Callable[[], Awaitable[None]]) -> str:
         """Start the cluster and run a scenario. Return why it stalled; "" if it did not."""
@@ -88,7 +89,7 @@ class Run(LoadedCluster):
 
     def _expendable(self) -> list[str]:
         grouped = [node for group in self.planned.sut.groups if group.may_fail for node in group.nodes]
-        return grouped or [node for node in self.cluster.nodes if node in self.cluster.core]
+        return grouped or [node for node in self.cluster.members if node in self.cluster.core]
 
     def links_of(self, node: str) -> list[tuple[str, str]]:
         return [link for link in permutations(self.cluster.nodes, 2) if node in link]

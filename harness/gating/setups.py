@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -61,22 +62,17 @@ def setups(spec: RunSpec, base: str, old: SystemUnderTest, new: SystemUnderTest)
     small = next((size for size in range(least, LARGE) if old.may_fail(size)), least)
     sizes = [spec.nodes] if spec.groups else [small, max(LARGE, small + 2)]
 
-    def served(names: Iterable[str]) -> Iterator[RunSpec]:
-        for name in names:
-            one = with_workload(replace(spec, nodes=sizes[0]), name)
-            if is_claimed(new, name) and is_valid(one) and is_valid(replace(one, version=base)):
-                yield one
-
+    serving = partial(served, replace(spec, nodes=sizes[0]), base=base, new=new)
     usual = [name for name in [new.defaults.get("workload")] if name]
-    simple = next(served([*SIMPLE, *usual, *workloads.names()]), None)
+    simple = next(serving([*SIMPLE, *usual, *workloads.names()]), None)
     if simple is None:
         return []
-    rich = next(served([*usual, *RICH]), simple)
-    eventual = next(served(EVENTUAL), None) if old.settle_s else None
+    rich = next(serving([*usual, *RICH]), simple)
+    eventual = next(serving(EVENTUAL), None) if old.settle_s else None
     ordered = simple
     if old.has_leader and eventual:  # the simple workload then needs no leader
         ordered = replace(
-            next(served(RICH), simple), recovery_s=min(spec.recovery_s or ELECTION_S, ELECTION_S)
+            next(serving(RICH), simple), recovery_s=min(spec.recovery_s or ELECTION_S, ELECTION_S)
         )
     # Without a leader, the groups that may fail are often stateless.
     catches_up = old.has_leader or eventual or not spec.groups
@@ -100,6 +96,14 @@ def setups(spec: RunSpec, base: str, old: SystemUnderTest, new: SystemUnderTest)
             Setup(name, replace(one, nodes=size)) for name, one in applies.items() if isinstance(one, RunSpec)
         ]
     return found
+
+
+def served(spec: RunSpec, names: Iterable[str], base: str, new: SystemUnderTest) -> Iterator[RunSpec]:
+    """Yield ``spec`` with each of these workloads that both versions serve."""
+    for name in names:
+        one = with_workload(spec, name)
+        if is_claimed(new, name) and is_valid(one) and is_valid(replace(one, version=base)):
+            yield one
 
 
 def with_workload(spec: RunSpec, name: str, **overrides: int) -> RunSpec:

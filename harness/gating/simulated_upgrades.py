@@ -31,11 +31,13 @@ from harness.hunting.preparation import prepare
 from harness.hunting.recipe import upgrading
 from harness.hunting.space import SearchSpace, search_space
 from harness.planning.plan import make_plan
+from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import upgraded_from
 from harness.planning.upgrades import is_upgrade, old_settings
 from harness.planning.versions import root_of, source_of
 from harness.running.run import Recording
+from harness.sim import probes
 from harness.sim.environment import seldom_collecting
 
 Origin = Literal["base", "new", "mixed"]
@@ -43,6 +45,10 @@ Origin = Literal["base", "new", "mixed"]
 
 ENOUGH, ENOUGH_WITH_BREAK = 600, 60
 """how many runs are made at most; once a break is known, the rest only looks for a second one"""
+USUAL_SHARE = 0.3
+"""after this share of the time, ``ENOUGH_WITH_BREAK`` runs are enough, because the hunt can use the rest better"""
+RARE = 0.25
+"""a changed statement is rare while at most this share of the runs have executed it"""
 CHECKED_MIN = 10
 """with fewer checked runs than this, the answer is open"""
 BATCH = 5
@@ -71,6 +77,8 @@ class Trial(msgspec.Struct):
     is_checked: bool = False
     """whether a node changed its version, a write succeeded, and the checkers passed the run"""
     error: str = ""
+    executed: frozenset[int] = frozenset()
+    """the changed statements, as in ``probes.recent``"""
 
 
 @dataclass
@@ -84,6 +92,18 @@ class Simulation:
     """by kind, tag and field: the first anomaly and its run"""
     failures: dict[Origin, Trial] = field(default_factory=dict)
     """the first failing run of each origin, among those in which every message and record was read correctly"""
+    reaching: dict[int, list[RunSpec]] = field(default_factory=dict)
+    """changed statement -> the runs that executed it"""
+
+    def add(self, trial: Trial) -> None:
+        self.runs += 1
+        self.checked += trial.is_checked
+        self.crossed.update(trial.crossed)
+        for anomaly in trial.mismatches:
+            subject = anomaly.facts.what, anomaly.facts.tag, anomaly.facts.field
+            self.mismatches.setdefault(subject, (anomaly, trial.spec))
+        for statement in sorted(trial.executed):
+            self.reaching.setdefault(statement, []).append(trial.spec)
 
 
 def upgrade_space(inquiry: Inquiry) -> SearchSpace:
@@ -115,15 +135,11 @@ def on_new(spec: RunSpec) -> RunSpec:
 def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simulation:
     """Run upgrades until there are enough, the time is up, or one fails that the base alone would not."""
     found, of_base, seen = Simulation(), set[str](), Counter[str]()
-    specs = (_run(space, inquiry.seed + number) for number in range(ENOUGH))
+    specs = (_next_run(space, inquiry.seed + number, found) for number in range(ENOUGH))
+    spare_s = (1 - USUAL_SHARE) * inquiry.left_s()
     with closing(_trials(specs, inquiry.jobs)) as trials:
         for trial in trials:
-            found.runs += 1
-            found.checked += trial.is_checked
-            found.crossed.update(trial.crossed)
-            for anomaly in trial.mismatches:
-                subject = anomaly.facts.what, anomaly.facts.tag, anomaly.facts.field
-                found.mismatches.setdefault(subject, (anomaly, trial.spec))
+            found.add(trial)
             own = [] if trial.mismatches else [sign for sign in trial.signs if sign not in of_base]
             seen.update(own)
             if own and (own == trial.signs or seen[own[0]] >= RECURRENCES):
@@ -137,9 +153,19 @@ def simulate(inquiry: Inquiry, space: SearchSpace, *, has_break: bool) -> Simula
             is_due = inquiry.left_s() < 0 and (
                 found.checked >= CHECKED_MIN or found.runs >= ENOUGH_WITH_BREAK
             )
-            if is_due or ((has_break or found.mismatches) and found.runs >= ENOUGH_WITH_BREAK):
+            is_late = inquiry.left_s() < spare_s and found.checked >= CHECKED_MIN
+            if is_due or ((is_late or has_break or found.mismatches) and found.runs >= ENOUGH_WITH_BREAK):
                 break
     return found
+
+
+def _next_run(space: SearchSpace, seed: int, found: Simulation) -> RunSpec:
+    """Return a new run. Every other one has the settings and faults of one that executed a rare statement."""
+    rare = [specs for specs in found.reaching.values() if len(specs) <= RARE * found.runs]
+    if seed % 2 or not rare:
+        return _run(space, seed)
+    draws = Streams(seed).stream("rare")
+    return replace(draws.choice(draws.choice(rare)), seed=seed)
 
 
 def _run(space: SearchSpace, seed: int) -> RunSpec:
@@ -207,6 +233,7 @@ def _executed(specs: Iterable[RunSpec]) -> list[Trial]:
 
 def _trial(spec: RunSpec) -> Trial:
     """Execute a run without files."""
+    probes.recent.clear()
     try:
         with within(LIMITS):
             planned = make_plan(spec)
@@ -232,4 +259,5 @@ def _trial(spec: RunSpec) -> Trial:
         and has_written
         and doubts <= {"stats"}
         and not signs(checked),
+        executed=frozenset(probes.recent),
     )

@@ -14,7 +14,8 @@ from harness.gating.answers import Finding
 from harness.gating.definitions import uses_of
 from harness.gating.resources.differences import Difference, differences
 from harness.gating.resources.leaks import added_growth
-from harness.gating.resources.long_runs import BOUNDED, FAULTY, Usage
+from harness.gating.resources.long_runs import BOUNDED, Usage
+from harness.gating.resources.troubles import ELECTIONS, MANY_MEMBERS
 from harness.gating.setups import Setup
 from nemeses.phrases import count
 from nodes.description import System
@@ -33,11 +34,13 @@ class Result(NamedTuple):
 
     @property
     def where(self) -> str:
+        if self.setup.scenario == MANY_MEMBERS:  # it has its own sizes
+            return f"{MANY_MEMBERS} ({self.setup.spec.workload})"
         return f"{self.median.when} on {self.setup.cluster}"
 
     @property
-    def badness(self) -> tuple[int, float]:
-        return OUTCOMES.index(self.outcome), self.median.change
+    def badness(self) -> tuple[int, bool, float]:
+        return OUTCOMES.index(self.outcome), bool(self.median.new), self.median.change
 
     @property
     def figures(self) -> tuple[str, str, str]:
@@ -54,7 +57,7 @@ class Result(NamedTuple):
         return f"{METRICS[self.median.metric].words} {self.where} went from {old} to {new}: {difference}"
 
 
-@dataclass
+@dataclass(eq=False)
 class LongTrial:
     """The pairs of long runs of one setup."""
 
@@ -64,6 +67,8 @@ class LongTrial:
     wanted: int = 1
     results: dict[tuple[str, str], Result] = field(default_factory=dict)
     error: str = ""
+    is_optional: bool = False
+    """whether the change can pass although this setup was not measured"""
     _early: dict[int, tuple[Usage, Usage]] = field(default_factory=dict)
     _series: dict[tuple[str, str], list[Difference]] = field(default_factory=dict)
 
@@ -71,9 +76,12 @@ class LongTrial:
     def urgency(self) -> tuple[int, int]:
         """Lower comes first. The first pair precedes all short runs, so that no worker waits for it at the end.
 
-        A pair that the running one may make unnecessary only goes to a worker that would be idle.
+        An optional setup waits for all others. A pair that the running one may make unnecessary only goes to a worker
+        that would be idle.
         """
-        return (0, self.begun) if self.begun == len(self.pairs) else (3, 0)
+        if self.is_optional and not self.begun:
+            return 3, 0
+        return (0, self.begun) if self.begun == len(self.pairs) else (4, 0)
 
     def add_in_turn(self, number: int, pair: tuple[Usage, Usage], tolerances: Mapping[str, float]) -> None:
         """Take the pairs in the order of their numbers, so that the result does not depend on the workers."""
@@ -136,9 +144,13 @@ def possible_leaks(trials: Sequence[LongTrial], system: System) -> Iterator[Find
     result = worst(trials).get("memory_growth")
     if result is None or result.outcome == WORSE:
         return
-    pairs = (pair for one in trials if one.setup.scenario in (BOUNDED, FAULTY) for pair in one.pairs.values())
+    pairs = (
+        pair for one in trials if one.setup.scenario in (BOUNDED, ELECTIONS) for pair in one.pairs.values()
+    )
     found = (
-        added_growth(old.sizes, new.sizes, new.limited) for old, new in pairs if not (old.stall or new.stall)
+        added_growth(old.sizes, new.sizes, new.limited)
+        for old, new in pairs
+        if new.sizes and not (old.stall or new.stall)
     )
     for holder in sorted({holder for holders in found for holder in holders}):
         text = f"The new attribute {holder} grew throughout a long run. Check by hand that it has a limit."
@@ -150,7 +162,7 @@ def undecided(trials: Sequence[LongTrial]) -> str:
     for trial in trials:
         if trial.error:
             return f"{trial.setup} was not measured: {trial.error}"
-        if not trial.results and len(trial.pairs) < trial.wanted:
+        if not (trial.results or trial.is_optional) and len(trial.pairs) < trial.wanted:
             return f"time ran out before {trial.setup} was measured; allow more minutes"
     for result in worst(trials).values():
         if result.outcome == UNDECIDED:

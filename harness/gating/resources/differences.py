@@ -15,7 +15,6 @@ from harness.gating.resources.leaks import leaks
 from harness.gating.resources.long_runs import (
     BOUNDED,
     FAILOVER,
-    FAULTY,
     HEAVY,
     IDLE,
     RESTART,
@@ -23,11 +22,16 @@ from harness.gating.resources.long_runs import (
     SNAPSHOTS,
     Usage,
 )
+from harness.gating.resources.troubles import BACKLOGS, MANY_MEMBERS, REPEATED
 from harness.gating.resources.work import Work
 
 WITH_LIMITS = "with small limits"
 GROWTH_SHARE, EXACT_GROWTH_SHARE = 0.15, 0.03
 """the floor for added work, as a share of the base's work; the second if both versions took the same steps"""
+BACKLOG_SHARE, EXACT_BACKLOG_SHARE = 0.25, 0.05
+"""the same for a backlog"""
+BY_CHANCE = 2
+"""If the versions' steps differ, the costs of a backlog may differ by this factor."""
 IDLE_OPERATIONS = 10
 """the floor for the work of an idle second, in operations"""
 
@@ -55,19 +59,62 @@ class Difference(NamedTuple):
 
 def differences(old: Usage, new: Usage, scenario: str) -> Iterator[Difference]:
     """Yield all that both runs have measured."""
+    if scenario in REPEATED:
+        yield leak(old, new, scenario)
+    elif scenario in BACKLOGS:
+        yield from _of_backlog(old, new, scenario)
+    else:
+        yield from _of_long_run(old, new, scenario)
+
+
+def _of_long_run(old: Usage, new: Usage, scenario: str) -> Iterator[Difference]:
     if old.small and new.small:
         yield from _of_work(old, new)
     if SNAPSHOTS in old.large and SNAPSHOTS in new.large:
         yield _in_code("work", SNAPSHOTS, old.large[SNAPSHOTS], new.large[SNAPSHOTS], 0)
     if not (old.sizes and new.sizes):
         return
-    if scenario != FAULTY:  # there, the sizes depend on which requests a fault has met
-        yield from _of_sizes(old, new, WITH_LIMITS if scenario == BOUNDED else "with a large state")
-    if scenario in (BOUNDED, FAULTY):
-        when = WITH_LIMITS if scenario == BOUNDED else "under repeated faults"
-        found = leaks(old.sizes, new.sizes, new.limited)
-        source = str(found.suspects[0]) if found.suspects else ""
-        yield Difference("memory_growth", when, found.old, found.new, source=source)
+    yield from _of_sizes(old, new, WITH_LIMITS if scenario == BOUNDED else "with a large state")
+    if scenario == BOUNDED:
+        yield leak(old, new, WITH_LIMITS)
+
+
+def leak(old: Usage, new: Usage, when: str) -> Difference:
+    if not new.sizes:
+        return Difference("memory_growth", when, 0, 0)
+    found = leaks(old.sizes, new.sizes, new.limited)
+    source = str(found.suspects[0]) if found.suspects else ""
+    return Difference("memory_growth", when, found.old, found.new, source=source)
+
+
+def _of_backlog(old: Usage, new: Usage, when: str) -> Iterator[Difference]:
+    before, after = old.large.get(when, {}), new.large.get(when, {})
+    chance = 0 if old.has_same_steps(new) else BY_CHANCE
+    yield _in_code("work", when, before, after, chance * sum(before.values()))
+    yield Difference("backlog_bytes", when, old.sent_bytes, new.sent_bytes, chance * old.sent_bytes)
+    yield backlog_growth(old, new, when) if new.small else Difference("work_growth", when, 0, 0)
+
+
+def backlog_growth(old: Usage, new: Usage, when: str) -> Difference:
+    """Compare the work per request that a larger backlog adds. Without a smaller one, all extra work counts."""
+    is_exact = old.has_same_steps(new)
+    before, after = (_by_function(one.large[when]) for one in (old, new))
+    small_before, small_after = (_by_function(one.small.get(when, {})) for one in (old, new))
+
+    def differs(name: str) -> bool:
+        if is_exact:
+            return not math.isclose(before[name], after[name])
+        has_moved = before[name] > (1 + BACKLOG_SHARE) * after[name]
+        return has_moved or after[name] > BY_CHANCE * max(before[name], small_after[name])
+
+    names = sorted(filter(differs, before.keys() | after.keys()))
+    extra = sum(after[name] - before[name] for name in names)
+    extra -= max(0, sum(small_after[name] - small_before[name] for name in names))
+    added = max(0, sum(before[name] - small_before[name] for name in names)) if old.small else 0
+    share = EXACT_BACKLOG_SHARE if is_exact and when != MANY_MEMBERS else BACKLOG_SHARE
+    lines = {line: units for line, units in new.large[when].items() if line.function in names}
+    found = _in_code("work_growth", when, old.large[when], lines, share * sum(before.values()))
+    return found._replace(old=added, new=max(0, added + extra))
 
 
 def _of_work(old: Usage, new: Usage) -> Iterator[Difference]:

@@ -53,6 +53,21 @@ def leaks(old: Sequence[Sizes], new: Sequence[Sizes], limited: Collection[Holder
     return Leaks(sum(_rate(old, one) for one in compared), sum(_rate(new, one) for one in compared), suspects)
 
 
+def gaining(old: Sequence[Sizes], new: Sequence[Sizes], *, is_exact: bool) -> list[Holder]:
+    """Return the attributes that have gained on the base's in a run, which may be too brief to show a trend.
+
+    If the versions' steps differ, an attribute of the base must have grown in most rounds and never shrunk.
+    """
+    found = []
+    for holder in new[-1].memory:
+        before, after = ([one.memory[holder] for one in run] for run in (old, new))
+        is_ahead = after[-1] > before[-1] and after[-1] - after[0] > FASTER * (before[-1] - before[0])
+        is_rising = after == sorted(after) and len(set(after)) > len(after) / 2 and after[-1] > max(before)
+        if is_ahead and holder != LIMITED and (is_rising or is_exact or not any(before)):
+            found.append(holder)
+    return found
+
+
 def _faster(run: Sequence[Sizes], other: Sequence[Sizes]) -> list[Holder]:
     growing = (holder for holder in run[-1].memory if holder != LIMITED and _keeps_growing(run, holder))
     found = (holder for holder in growing if _rate(run, holder) > FASTER * _rate(other, holder))

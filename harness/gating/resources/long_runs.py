@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -25,7 +25,7 @@ from harness.sim.node import Program, SimNode
 from nodes.wal import SUMMARY, Wal
 
 GROWING, BOUNDED = "growing state", "small limits"
-COMPACTING, FAULTY = "frequent snapshots", "repeated faults"
+COMPACTING = "frequent snapshots"
 SINGLE, HEAVY = "per single write", "per operation under heavy load"
 IDLE, RESTART = "per idle second", "for a restart"
 BACKLOG, FAILOVER = "per write while a node is down", "for a partition of the leader"
@@ -35,7 +35,6 @@ FILLS, FILL_WRITES = 4, 250
 """between the two sizes"""
 ROUNDS, ROUND_OPERATIONS, ROUND_CLIENTS = 16, 36, 4
 FAULT_OPERATIONS = 8
-"""few, so that a leak for each fault is above the floor"""
 EXTENSIONS = 8
 """how often the rounds are repeated while an attribute seems to leak"""
 LITTLE_DATA = {"keys": 4, "ops_per_key": 0, "remove_percent": 65}
@@ -61,6 +60,10 @@ class Usage:
     stall: str = ""
     digests: list[int] = field(default_factory=list)
     """for each stage of the run, a hash of the times of all steps so far"""
+    sent_bytes: float = 0.0
+    """per request of a backlog"""
+    executed: set[int] = field(default_factory=set)
+    """the changed statements, as in ``probes.recent``"""
 
     def has_same_steps(self, other: Usage) -> bool:
         """Compare the stages that both runs have reached."""
@@ -85,7 +88,7 @@ def long_setups(short: Sequence[Setup], base: str, old: SystemUnderTest) -> list
     found = [Setup(GROWING, spec), Setup(BOUNDED, bounded)]
     if bounded.options["config"] != spec.options.get("config", {}):
         found.append(Setup(COMPACTING, _with_small_limits(spec, base, old)))
-    return [*found, Setup(FAULTY, bounded)] if old.may_fail(spec.nodes) else found
+    return found
 
 
 def _with_small_limits(spec: RunSpec, base: str, old: SystemUnderTest) -> RunSpec:
@@ -109,7 +112,9 @@ def _with_small_limits(spec: RunSpec, base: str, old: SystemUnderTest) -> RunSpe
     )
 
 
-class _LongRun(Run):
+class LongRun(Run):
+    """A cluster whose work and sizes are measured. ``of_base`` is what the base used in the same scenario."""
+
     def __init__(self, spec: RunSpec, of_base: Usage | None) -> None:
         self.usage = Usage()
         self._of_base = of_base
@@ -163,32 +168,17 @@ class _LongRun(Run):
 
     async def bounded(self) -> None:
         """Serve clients that come and go."""
-        await self._repeat(self._round)
-
-    async def faulty(self) -> None:
-        """Cut off the leader again and again. No node restarts, because that would free what it has leaked."""
-        await self._repeat(self._faulty_round, is_noisy=True)
-
-    async def _repeat(self, one_round: Callable[[], Awaitable[None]], *, is_noisy: bool = False) -> None:
         for _ in range(ROUNDS):
-            await one_round()
+            await self._round()
             self.usage.sizes.append(self._sizes())
         self.usage.digests.append(self.cluster.world.hash)
         if self._of_base and not self._of_base.stall:
-            if is_noisy and not self.usage.has_same_steps(self._of_base):
-                # Chance decides which node lags, and so which of the base's attributes grow.
-                self.usage.limited.update(self._of_base.sizes[-1].memory)
-            await self._follow_leaks(self._of_base.sizes, one_round)
+            await self._follow_leaks(self._of_base.sizes)
 
     async def _round(self) -> None:
         self.replace_clients()
         await self._serve(self.scaled(ROUND_OPERATIONS), clients=ROUND_CLIENTS)
         await self.sleep(self.recovery_ns)
-
-    async def _faulty_round(self) -> None:
-        self.replace_clients()
-        await self._isolate(self.leader(self._operations // FAULT_OPERATIONS), ROUND_CLIENTS)
-        self._operations += FAULT_OPERATIONS
 
     async def _isolate(self, node: str, writes: int) -> None:
         """Cut off a node, which still gets some ``writes``, while the others go on. Then let it catch up."""
@@ -200,7 +190,7 @@ class _LongRun(Run):
         await self.cluster.release(cut)
         await self.sleep(self.recovery_ns)
 
-    async def _follow_leaks(self, of_base: Sequence[Sizes], one_round: Callable[[], Awaitable[None]]) -> None:
+    async def _follow_leaks(self, of_base: Sequence[Sizes]) -> None:
         """Go on while an attribute seems to leak, because it may be a cache that is not full yet."""
         sizes, limited = self.usage.sizes, self.usage.limited
         later = sizes[-1]
@@ -211,7 +201,7 @@ class _LongRun(Run):
             if is_harmless or later.snapshots > HOPELESS * of_base[-1].snapshots > 0:
                 return
             for _ in range(ROUNDS):
-                await one_round()
+                await self._round()
             earlier, later = later, self._sizes()
             limited.update(one for one in found.suspects if has_levelled_off(sizes, one, earlier, later))
 
@@ -272,7 +262,7 @@ def measure_pair(spec: RunSpec, scenario: str, base: str) -> tuple[Usage, Usage]
 
 
 def _measure(spec: RunSpec, scenario: str, of_base: Usage | None) -> Usage:
-    run = _LongRun(spec, of_base)
-    scenarios = {GROWING: run.growing, COMPACTING: run.compacting, BOUNDED: run.bounded, FAULTY: run.faulty}
+    run = LongRun(spec, of_base)
+    scenarios = {GROWING: run.growing, COMPACTING: run.compacting, BOUNDED: run.bounded}
     run.usage.stall = run.perform(scenarios[scenario])
     return run.usage

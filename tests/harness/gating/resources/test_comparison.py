@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from harness.gating.resources import comparison, long_runs
 from harness.gating.resources.comparison import LongTrial
 from harness.gating.resources.leaks import Sizes
-from harness.gating.resources.long_runs import BOUNDED, FAULTY, GROWING, Usage, long_setups, measure_pair
+from harness.gating.resources.long_runs import BOUNDED, GROWING, Usage, long_setups, measure_pair
 from harness.gating.resources.memory import Holder
 from harness.gating.setups import Setup, setups
 from harness.planning.spec import RunSpec
@@ -94,19 +94,6 @@ def test_a_cache_that_fills_late_is_no_leak(compare):
 def test_each_version_has_its_own_log(compare):
     keeps_segments = "(kind and number <", "(kind == SUMMARY and number <"
     assert list(compare(BOUNDED, keeps_segments, file="nodes/wal.py", system="raft")) == ["disk_bytes"]
-
-
-@pytest.mark.nightly
-@pytest.mark.usefixtures("brief")
-@pytest.mark.parametrize(("kept", "keys"), [("", ["memory_growth"]), ("[-20:]", [])])
-def test_a_leak_for_each_election_is_found(compare, kept, keys):
-    start, election = "        self.pre_votes:", "    def _on_request_vote("
-    remember = f"(self, *args): self.terms = [*self.terms{kept}, (self.term, 1)]; self._vote_on(*args)"
-    edits = (
-        (start, f"        self.terms = []\n{start}"),
-        (election, f"{election[:-1]}{remember}\n    def _vote_on("),
-    )
-    assert list(compare(FAULTY, *edits, file="nodes/raft/core.py", system="raft")) == keys
 
 
 @pytest.mark.parametrize(("limit", "warnings"), [(99, 1), (5, 0)])

@@ -1,0 +1,49 @@
+"""Spends the time for backlogs and leaks on the setups that execute the change."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.gating import untested
+from harness.gating.edits import TOP_LEVEL, Edit
+from harness.gating.resources.comparison import WORSE, LongTrial
+from harness.gating.resources.stress_setups import StressSetups
+from harness.gating.resources.troubles import BACKLOGS
+
+
+class StressTrials:
+    """The setups' trials. The statements of ``changed`` must have probes. Without edits, all usual setups run."""
+
+    def __init__(self, setups: StressSetups, changed: Sequence[Edit]) -> None:
+        self._usual = [LongTrial(setup, is_optional=True) for setup in setups.usual]
+        self.all = [*self._usual, *(LongTrial(setup, is_optional=True) for setup in setups.further)]
+        self._statements = len(untested.statements(changed))
+        # A constant or a deletion has an effect although no changed statement runs.
+        self._is_traceable = bool(changed) and not any(
+            edit.function == TOP_LEVEL or edit.gaps or edit.is_deleted for edit in changed
+        )
+
+    def ignored(self, trial: LongTrial) -> set[int] | None:
+        """Return the changed statements that are no reason to compare a setup; None if it needs no reason."""
+        if trial.pairs:
+            return None
+        if trial in self._usual:
+            return set() if self._is_traceable else None
+        return self._executed(self._alike(trial))
+
+    def drop_needless(self) -> None:
+        """Give up the trials that can add nothing: one of their kind has failed, or no statement is left for them."""
+        for trial in (one for one in self.all if one.wanted and not one.begun):
+            alike = self._alike(trial)
+            has_failed = any(result.outcome == WORSE for one in alike for result in one.results.values())
+            if has_failed or (trial not in self._usual and len(self._executed(alike)) >= self._statements):
+                trial.wanted = 0
+
+    def _alike(self, trial: LongTrial) -> list[LongTrial]:
+        return [
+            one for one in self.all if (one.setup.scenario in BACKLOGS) == (trial.setup.scenario in BACKLOGS)
+        ]
+
+    @staticmethod
+    def _executed(trials: Sequence[LongTrial]) -> set[int]:
+        return {number for trial in trials for _, new in trial.pairs.values() for number in new.executed}

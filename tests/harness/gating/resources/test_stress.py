@@ -1,0 +1,106 @@
+"""Backlogs and repeated faults, on a protocol that passes each request to its peers."""
+
+from functools import partial
+
+import pytest
+
+from harness.gating import untested
+from harness.gating.edits import edits
+from harness.gating.resources import comparison, stress_runs
+from harness.gating.resources.stress_setups import StressSetups
+from harness.gating.resources.stress_trials import StressTrials
+from harness.gating.resources.troubles import CALM, LOSSY, MUTED
+from harness.gating.setups import Setup
+from harness.planning.spec import RunSpec
+from harness.sim.probes import probing
+
+PROTOCOL = """\
+import msgspec
+from splitbrain import Message, Receive, Record, Reply, Request, Send, SetTimer, System, builder
+
+class Config(msgspec.Struct):
+    pass
+
+class Copy(Message, frozen=True, tag="copy"):
+    number: int
+    is_reply: bool = False
+
+class Saved(Record, frozen=True, tag="saved"):
+    pass
+
+class Core:
+    def __init__(self, name, names, config):
+        self.peer, self.number = names[names.index(name) - 1], 0
+        self.waiting, self.lost = {}, []
+
+    def handle(self, event, now):
+        out = []
+        if isinstance(event, Request):
+            self.number += 1
+            self.waiting[self.number] = event.client
+            reply = Reply(event.client, event.msg_id, {"type": "generate_ok", "id": self.number})
+            out += [reply, Send(self.peer, Copy(self.number)), SetTimer("expiry", 10**8, 10**8)]
+        elif isinstance(event, Receive) and event.message.is_reply:
+            self.waiting.pop(event.message.number, None)
+        elif isinstance(event, Receive):
+            out.append(Send(event.src, Copy(event.message.number, True)))
+        else:
+            for number in list(self.waiting):
+                del self.waiting[number]
+        return out
+
+SYSTEM = System("copies", builder("copies", Core, Config, {}), Copy, Saved, frozenset({"generate"}))
+"""
+EXPIRE = "del self.waiting[number]"
+
+
+@pytest.fixture
+def stress(tmp_path, monkeypatch):
+    """Return a function that changes how a request expires, and returns the trials of the scenarios."""
+    monkeypatch.setattr(stress_runs, "REQUESTS", (12, 48, 240))
+    monkeypatch.setattr(stress_runs, "ROUNDS", (4, 8, 16))
+
+    def run(statement, usual, *further):
+        texts = {"old": PROTOCOL, "new": PROTOCOL.replace(EXPIRE, statement)}
+        for name, text in texts.items():
+            (tmp_path / name).mkdir()
+            (tmp_path / name / "copies.py").write_text(text)
+        file = str(tmp_path / "new" / "copies.py")
+        changed = edits(file, *(text.encode() for text in texts.values()))
+        setup = partial(Setup, spec=RunSpec(system=file, workload="unique-ids", nodes=3, seed=1))
+        trials = StressTrials(StressSetups([setup(usual)], list(map(setup, further))), changed)
+        with probing(untested.statements(changed)):
+            for trial in trials.all:
+                while trial.begun < trial.wanted:
+                    (scenario, spec), base = trial.setup, str(tmp_path / "old")
+                    trial.begun += 1
+                    trial.add(*stress_runs.measure_stress(spec, scenario, base, trials.ignored(trial)), {})
+                    assert trial.results
+                    trials.drop_needless()
+        return trials.all
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("statement", "scenario", "key", "is_found"),
+    [
+        ("del self.waiting[min(one for one in self.waiting)]", MUTED, "work_growth", True),
+        ("del self.waiting[next(one for one in self.waiting)]", MUTED, "work_growth", False),
+        (f"{EXPIRE}; out += [Send(self.peer, Copy(0))] * 30", MUTED, "backlog_bytes", True),
+        (f"{EXPIRE}; out += [Send(self.peer, Copy(0))]", MUTED, "backlog_bytes", False),
+        ("pass", LOSSY, "memory_growth", True),
+        (f"{EXPIRE}; self.lost = [*self.lost, number]", LOSSY, "memory_growth", True),
+        (f"{EXPIRE}; self.lost = [*self.lost[-1000:], number]", LOSSY, "memory_growth", False),
+        (f"{EXPIRE}; out.append(SetTimer(str(number), 10**15, 10**15))", LOSSY, "memory_growth", True),
+        (f"{EXPIRE}; out.append(SetTimer('later', 10**15, 10**15))", LOSSY, "memory_growth", False),
+    ],
+)
+def test_costs_that_only_a_fault_shows(stress, statement, scenario, key, is_found):
+    keys = [finding.key for finding in comparison.findings(stress(statement, scenario))]
+    assert key in keys if is_found else not keys
+
+
+def test_further_setups_run_until_the_change_has_been_executed(stress):
+    trials = stress("self.waiting.pop(number)", CALM, LOSSY, LOSSY)
+    assert [len(trial.pairs) for trial in trials] == [1, 1, 0]
