@@ -6,7 +6,7 @@ from typing import Annotated, Any, TypeAlias
 
 import msgspec
 
-from nemeses.steps import Branch, Step
+from nemeses.steps import CUE, Branch, Step
 
 Milliseconds: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=86_400_000)]
 Target: TypeAlias = str | tuple[str, ...]
@@ -40,6 +40,9 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     With a trigger, the fault is injected when the triggering event occurs within that window, and is recorded as
     "unfired" if no event occurs. It is healed at ``stop_ms`` or ``hold_ms`` after injection, whichever is later.
 
+    If the event is the cue of a step (nemeses/steps.py), it is healed at the earlier of these times, and the target
+    ``one`` is the step's node.
+
     A ``permanent`` fault is never healed. Its effect is verified at the time at which it would have been.
 
     A ``when_ready`` fault waits until the faults before it have healed, no node is still starting, and each driver
@@ -64,7 +67,14 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     @property
     def end_ms(self) -> int:
         """The latest time at which the fault is healed or, if it is permanent, its effect is verified."""
-        return self.stop_ms + (self.trigger.delay_ms + self.trigger.hold_ms if self.trigger else 0)
+        if self.trigger is None:
+            return self.stop_ms
+        return self.stop_ms + self.trigger.delay_ms + (0 if self.cue else self.trigger.hold_ms)
+
+    @property
+    def cue(self) -> str:
+        """The name of the cue that the fault waits for, if any."""
+        return str(self.trigger.where.get("name", "")) if self.trigger and self.trigger.kind == CUE else ""
 
     def __str__(self) -> str:
         where = self.target if isinstance(self.target, str) else ",".join(self.target)

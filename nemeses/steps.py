@@ -29,10 +29,13 @@ Action: TypeAlias = Literal[
     "sync",
     "kill",
     "power-loss",
+    "cue",
 ]
 Count: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=86_400_000_000)]
 
 ROUNDS = "rounds"
+CUE = "cue"
+"""the trace event of the step ``cue``, by which it triggers a fault beside the rounds (``Fault.cue``)"""
 TICK_NS = 20_000
 """the time that a step or a delivery takes"""
 AT_ONCE = "at once"
@@ -54,6 +57,7 @@ SENTENCES: dict[Action, str] = {
     "sync": "the disk of {node} continues",
     "kill": "{node} is killed and restarts",
     "power-loss": "{node} loses power and restarts",
+    "cue": "any waiting {name} fault gets its cue at {node}",
 }
 
 
@@ -71,7 +75,7 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     peer: str = ""
     """the receiver of a message, or the other side of a partition"""
     name: str = ""
-    """the name of a timer, or the type of a message with the value of any ``Literal`` field, as in ``vote:commit``"""
+    """a timer, a cue, or the type of a message with the value of any ``Literal`` field, as in ``vote:commit``"""
     number: Count = 0
     """the seed of a request, the microseconds of ``run``, or how many newer messages of the type are passed over"""
     when: str = ""

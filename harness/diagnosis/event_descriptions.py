@@ -151,6 +151,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
         f"{d['what']} {d['tag']}"
     ),
     "invariant": lambda d: f"invariant {d['name']} failed" + (f": {d['why']}" if d.get("why") else ""),
+    "cue": lambda d: f"was chosen for any waiting {d['name']} fault",
     "killed": lambda _: "killed",
     "disk_lost": lambda d: f"lost its disk, which held {d.get('lost_bytes', 0):,} bytes",
     "power_lost": lambda d: f"lost power, discarding {d.get('lost_bytes', 0):,} unsynced bytes",

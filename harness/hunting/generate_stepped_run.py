@@ -1,13 +1,15 @@
 """Generates a run of the search by steps (harness/sim/rounds/) from a seed.
 
 One fault, ``step:rounds``, spans the main phase and sends its requests. Ordinary faults beside it make nodes
-Byzantine, skew their clocks, wipe a disk and change the members. At its end, any set of nodes whose loss the system
-tolerates may stop for good. The others then run normally, and must serve.
+Byzantine and skew their clocks. Others wait for the search's cue, and then damage a disk or change the members. At
+the end, any set of nodes whose loss the system tolerates may stop for good. The others then run normally, and must
+serve.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -17,6 +19,7 @@ from harness.hunting.generate_short_run import (
     LEAVE,
     LOST_DISK,
     NODES_MIN,
+    SNAPSHOT_ENTRIES_MAX,
     SPARES,
     cluster_size,
     keeps_sessions,
@@ -33,9 +36,10 @@ from nemeses import registry as nemeses
 from nemeses.aiming import without_leader
 from nemeses.draws import weighted
 from nemeses.family import Slot
-from nemeses.fault import Fault
-from nemeses.steps import ROUNDS, Branch
+from nemeses.fault import Fault, Trigger
+from nemeses.steps import CUE, ROUNDS, Branch
 from nemeses.types.clock import within_drift
+from nemeses.types.disk import LOST_SNAPSHOTS
 
 LENGTHS = (5, 7, 9, 11)
 """lengths of the main phase, in recovery times"""
@@ -47,7 +51,13 @@ BRANCH_FAULT_PPM, AIMED_PPM, SUDDEN_END_PPM = 750_000, 800_000, 300_000
 BATCH_US = 70
 """Messages arrive one tick apart, so a batch of this length has up to four."""
 BYZANTINE_PPM, CLOCK_PPM, HAND_OVER_PPM, RETRY_PPM = 600_000, 250_000, 250_000, 500_000
-DEPARTURE_PPM = 500_000
+DEPARTURES, DEPARTURE_PPM = (LOST_DISK, LOST_DISK, LEAVE, LEAVE, "partition:expelled"), 550_000
+DAMAGES, DAMAGE_PPM = ("disk:bit-flip", "disk:truncated"), 150_000
+EXITS, EXIT_PPM = ("step:shutdown", "step:shutdown", "disk:full", "disk:failed-sync"), 100_000
+OUTAGES, OUTAGE_PPM = (3, 3, 5, 8, 16), 100_000
+"""the lengths of one long fault in recovery times, by which its run is longer, and the share of such runs"""
+LARGER_PPM = 100_000
+"""the share of the clusters of three nodes that get two more"""
 PERMANENT_PPM = 700_000
 
 
@@ -73,6 +83,9 @@ def stepped_run(draft: Draft, draws: Stream) -> RunSpec:
     system = space.system
     changing = MEMBERSHIP in space.faults and draws.chance(CHANGING_PPM)
     nodes = cluster_size(draws, space, changing=changing)
+    is_free = not (changing or base.groups or "nodes" in space.stated)
+    if is_free and nodes == NODES_MIN and draws.chance(LARGER_PPM):
+        nodes += 2
     spec = replace(base, seed=draft.streams.seed, nodes=nodes, workload=sensitive_workload(draws, space))
     options, recovery_s, answer_s = short_settings(draws, spec, system, retries=not draws.below(3))
     if "batch_us" in options:
@@ -81,6 +94,8 @@ def stepped_run(draft: Draft, draws: Stream) -> RunSpec:
     options["workload"] = conflicting_options(draws, spec.workload) | base.options.get("workload", {})
     recovery_ms = max(1, round(recovery_s * 1000))
     limit_ms = recovery_ms * draws.choice(LENGTHS_WITH_INVARIANTS if _has_invariants(system) else LENGTHS)
+    outage = draws.choice(OUTAGES) if draws.chance(OUTAGE_PPM) else 0
+    limit_ms += recovery_ms * outage
     spec = replace(
         spec,
         spares=draws.between(1, SPARES) if changing else None,
@@ -94,9 +109,10 @@ def stepped_run(draft: Draft, draws: Stream) -> RunSpec:
     )
     spec.faults = list(_Faults(space, spec, draws).drawn())
     spec = _with_permanent_failures(spec, system, draws)
-    if not (last := spec.faults[-1]).permanent:
-        return spec
-    return with_rounds(spec, parameters={"dispensable": spec.node_names().index(last.target[0])})
+    parameters = {"outage": outage} if outage else {}
+    if (last := spec.faults[-1]).permanent:
+        parameters["dispensable"] = spec.node_names().index(last.target[0])
+    return with_rounds(spec, parameters=parameters)
 
 
 def branched_run(space: SearchSpace, parent: RunSpec, at_us: int, draws: Stream, node: str = "") -> RunSpec:
@@ -116,6 +132,7 @@ def branched_run(space: SearchSpace, parent: RunSpec, at_us: int, draws: Stream,
     end_ms = at_us // 1_000 + 2 + parent.short_ns // MS * length
     earlier = (branch for branch in rounds.branches if branch.at_us < at_us)
     spec = with_rounds(parent, stop_ms=end_ms, branches=(*earlier, Branch(at_us, draws.below(1 << 32), node)))
+    spec.faults = [replace(fault, stop_ms=end_ms) if fault.cue else fault for fault in spec.faults]
     spec.time_limit = end_ms / 1000
     return _with_permanent_failures(ending_at(spec, end_ms), space.system, draws)
 
@@ -143,11 +160,11 @@ class _Faults:
         if draws.chance(CLOCK_PPM):
             yield from self._clocks()
         if self._spec.spares:
-            yield from self._in_turn(MEMBERSHIP, draws.between(1, 4), self._members)
-        elif len(self._members) >= NODES_MIN and draws.chance(DEPARTURE_PPM):
-            yield from self._departure()
+            yield from self._changes()
+        elif len(self._members) >= NODES_MIN:
+            yield from self._on_cue(self._losses())
         if draws.chance(HAND_OVER_PPM):
-            yield from self._in_turn("request:hand-over", draws.between(2, 6), self._members)
+            yield from self._on_cue(self._in_turn("request:hand-over", draws.between(2, 6), self._members))
         if draws.chance(RETRY_PPM) and keeps_sessions(self._system, self._config):
             yield from self._in_turn("request:retry", 1, self._members)
 
@@ -170,15 +187,48 @@ class _Faults:
             )
             yield from shape.series(family, shape, slot)
 
-    def _departure(self) -> Iterator[Fault]:
-        """Let a node lose its disk or leave, if the system tolerates that. More faults follow its return."""
+    def _on_cue(self, faults: Iterable[Fault]) -> Iterator[Fault]:
+        """Let the search choose when these faults begin. They keep their lengths."""
+        counts: Counter[str] = Counter()
+        for fault in faults:
+            # A fault that takes its turn listens only once the one before it has healed.
+            in_turn = nemeses.get(fault.family).in_turn
+            name = fault.family if in_turn else f"{fault.family}:{fault.shape}"
+            counts[name] += 1
+            nth = 1 if in_turn else counts[name]
+            trigger = Trigger(CUE, {"name": name}, nth, hold_ms=fault.stop_ms - fault.start_ms)
+            yield replace(fault, start_ms=0, stop_ms=self._limit_ms, trigger=trigger)
+
+    def _changes(self) -> Iterator[Fault]:
+        """Change the members on cue, or else by the clock, which fits more changes into a run."""
+        if self._draws.below(2):
+            return self._on_cue(self._in_turn(MEMBERSHIP, 4, self._members))
+        return self._in_turn(MEMBERSHIP, self._draws.between(1, 4), self._members)
+
+    def _losses(self) -> Iterator[Fault]:
+        """Yield faults by which one node at a time leaves, exits or loses data."""
         draws = self._draws
-        if names := list(filter(self._space.has, (LOST_DISK, LEAVE))):
-            family, _, shape = draws.choice(names).partition(":")
-            start_ms = draws.between(self._limit_ms // 8, self._limit_ms // 2)
-            stop_ms = start_ms + 1 + draws.below(self._recovery_ms) // draws.choice((1, 8))
-            target = (draws.choice(self._members),)
-            yield Fault(start_ms=start_ms, stop_ms=stop_ms, family=family, shape=shape, target=target)
+        for name in self._loss_names():
+            family, shape = nemeses.parse(name)
+            assert shape is not None
+            length_ms = 1 + draws.below(self._recovery_ms) // draws.choice((1, 8))
+            yield Slot(0, length_ms, self._members, draws).fault(family.name, shape, "one")
+
+    def _loss_names(self) -> list[str]:
+        """Choose among the variants that the system tolerates. Only one node's data is ever corrupted."""
+        draws = self._draws
+        departures, damages, exits = (
+            list(filter(self._space.has, names)) for names in (DEPARTURES, DAMAGES, EXITS)
+        )
+        if departures and draws.chance(DEPARTURE_PPM):
+            return [draws.choice(departures) for _ in range(draws.choice((1, 1, 2, 3)))]
+        if damages and draws.chance(DAMAGE_PPM):
+            entries = self._system.snapshot_entries
+            lost = f"disk:{LOST_SNAPSHOTS}"
+            if lost in self._system.tolerates and entries and entries(self._config) <= SNAPSHOT_ENTRIES_MAX:
+                damages += [lost] * 4
+            return [draws.choice(damages)]
+        return [draws.choice(exits)] if exits and draws.chance(EXIT_PPM) else []
 
     def _clocks(self) -> list[Fault]:
         faults = list(self._in_turn("clock", self._draws.between(1, 2), self._members))
@@ -199,10 +249,17 @@ def _with_permanent_failures(spec: RunSpec, system: SystemUnderTest, draws: Stre
     return replace(spec, faults=faults)
 
 
+def _needs_every_copy(spec: RunSpec) -> bool:
+    """Return whether faults may leave only one node from which the others can recover."""
+    cues = [fault.cue for fault in spec.faults]
+    is_damaged = any(cue in (*DAMAGES, f"disk:{LOST_SNAPSHOTS}") for cue in cues)
+    return is_damaged or sum(cue in DEPARTURES for cue in cues) > 1
+
+
 def _tolerable_set(spec: RunSpec, system: SystemUnderTest, draws: Stream) -> tuple[str, ...]:
     """Choose nodes that may fail for good. Byzantine nodes count as failed, and two nodes always remain."""
     most = min(system.may_fail(spec.nodes), spec.nodes - 2)
-    if most < 1 or not system.full_mesh(spec.options["config"]):
+    if most < 1 or _needs_every_copy(spec) or not system.full_mesh(spec.options["config"]):
         return ()
     byzantine = {node for fault in spec.faults if fault.family == "byzantine" for node in fault.target}
     candidates = sorted(byzantine or spec.member_names())

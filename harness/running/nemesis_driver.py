@@ -238,14 +238,13 @@ class NemesisDriver:
             # The steps of an upgrade build on one another, so none is skipped because nodes start slowly.
             may_skip = before is not None and self._families[fault.family] is not upgrade.FAMILY
             late = may_skip and self._runtime.now() >= self._origin_ns + fault.stop_ms * MS
-            fired = self._watch.over() or (
-                not late and (fault.trigger is None or await self._triggered(fault))
-            )
+            fired = None if late or self._watch.over() else await self._triggered(fault)
             if self._watch.over():
                 return
-            if not fired:
+            if fired is None:
                 self._note(fault, {"fault": number, "phase": "unfired"})
                 return
+            fault = fired
             stream = self._streams.stream("nemesis", str(number))
             if crash_points.is_at_points(fault):
                 await self._at_points(number, fault, stream)
@@ -328,17 +327,25 @@ class NemesisDriver:
         planned = self._origin_ns + fault.stop_ms * MS
         return planned if fault.trigger else max(planned, begun_ns + (fault.stop_ms - fault.start_ms) * MS)
 
-    async def _triggered(self, fault: Fault) -> bool:
+    async def _triggered(self, fault: Fault) -> Fault | None:
+        """Wait for the fault's trigger, if it has one. Return the fault to inject, or None if no event came."""
         trigger = fault.trigger
-        assert trigger is not None
+        if trigger is None:
+            return fault
         mailbox = self._runtime.mailbox()
         self._triggers.wait_for(trigger, mailbox)
         fired = await self._watch.receive(self._runtime, mailbox, self._origin_ns + fault.stop_ms * MS)
-        if fired is not None:
-            # Sleep at least 1 ns so that the node finishes handling the triggering event. If it were killed in the
-            # middle, its handler would keep running after its death.
-            await self._runtime.sleep_until(self._runtime.now() + max(1, trigger.delay_ms * MS))
-        return fired is not None
+        if fired is None:
+            return None
+        # Sleep at least 1 ns so that the node finishes handling the triggering event. If it were killed in the
+        # middle, its handler would keep running after its death.
+        await self._runtime.sleep_until(self._runtime.now() + max(1, trigger.delay_ms * MS))
+        if not fault.cue:
+            return fault
+        now_ms = (self._runtime.now() - self._origin_ns) // MS
+        stop_ms = min(fault.stop_ms, now_ms + trigger.hold_ms)
+        target = (fired,) if fault.target == "one" else fault.target
+        return msgspec.structs.replace(fault, start_ms=now_ms, stop_ms=stop_ms, target=target, trigger=None)
 
     def _note(self, fault: Fault, value: dict[str, Any]) -> Op:
         return self._recorder.nemesis(self._runtime.now(), fault.family, value)

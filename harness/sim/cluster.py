@@ -170,6 +170,8 @@ class SimCluster:
             lambda node: node not in self.members,
             [node for group in system.groups if not group.may_fail for node in group.nodes],
             has_small_limits=system.small is not no_settings,
+            cues=[fault.cue for fault in spec.faults if fault.cue],
+            may_fail=system.may_fail(spec.nodes),
         )
         self._manual: ManualCluster | None = None
         """the nodes while they run in rounds"""
@@ -569,7 +571,7 @@ class SimCluster:
         parts = Parts(
             self.world, self._nodes, self._in_force, self._prompts.prompt, self.restart, self._batch_ns
         )
-        setting = self._setting
+        setting = self._setting._replace(outage=int(fault.parameters.get("outage", 0)))
         if "dispensable" in fault.parameters:
             position = int(fault.parameters["dispensable"]) % len(self.nodes)
             setting = setting._replace(dispensable=self.nodes[position])

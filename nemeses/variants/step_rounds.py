@@ -33,6 +33,14 @@ VARIANT = Variant(
         (("all", 1),),
         (
             Parameter(
+                "outage",
+                0,
+                100,
+                lambda _: 0,
+                doc="the recovery times for which the search keeps one fault",
+                optional=True,
+            ),
+            Parameter(
                 "dispensable",
                 0,
                 1 << 32,

@@ -24,13 +24,18 @@ class Episodes:
         self._setting = moves.setting
         self.strides = 4
         """in how many jumps a recovery time passes"""
-        self.delayed: tuple[Kind, str] | None = None
-        """the type and receiver of the messages that the episode holds back"""
+        self.delayed: set[tuple[Kind, str]] = set()
+        """the types and receivers of the messages that the episode holds back"""
+        self.echoes = 0
+        """the chance, in percent, that old messages of rare types follow a change of roles or a restart"""
         self.is_fair = False
         """whether progress is being tested, which no further fault may disturb"""
 
     def opening(self) -> Episode:
-        """Let the cluster form and serve, which shows the usual kinds of moments. A node may then fall behind."""
+        """Let the cluster form and serve, which shows the usual kinds of moments. A node may miss that, or more."""
+        if len(self._moves.names) > 2 and not self._setting.essential and self._moves.percent(12):
+            yield from self.go_on_without(self._moves.member(self._moves.names))
+            return
         yield from self.recover()
         if self._setting.has_small_limits and self._moves.percent(30):
             yield from self.fall_behind(self._moves.follower())
@@ -48,22 +53,25 @@ class Episodes:
             moves.crash(moves.draws.choice((absent, absent, *moves.names)))
             yield
         if absent in self._setting.essential:
-            yield from self._meanwhile(absent)
-            yield from self._take_back(absent)
+            yield from self.meanwhile(absent)
+            yield from self.take_back(absent)
             return
         early = [one for held in self._cluster.held.values() for one in held[-10:] if one[1] == absent]
         if not (yield from self.serve(absent, favoured)):
             yield from self.require_progress(absent)
             return
         if not moves.is_led:  # the write may have been acknowledged before it spreads
-            yield from self._pass_time(moves.others(absent), self._setting.recovery_us // self.strides)
+            yield from self.pass_time(moves.others(absent), self._setting.recovery_us // self.strides)
         yield from self._read_at_absent(absent, early)
+        if moves.percent(self.echoes):
+            moves.flood(lambda delivery: delivery[1] != absent, rarest=True)
+            yield
         if moves.percent(30):
-            yield from self._get_ahead(absent, moves.draws.between(1, 4))
+            yield from self.get_ahead(absent, moves.draws.between(1, 4))
         if moves.percent(35):
             yield from self.rely_on(absent)
         else:
-            yield from self._take_back(absent)
+            yield from self.take_back(absent)
 
     def rely_on(self, node: str) -> Episode:
         """Make the cluster depend on what a node remembers: cut off another one, and let this one take over."""
@@ -74,7 +82,7 @@ class Episodes:
             favoured = node if moves.percent(70) else moves.draws.choice(others)
             yield from self.go_on_without(moves.member(moves.leaders(peers) or peers), favoured)
         else:
-            yield from self._meanwhile(node)
+            yield from self.meanwhile(node)
 
     def delay(self) -> Episode:
         """Hold back the next message, and perhaps its copies, until other events have overtaken it."""
@@ -82,10 +90,10 @@ class Episodes:
         late = self._cluster.queue[0]
         kind, receiver, sender, _ = late
         moves.hold()
-        self.delayed = (kind, receiver) if moves.percent(60) else None
+        self.delayed = {(kind, receiver)} if moves.percent(60) else set()
         yield
-        yield from self._meanwhile(moves.draws.choice((sender, receiver)))
-        self.delayed = None
+        yield from self.meanwhile(moves.draws.choice((sender, receiver)))
+        self.delayed = set()
         moves.flood(lambda delivery: delivery is late, ["release"])
         yield
         if moves.percent(40):
@@ -96,8 +104,8 @@ class Episodes:
         self._moves.isolate(absent)
         yield
         if (yield from self.serve(absent)):
-            yield from self._get_ahead(absent, self._moves.draws.between(3, 7))
-        yield from self._take_back(absent, at_least=2)
+            yield from self.get_ahead(absent, self._moves.draws.between(3, 7))
+        yield from self.take_back(absent, at_least=2)
 
     def lose_writes(self, node: str) -> Episode:
         """Let the others act on what a node sends while its disk stalls. Then take what it has not synced."""
@@ -113,8 +121,8 @@ class Episodes:
                 moves.flood(lambda delivery: delivery[1] == node, ["repeat"], latest=True)
                 yield
             else:
-                yield from self._pass_time(moves.draws.shuffle(moves.names), self._setting.recovery_us // 12)
-            self._request_without("", moves.draws.choice(("write", "read")))
+                yield from self.pass_time(moves.draws.shuffle(moves.names), self._setting.recovery_us // 12)
+            self.request_without("", moves.draws.choice(("write", "read")))
             yield
         if node not in self._cluster.exposed:
             moves.add("sync", node)
@@ -135,21 +143,21 @@ class Episodes:
         ticking = moves.draws.shuffle(moves.others(absent) if moves.percent(70) else moves.names)
         ticking.sort(key=lambda node: node != favoured)
         if favoured and moves.is_led and moves.percent(50):
-            yield from self._pass_time([favoured], self._setting.recovery_us // 2)
+            yield from self.pass_time([favoured], self._setting.recovery_us // 2)
         replies = None
         for _ in range(3 * self.strides // 2 + 1):
-            if not moves.is_led or moves.leaders(moves.others(absent)):
+            if not moves.is_led or moves.leaders(moves.present(absent)):
                 if replies is None:
                     replies = yield from self._first_requests(absent)
                 elif self._cluster.replies == replies and moves.percent(60):
-                    self._request_without(absent)
+                    self.request_without(absent)
                     yield
                 if self._cluster.replies > replies:
                     return True
             for node in self._cluster.stalled:
                 if moves.percent(40):
                     moves.add("sync", node)
-            yield from self._pass_time(ticking, self._setting.recovery_us // self.strides)
+            yield from self.pass_time(ticking, self._setting.recovery_us // self.strides)
         return False
 
     def require_progress(self, absent: str) -> Episode:
@@ -164,8 +172,8 @@ class Episodes:
         self.is_fair = True
         replies = self._cluster.replies
         for _ in range(6):
-            yield from self._run_fairly()
-            self._request_without(absent)
+            yield from self.run_fairly()
+            self.request_without(absent)
             yield
             if self._cluster.replies > replies:
                 self.is_fair = False
@@ -186,39 +194,39 @@ class Episodes:
     def _run_to_the_end(self) -> Episode:
         """Keep the timers firing, because a jump to the end would cause an election, which may end a stall."""
         while True:
-            yield from self._run_fairly()
+            yield from self.run_fairly()
 
-    def _run_fairly(self) -> Episode:
-        """Let half a recovery time pass, even if no timer is due in it."""
+    def run_fairly(self, resting: str = "") -> Episode:
+        """Let half a recovery time pass, even if no timer is due in it. Those of ``resting`` do not fire."""
         moves = self._moves
         length_us = self._setting.recovery_us // 2
         end_us = moves.now_us + length_us
-        moves.add("run", number=length_us)
+        moves.add("run-without" if resting else "run", resting, number=length_us)
         yield
         moves.now_us = max(moves.now_us, end_us)
 
     def _first_requests(self, absent: str) -> Generator[None, None, int]:
         """Write, perhaps after a read, since a write may hide what is missing. Return the replies before it."""
         if self._moves.percent(30):
-            self._request_without(absent, "read")
+            self.request_without(absent, "read")
             yield
         replies = self._cluster.replies
-        self._request_without(absent)
+        self.request_without(absent)
         yield
         return replies
 
-    def _meanwhile(self, node: str) -> Episode:
+    def meanwhile(self, node: str) -> Episode:
         """Let requests, timeouts and a restart of ``node`` happen, in any order."""
         moves = self._moves
         for event in moves.draws.shuffle(("write", "write", "read", "time", "time", "crash"))[:4]:
             if event == "time":
                 length_us = self._setting.recovery_us * moves.draws.choice((1, 4, 10)) // 8
                 ticking = [name for name in moves.draws.shuffle(moves.names) if moves.percent(65)]
-                yield from self._pass_time(ticking, length_us)
+                yield from self.pass_time(ticking, length_us)
             elif event == "crash":
                 moves.crash(node)
             else:
-                self._request_without("", "write" if event == "write" else "read")
+                self.request_without("", "write" if event == "write" else "read")
             yield
 
     def _read_at_absent(self, absent: str, early: list[Delivery]) -> Episode:
@@ -235,35 +243,45 @@ class Episodes:
             moves.send("read", absent)
             yield
 
-    def _get_ahead(self, absent: str, writes: int) -> Episode:
+    def get_ahead(self, absent: str, writes: int) -> Episode:
         """Write without a node. Perhaps wait until the others have given it up, and have cleaned up."""
         moves = self._moves
         is_given_up = moves.percent(25)
         if is_given_up:
-            for _ in range(2):
-                moves.add("run-without", absent, number=3 * self._setting.recovery_us // 4)
-                yield
+            yield from self.give_up(absent)
         for _ in range(writes):
-            self._request_without(absent)
+            self.request_without(absent)
             yield
         if is_given_up:
             moves.add("run-without", absent, number=self._setting.recovery_us // 2)
             yield
 
-    def _take_back(self, absent: str, at_least: int = 0) -> Episode:
+    def give_up(self, absent: str) -> Episode:
+        """Let enough time pass for the others to take a node that is cut off for dead."""
+        for _ in range(2):
+            self._moves.add("run-without", absent, number=3 * self._setting.recovery_us // 4)
+            yield
+
+    def take_back(self, absent: str, at_least: int = 0) -> Episode:
         """Heal, and let the timers fire ``at_least`` this often."""
         moves = self._moves
         moves.focus = absent
         moves.add("heal")
         if moves.percent(25 if at_least else 60):
             moves.flood(lambda delivery: absent in delivery[1:3], ["release"])
+        elif moves.percent(15):
+            moves.drain_link(moves.some_node(moves.others(absent) or moves.names), absent)
         yield
         for _ in range(at_least + moves.draws.below(3)):
-            yield from self._pass_time([*moves.others(absent), absent], self._setting.recovery_us // 8)
+            yield from self.pass_time([*moves.others(absent), absent], self._setting.recovery_us // 8)
+        if moves.percent(self.echoes // 2):
+            moves.crash(absent)
+            moves.flood(lambda delivery: delivery[1] == absent, rarest=True)
+            yield
         if moves.percent(30):
             yield from self.rely_on(absent)
 
-    def _pass_time(self, nodes: list[str], length_us: int) -> Episode:
+    def pass_time(self, nodes: list[str], length_us: int) -> Episode:
         """Jump, and then fire the timers that are due, one node after the other."""
         moves = self._moves
         moves.now_us += length_us
@@ -271,9 +289,10 @@ class Episodes:
             moves.fire(node)
             yield
 
-    def _request_without(self, absent: str, action: Action = "write") -> None:
+    def request_without(self, absent: str, action: Action = "write") -> None:
         moves = self._moves
-        served = [node for node in self._setting.served if node != absent and self._cluster.nodes[node].up]
+        present = moves.present(absent)
+        served = [node for node in self._setting.served if node in present and self._cluster.nodes[node].up]
         if served:
             leaders = moves.leaders(served) if moves.percent(85) else ()
             moves.send(action, moves.member(leaders or served))

@@ -17,7 +17,7 @@ from harness.sim.manual_nodes import ManualNodes
 from harness.sim.network import ActiveFaults, SimLink
 from harness.sim.node import SimNode
 from harness.sim.step_faults import tag_of
-from nemeses.steps import Action, Step
+from nemeses.steps import CUE, Action, Step
 
 US = 1_000
 STRIDES = 4
@@ -110,6 +110,7 @@ class ManualCluster(ManualNodes[SimNode]):
             "sync": self._resume_disk,
             "kill": self._crash,
             "power-loss": self._crash,
+            "cue": self._cue,
         }
 
     def close(self) -> None:
@@ -150,6 +151,8 @@ class ManualCluster(ManualNodes[SimNode]):
                 self.passed.append(((SENT_UNSYNCED, "a reply"), node, ""))
 
     def traced(self, node: str, kind: str, data: dict[str, Any]) -> None:
+        if kind == "killed":
+            self.roles.pop(node, None)
         if kind != "role":
             self.passed.append(((TRACED, kind), node, ""))
         elif (role := str(data.get("role"))) != self.roles.get(node):
@@ -239,6 +242,10 @@ class ManualCluster(ManualNodes[SimNode]):
         if step.node not in self.stalled:
             return False
         self.queue.extend(self.stalled.pop(step.node))
+        return True
+
+    def _cue(self, step: Step) -> bool:
+        self.world.trace(step.node, CUE, {"name": step.name})
         return True
 
     def _crash(self, step: Step) -> bool:

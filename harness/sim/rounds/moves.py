@@ -33,6 +33,11 @@ class Setting(NamedTuple):
     """whether a few writes can leave a node too far behind for the usual way of catching up"""
     dispensable: str = ""
     """a node without which the others must serve"""
+    cues: Sequence[str] = ()
+    """the cue of each fault that waits for one"""
+    may_fail: int = 0
+    outage: int = 0
+    """for how many recovery times one of the faults is to last"""
 
 
 class Moves:
@@ -48,6 +53,8 @@ class Moves:
         self.now_us = 0
         self.focus = self.names[0]
         """the node that the last fault hit"""
+        self.cues = list(setting.cues)
+        """those that are still to be given"""
 
     def add(
         self, action: Action, node: str = "", peer: str = "", name: str = "", number: int = 0, when: str = ""
@@ -89,6 +96,10 @@ class Moves:
 
     def others(self, node: str) -> list[str]:
         return [other for other in self.names if other != node]
+
+    def present(self, absent: str) -> list[str]:
+        """Return the nodes from which ``absent`` is cut off, or else all others."""
+        return [node for node in self.names if (absent, node) in self.cluster.cut] or self.others(absent)
 
     # --- requests -----------------------------------------------------------------------------------------
 
@@ -179,10 +190,12 @@ class Moves:
         actions: Sequence[Action] = ("release", "repeat"),
         *,
         latest: bool = False,
+        rarest: bool = False,
     ) -> None:
         """Deliver old messages, at most one for each type and link, so that a rare one is as likely as a heartbeat.
 
-        A delivery costs far less than reaching a state does, so each state gets several.
+        A delivery costs far less than reaching a state does, so each state gets several. With ``rarest``, they are
+        of the types that were delivered least often.
         """
         ages: dict[tuple[Action, str, str, str], list[int]] = {}
         for action in actions:
@@ -194,9 +207,20 @@ class Moves:
                     newer[link] = newer.get(link, -1) + 1
                     if fits(delivery):
                         ages.setdefault((action, *link, name), []).append(newer[link])
-        for key in self.draws.shuffle(list(ages))[:FLOOD_MAX]:
+        keys = self.draws.shuffle(list(ages))
+        if rarest:
+            keys.sort(key=lambda key: len(self.cluster.delivered.get(key[3], ())))
+        for key in keys[:FLOOD_MAX]:
             age = self.draws.choice(ages[key][: 1 if latest else self.draws.choice((1, 3, 12))])
             self.add(*key, age, AT_ONCE if self.planned else "")
+
+    def drain_link(self, sender: str, receiver: str) -> None:
+        """Deliver what one link has held back: each type's oldest messages first, or its newest."""
+        link = receiver, sender
+        names = [name for name, held in self.cluster.held.items() for one in held if one[1:3] == link]
+        age = self.draws.choice((0, len(names)))
+        for name in self.draws.shuffle(names)[: 2 * FLOOD_MAX]:
+            self.add("release", sender, receiver, name, age, AT_ONCE if self.planned else "")
 
     # --- partitions and crashes ---------------------------------------------------------------------------
 
@@ -219,9 +243,21 @@ class Moves:
             self.add("cut", sides[0], sides[1])
 
     def isolate(self, node: str) -> None:
-        """Cut off a node, in place of any earlier partition and before any further delivery."""
-        if others := self.others(node):
-            self.add("cut", node, " ".join(others), when=AT_ONCE if self.planned else "")
+        """Cut off a node, in place of any earlier partition and before any further delivery.
+
+        If the rest can serve without two nodes, a second one may go with it.
+        """
+        side = [node]
+        if self.setting.may_fail > 1 and len(self.names) > 3 and self.percent(40):
+            side.append(self.member(self.others(node)))
+        if others := [other for other in self.names if other not in side]:
+            self.add("cut", " ".join(sorted(side)), " ".join(others), when=AT_ONCE if self.planned else "")
+
+    def cue(self, node: str) -> None:
+        """Begin one of the faults that wait for a cue, if any is left."""
+        if self.cues:
+            self.focus = node
+            self.add("cue", node, name=self.cues.pop(self.draws.below(len(self.cues))))
 
     def crash(self, node: str) -> None:
         self.add(self.draws.choice(("kill", "power-loss", "power-loss")), node)

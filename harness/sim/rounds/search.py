@@ -2,6 +2,7 @@
 
 - Time jumps, so that an election takes a few steps instead of dozens of heartbeats.
 - A *trap* waits for a kind of moment, such as a type of message, and injects a fault in the middle of that round.
+- Faults beside the rounds, such as a wipe, wait for a *cue*, so that traps and episodes can place them too.
 - Each run has a mixture of its own, and changes it now and then (swarm testing: Groce et al., ISSTA 2012).
 """
 
@@ -13,6 +14,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.planning.random_streams import Stream
+from harness.sim.rounds.compound_episodes import CompoundEpisodes
 from harness.sim.rounds.episodes import Episode, Episodes
 from harness.sim.rounds.manual_cluster import (
     BECAME,
@@ -45,6 +47,8 @@ TRANSFER_PERCENT = 25
 """the chance of a fault where a rare message recurs within a round, as the parts of a snapshot do"""
 SETTLE_PERCENT = 15
 """the chance that a fault in a transfer is the last, so that no other one repairs what it has left undone"""
+PLANNED_PERCENT = 30
+"""the chance that a stimulus or a trap's reaction is a fault which the run has planned: a cue or the long outage"""
 TRAP_WEIGHTS = {GETS: 3, BECAME: 3, REPLIED: 3, SENT_UNSYNCED: 3, SYNCS: 3, TRACED: 1}
 
 Move = Callable[[], None]
@@ -86,6 +90,11 @@ class Search:
     ) -> None:
         self._moves = Moves(setting, draws, cluster)
         self._episodes = Episodes(self._moves)
+        self._compound = CompoundEpisodes(self._moves, self._episodes)
+        self._outage = setting.outage
+        """the length of the long outage, until it begins"""
+        self._calm_until_us = 0
+        """when it ends"""
         self.planned = self._moves.planned
         self._setting = setting
         self._branches = sorted(branches, key=lambda branch: branch.at_us)
@@ -127,7 +136,7 @@ class Search:
                 self._continue_episode()
 
     def interrupts(self, moment: Moment, nth: int) -> bool:
-        kind, node, sender = moment
+        kind = moment[0]
         try:
             self._counts[kind] += 1
         except KeyError:
@@ -136,20 +145,21 @@ class Search:
             self._unserved = 0
         if self._branches:
             self._take_due_branches()
-        if self._episodes.is_fair:
-            return False
-        if self._target and self._target in (node, sender) and self._moves.percent(TARGET_PERCENT):
-            trap = self._new_trap(kind)._replace(at_sender=sender == self._target)
-            self._target = ""
-        elif kind in self._active_traps() and self._moves.percent(SPRING_PERCENT):
-            trap = self._active_traps().pop(kind)
-        elif nth > 1 and self._may_be_transfer(kind) and self._moves.percent(TRANSFER_PERCENT):
-            trap = self._new_trap(kind)
-        elif sender and self._is_lost(kind, node):
-            trap = _Trap(self._moves.hold, at_sender=False)
-        else:
-            return False
-        return self._spring(trap, moment, nth)
+        trap = None if self._episodes.is_fair else self._trap_at(moment, nth)
+        return trap is not None and self._spring(trap, moment, nth)
+
+    def _trap_at(self, moment: Moment, nth: int) -> _Trap | None:
+        kind, node, sender = moment
+        moves = self._moves
+        if self._target and self._target in (node, sender) and moves.percent(TARGET_PERCENT):
+            target, self._target = self._target, ""
+            return self._new_trap(kind)._replace(at_sender=sender == target)
+        if moves.now_us >= self._calm_until_us:
+            if kind in self._active_traps() and moves.percent(SPRING_PERCENT):
+                return self._active_traps().pop(kind)
+            if nth > 1 and self._may_be_transfer(kind) and moves.percent(TRANSFER_PERCENT):
+                return self._new_trap(kind)
+        return _Trap(moves.hold, at_sender=False) if sender and self._is_lost(kind, node) else None
 
     def _spring(self, trap: _Trap, moment: Moment, nth: int) -> bool:
         """Plan a trap's reaction before the other steps, and drop any jump in time. Return whether there is one."""
@@ -166,7 +176,8 @@ class Search:
             return False
         self.planned[0] = replace(self.planned[0], when=in_words(moment, nth))
         self.planned += (step for step in later if step.at_us <= now_us)
-        if self._may_be_transfer(kind) and moves.percent(min(nth, 3) * SETTLE_PERCENT):
+        may_settle = self._may_be_transfer(kind) and not self._outage and now_us >= self._calm_until_us
+        if may_settle and moves.percent(min(nth, 3) * SETTLE_PERCENT):
             self._episode = self._episodes.settle()
         return True
 
@@ -180,7 +191,7 @@ class Search:
 
     def _is_lost(self, kind: Kind, receiver: str) -> bool:
         if self._episode is not None:
-            return (kind, receiver) == self._episodes.delayed
+            return (kind, receiver) in self._episodes.delayed
         return (kind, receiver) in self._blocked or self._moves.percent(self._mixture.loss)
 
     def _stimulate(self) -> None:
@@ -200,6 +211,13 @@ class Search:
             self._unserved = 0
             self._begin(self._episodes.recover())
             return
+        if self._is_planned_fault_due():
+            moves.focus = moves.some_node(moves.names)
+            if self._outage:
+                self._planned_fault()
+            else:
+                self._begin(self._compound.prepare_cue(moves.focus))
+            return
         if moves.percent(mixture.partition):
             moves.partition()
         elif self._cluster.cut and moves.percent(20):
@@ -210,7 +228,8 @@ class Search:
         """Plan the first round of an episode, which takes the place of any other."""
         moves = self._moves
         self._episode = episode
-        self._episodes.delayed = None
+        self._calm_until_us = 0
+        self._episodes.delayed = set()
         self._episode_traps = {}
         if moves.percent(self._mixture.first_losses):
             lost = [kind for kind in self._counts if kind[0] is GETS and moves.percent(40)]
@@ -233,6 +252,7 @@ class Search:
         moves = self._moves
         choice = moves.draws.choice
         self._episodes.strides = choice((2, 4, 8))
+        self._episodes.echoes = choice((0, 20, 60))
         weights: dict[Move, tuple[int, ...]] = {
             moves.write: (6, 10),
             moves.read: (2, 5),
@@ -246,6 +266,8 @@ class Search:
             self._restart: (0, 2, 4),
             self._fail_over: (3, 8),
             self._fall_behind: (0, 0, 3),
+            self._lead_again: (0, 2) if self._setting.leader else (0,),
+            self._short_outage: (0, 0, 2),
         }
         return _Mixture(
             stimuli=[stimulus for stimulus, usual in weights.items() for _ in range(choice(usual))],
@@ -296,6 +318,8 @@ class Search:
     def _new_trap(self, kind: Kind) -> _Trap:
         moves = self._moves
         reactions: list[Move]
+        if self._cluster.replies and self._is_planned_fault_due():
+            return _Trap(self._planned_fault, at_sender=moves.percent(50))
         if kind[0] is SENT_UNSYNCED:
             reactions = [self._stall]
         else:
@@ -305,7 +329,7 @@ class Search:
             reactions += [self._isolate, moves.hold, moves.replace_message, moves.reorder]
             reactions += [self._delay] * 3
         if self._may_be_transfer(kind):
-            reactions += [self._leave_behind, self._crash] * 3
+            reactions += [self._leave_behind, self._crash, self._interrupt_transfer] * 3
         if kind[0] is SYNCS:
             reactions += [self._stall] * 4
         if kind[0] is REPLIED:
@@ -325,6 +349,32 @@ class Search:
 
     def _is_followed(self) -> bool:
         return self._moves.percent(self._mixture.episodes)
+
+    def _is_planned_fault_due(self) -> bool:
+        return bool(self._outage or self._moves.cues) and self._moves.percent(PLANNED_PERCENT)
+
+    def _planned_fault(self) -> None:
+        """Begin the long outage, which no trap may cut short, or else give a cue."""
+        moves = self._moves
+        if self._outage:
+            if moves.cues and moves.percent(40):
+                moves.cue(moves.focus)
+                moves.focus = moves.draws.choice(moves.names)
+            self._begin(self._compound.outage(moves.focus, self._outage))
+            self._calm_until_us = moves.now_us + self._outage * self._setting.recovery_us
+            self._outage = 0
+        elif moves.cues:
+            self._begin(self._compound.cue(moves.focus))
+
+    def _short_outage(self) -> None:
+        self._begin(self._compound.outage(self._moves.some_node(self._moves.names), 1))
+
+    def _lead_again(self) -> None:
+        moves = self._moves
+        self._begin(self._compound.lead_again(moves.member(moves.leaders(moves.names) or moves.names)))
+
+    def _interrupt_transfer(self) -> None:
+        self._begin(self._compound.interrupt_transfer(self._moves.focus))
 
     def _restart(self) -> None:
         self._moves.focus = self._moves.some_node(self._moves.names)
@@ -352,7 +402,13 @@ class Search:
             self._moves.isolate(self._moves.focus)
 
     def _crash(self) -> None:
-        self._moves.crash(self._moves.focus)
+        moves = self._moves
+        if moves.percent(15):
+            self._begin(self._compound.restart_twice(moves.focus))
+            return
+        moves.crash(moves.focus)
+        if moves.percent(self._episodes.echoes):
+            moves.flood(lambda delivery: delivery[1] == moves.focus, rarest=True)
         if self._is_followed() and self._moves.percent(70):
             self._begin(self._episodes.rely_on(self._moves.focus))
 

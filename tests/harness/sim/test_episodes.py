@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.sim import cluster as simulator
+from harness.sim.rounds.compound_episodes import CompoundEpisodes
 from harness.sim.rounds.episodes import Episodes
 from harness.sim.rounds.moves import Moves
 from nemeses.steps import Step
@@ -124,6 +125,35 @@ def test_a_node_that_falls_behind_misses_several_writes(play):
     steps = play(lambda moves, episodes: episodes.fall_behind(moves.follower()))
     actions = [step.do for step in steps]
     assert actions[actions.index("cut") : actions.index("heal")].count("write") > 3
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_leader_wins_its_role_back_before_old_messages_arrive(play, seed):
+    def story(moves, episodes):
+        [old] = moves.leaders(moves.names)
+        roles = [moves.leaders(moves.names)]
+        for _ in CompoundEpisodes(moves, episodes).lead_again(old):
+            roles.append(moves.leaders(moves.names))
+            yield
+        assert [] in roles
+        assert roles[-1] == [old]
+
+    assert play(story, seed)[-1].do in ("repeat", "release")
+
+
+def test_an_outage_keeps_the_timers_running_for_its_length(play):
+    steps = play(lambda moves, episodes: CompoundEpisodes(moves, episodes).outage("n1", 5))
+    assert sum(step.number for step in steps if step.do.startswith("run")) >= 3 * S
+
+
+@pytest.mark.parametrize(("nodes", "sizes"), [(4, {1}), (5, {1, 2})])
+def test_two_nodes_are_absent_only_if_the_rest_can_serve(play, nodes, sizes):
+    def story(moves, _):
+        for node in moves.names * 3:
+            moves.isolate(node)
+            yield
+
+    assert {len(step.node.split()) for step in play(story, nodes=nodes) if step.do == "cut"} == sizes
 
 
 def test_settling_ends_the_faults_at_once_and_then_heals(play):

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
+from checkers.faults import faults
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
 from harness.hunting.generate_stepped_run import branched_run
@@ -21,8 +22,8 @@ from harness.running.run import execute
 from harness.shrinking.search import shown, shrink
 from harness.shrinking.steps import written_down
 from harness.sim.storm_limit import EVENTS
-from nemeses.fault import Fault
-from nemeses.steps import AT_ONCE, Branch, Step
+from nemeses.fault import Fault, Trigger
+from nemeses.steps import AT_ONCE, CUE, Branch, Step
 from tests.harness.sim.rounds import ELECT, WRITE, S, generated, recorded, scripted, taken
 
 
@@ -108,6 +109,28 @@ def test_a_follower_may_drop_entries_whose_acknowledgement_never_left(seed):
     )
     spec.options["config"] = {"append_entries_max": 1}
     assert not signs(recorded(replace(spec, seed=seed, concurrency="4n")).results())
+
+
+@pytest.mark.parametrize(
+    ("name", "hold_ms", "expected"),
+    [("stop", 200, [("n2", 1500, 1700)]), ("stop", 9000, [("n2", 1500, 3000)]), ("other", 200, [])],
+)
+def test_a_cue_begins_the_fault_that_waits_for_it_at_its_node(name, hold_ms, expected):
+    spec = scripted(ELECT, Step(3 * S // 2, "cue", "n2", name=name))
+    trigger = Trigger(CUE, {"name": "stop"}, hold_ms=hold_ms)
+    spec.faults.append(
+        Fault(start_ms=0, stop_ms=3000, family="kill", shape="one", target="one", trigger=trigger)
+    )
+    begun = [one for one in faults(recorded(spec).history) if one.family == "kill" and one.start]
+    assert [(*one.targets, one.start.time // 10**6, one.stop.time // 10**6) for one in begun] == expected
+
+
+def test_no_node_fails_for_good_in_a_run_that_corrupts_another():
+    space = prepare(RunSpec()).space
+    runs = (generated(space, seed).faults for seed in range(200))
+    corrupting = [run for run in runs if any(one.shape in ("bit-flip", "lost-snapshots") for one in run)]
+    assert corrupting
+    assert not any(one.permanent for run in corrupting for one in run)
 
 
 def test_requests_of_steps_continue_the_sessions_of_a_few_clients():
