@@ -2,14 +2,15 @@
 
 A trace names an entry by its identity, ``client:msg_id`` (nodes/README.md). The client of process 4 is ``c4``, and
 its ``msg_id`` counts that process's operations from 1. So ``c4:12`` is process 4's 12th operation, and the history
-has its key, its value and its outcome.
+has its key, its value and its outcome. A name may also have a label, and an offset of the numbers (``ClientName``).
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -25,6 +26,30 @@ SETUP_CLIENT = "c1000000000"
 """the client that sends the requests before the first operation; they are not in the history"""
 
 _SUFFIX = {1: "st", 2: "nd", 3: "rd"}
+_CLIENT = re.compile(r"c(\d+)|c(.*)~(\d+)([+-]\d+)")
+
+
+class ClientName(NamedTuple):
+    """The client of a process: ``c4``, or ``cLABEL~4+98`` if it has a label or its first ``msg_id`` is 99."""
+
+    process: int
+    label: str = ""
+    offset: int = 0
+
+    def __str__(self) -> str:
+        is_plain = not self.label and not self.offset
+        return f"c{self.process}" if is_plain else f"c{self.label}~{self.process}{self.offset:+}"
+
+    @staticmethod
+    def parse(client: str) -> ClientName | None:
+        match = _CLIENT.fullmatch(client)
+        return ClientName(int(match[1] or match[3]), match[2] or "", int(match[4] or 0)) if match else None
+
+
+def plain_name(client: str) -> str:
+    """Return a client's name without a label and an offset."""
+    name = ClientName.parse(client) if "~" in client else None
+    return client if name is None else f"c{name.process}"
 
 
 def ordinal(n: int) -> str:
@@ -35,9 +60,10 @@ def ordinal(n: int) -> str:
 def parse(identity: str) -> tuple[int, int] | None:
     """Parse an entry id such as ``c4:12`` into (process, 1-based operation number); None if it is no client's."""
     client, _, number = identity.rpartition(":")
-    if not client.startswith("c") or not client[1:].isdecimal() or not number.isdecimal():
+    name = ClientName.parse(client)
+    if name is None or client == SETUP_CLIENT or not number.removeprefix("-").isdecimal():
         return None
-    return (int(client[1:]), int(number)) if client != SETUP_CLIENT else None
+    return name.process, int(number) - name.offset
 
 
 def named(identity: str) -> str:
@@ -70,11 +96,11 @@ def resolved(result: Result, history: Sequence[Op]) -> Result:
 def _by_identity(found: Sequence[Operation], wanted: set[str]) -> dict[str, Operation]:
     counts: dict[int | str, int] = {}
     known: dict[str, Operation] = {}
+    identities: dict[object, str] = {parse(str(identity)): identity for identity in sorted(wanted, key=str)}
     for operation in found:
         process = operation.invoke.process
         counts[process] = number = counts.get(process, 0) + 1
-        identity = f"c{process}:{number}"
-        if identity in wanted:
+        if identity := identities.get((process, number)):
             known[identity] = operation
     return known
 

@@ -335,6 +335,15 @@ class System(msgspec.Struct, frozen=True):
     """names of the settings that may differ between nodes. Some short runs choose them for each node, with ``tuned``
     and ``small``. The functions that take a ``config``, except ``build``, get only the shared values
     """
+    any_data: bool = False
+    """whether nodes take any JSON of up to 20 kB as a value, any string or 64-bit integer as a key, and any client
+    name and ``msg_id``. Hunts then set ``unusual_data``. With larger values, they raise those of the ``small`` limits
+    whose names contain ``bytes`` or ``chars``
+    """
+    overload: Mapping[str, Sequence[Any]] | None = None
+    """setting -> values with which nodes soon work off a thousand requests. Hunts choose among them, in place of the
+    ``small`` limits, for runs with ``request:burst`` or hundreds of items. None: there are no such runs
+    """
     _aliased: tuple[Any, ...] = ()
 
     def __post_init__(self) -> None:

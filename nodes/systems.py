@@ -46,6 +46,7 @@ def completed(system: System, known: Iterable[System] = OWN) -> System:
         for name in System.__struct_fields__
         if name != "_aliased" and getattr(system, name) != getattr(silent, name)
     }
+    said |= {"any_data": system.any_data, "overload": system.overload}  # it may have a store of its own
     if "tuned" in said:  # its settings may be of another type
         said = {"small": system.small, "drift_ppm": system.drift_ppm, "per_node": system.per_node, **said}
     for kin in known if "monitors" not in said else ():

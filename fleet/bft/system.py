@@ -39,6 +39,8 @@ SYSTEM = replace(
     checker_options=lambda n, given: {**BFT.checker_options(n, given), "grace_ms": config.grace_ms(given)},
     drift_ppm=constant(0),  # block time needs synchronized clocks, and a drift leaves them apart for good
     sign=partial(sign, by=BY),  # as the operator
+    any_data=False,
+    overload=None,
     signs_replies=True,
     defaults={"workload": "tasks"},
 )

@@ -5,7 +5,7 @@ All times are multiples of the system's recovery time. The faults are part of th
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from copy import copy
 from functools import cache, partial
 from typing import Any, get_args
@@ -19,8 +19,10 @@ from harness.planning.node_settings import random_node_settings
 from harness.planning.promises import is_weak
 from harness.planning.random_settings import tuned_config
 from harness.planning.random_streams import Stream, Streams
+from harness.planning.run_options import MALFORMED, SEED_MAX, UNUSUAL_DATA, VALUE_BYTES
 from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
+from harness.planning.system_registry import upgraded_from
 from harness.planning.upgrades import is_upgrade
 from nemeses import registry as nemeses
 from nemeses.aiming import without_leader
@@ -31,7 +33,7 @@ from nemeses.permanent import permanent_faults
 from nemeses.types import request, step
 from nemeses.types.clock import within_drift
 from nemeses.types.disk import LOST_SNAPSHOTS
-from nodes.description import System, no_tuning
+from nodes.description import Draws, System, no_tuning
 from workloads import registry as workloads
 
 NODES_MIN, NODES_MAX = 3, 10
@@ -61,6 +63,10 @@ TWO_BYZANTINE_PPM = 40_000
 """the share of the runs whose cluster tolerates two Byzantine nodes, if any does. Each costs several usual runs"""
 PER_NODE_PPM = 150_000
 """the share of the runs in which nodes have different settings, if the protocol allows that"""
+UNUSUAL_PPM, RARE_PPM, RARE_REQUESTS = 400_000, 200_000, 16
+"""the share of the runs with unusual data, if the protocol takes it, and of those that end with rare requests"""
+PIECES_MAX, PIECE_BYTES_MAX = 4, 1 << 15
+"""the most pieces into which small limits may cut a large value, unless each has this size"""
 SPARES = 2
 CHANGING_PPM = 330_000
 """the share of the runs in which members change, if they can"""
@@ -245,6 +251,9 @@ def short_settings(
         options["batch_us"] = trip_us // 8
     if not draws.below(16):
         options["malformed"] = 12
+    options |= _unusual_data(spec, system)
+    if size := VALUE_BYTES.of(spec):
+        system = replace(system, small=partial(_small_for_size, system, size))
     config = tuned_config(spec, system, draws, trip_us, sync_us, small=small)
     aside = Streams(spec.seed).stream("node settings")
     if system.per_node and small and spec.upgrade_from is None and aside.chance(PER_NODE_PPM):
@@ -264,6 +273,28 @@ def short_settings(
         faulty = max(1, system.may_lie(spec.nodes))
         answer_s = max(answer_s, client_timeout_s(recovery_s / slower * faulty**2, slower))
     return options, recovery_s, answer_s
+
+
+def is_declared(spec: RunSpec, system: System, field: str) -> bool:
+    """Return whether the protocol sets a field of ``System``, and the earlier version of an upgrade sets it alike."""
+    value = getattr(system, field)
+    return value not in (None, False) and value == getattr(upgraded_from(spec) or system, field)
+
+
+def _unusual_data(spec: RunSpec, system: System) -> dict[str, int]:
+    """Choose the options for unusual data. They leave the seed's other choices as they are."""
+    draws = Streams(spec.seed).stream("unusual data")
+    if not is_declared(spec, system, "any_data") or not draws.chance(UNUSUAL_PPM):
+        return {}
+    options = {UNUSUAL_DATA.name: draws.between(1, SEED_MAX)}
+    return options | {MALFORMED.name: RARE_REQUESTS} if draws.chance(RARE_PPM) else options
+
+
+def _small_for_size(system: System, size: int, draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
+    """Choose small limits, but none in bytes that would take hundreds of messages for a value of ``size``."""
+    limits = system.small(draws, config)
+    sizes = (name for name in limits if type(limits[name]) is int and ("bytes" in name or "chars" in name))
+    return limits | {name: max(limits[name], min(size // PIECES_MAX, PIECE_BYTES_MAX)) for name in sizes}
 
 
 def keeps_sessions(system: System, config: dict[str, Any]) -> bool:

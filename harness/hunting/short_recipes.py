@@ -4,6 +4,13 @@ from __future__ import annotations
 
 from harness.hunting.focus import focused_ppm, focused_run, run_with_setting
 from harness.hunting.generate_dense_run import DENSE_STREAM, dense_ppm, dense_run
+from harness.hunting.generate_loaded_run import (
+    may_be_overloaded,
+    may_have_mixed_sizes,
+    overloaded_run,
+    run_with_many_items,
+    run_with_mixed_sizes,
+)
 from harness.hunting.generate_short_run import FRESH_RECIPES
 from harness.hunting.generate_stepped_run import may_be_stepped, stepped_ppm, stepped_run
 from harness.hunting.generate_strained_run import drifting_run, heavy_run, may_be_heavy
@@ -13,6 +20,9 @@ from harness.hunting.recipe import Draft, Recipe
 from harness.hunting.space import drifts_as_byzantine, tampers
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
+
+CLIENTS = ("rate", "time_limit", "concurrency", "op_timeout")
+"""the fields of a run that say how its clients behave"""
 
 
 def _dense(draft: Draft, _: Stream) -> RunSpec:
@@ -38,19 +48,30 @@ def _with_setting(draft: Draft, draws: Stream) -> RunSpec | None:
 
 
 RECIPES = (
-    Recipe("large-values", heavy_run, 12_000, may_be_heavy, sets=("op_timeout",), stream="strained"),
+    Recipe(
+        "large-values",
+        heavy_run,
+        12_000,
+        may_be_heavy,
+        sets=("op_timeout",),
+        stream="strained",
+        gives_leads=True,
+    ),
     Recipe("drift", drifting_run, 60_000, lambda draft: drifts_as_byzantine(draft.space), stream="strained"),
     Recipe("focused", _focused, focused_ppm, stream="derive"),
     Recipe(
         "setting", _with_setting, 300_000, lambda draft: bool(draft.space.focused_settings), gives_leads=True
     ),
+    Recipe("overload", overloaded_run, 25_000, may_be_overloaded, sets=CLIENTS, gives_leads=True),
+    Recipe("many-items", run_with_many_items, 8_000, may_be_overloaded, sets=CLIENTS, gives_leads=True),
+    Recipe("mixed-sizes", run_with_mixed_sizes, 40_000, may_have_mixed_sizes, sets=CLIENTS, gives_leads=True),
     Recipe("tamper", tampered_run, 250_000, lambda draft: tampers(draft.space), gives_leads=True),
     Recipe(
         "steps",
         stepped_run,
         stepped_ppm,
         may_be_stepped,
-        sets=("rate", "time_limit", "concurrency", "op_timeout"),
+        sets=CLIENTS,
         gives_leads=True,
     ),
     Recipe("dense", _dense, dense_ppm, stream=DENSE_STREAM, gives_leads=True),

@@ -28,6 +28,7 @@ FIELDS = (
     *("sessions", "sessionless", "session_s", "snapshot_entries", "cache_bytes", "serves"),
     *("tolerates", "may_fail", "may_lie", "may_replace", "groups", "needs", "nodes_min"),
     *("cuts", "full_mesh", "half_connected", "timeouts_grow", "drift_ppm", "large_values"),
+    "any_data",
     *("settle_s", "recovery_s", "lease_s", "standstill_s", "detection_s", "replacement_s"),
 )
 """the checks: invariants, checkers, promises, and the faults and delays that are tolerated"""

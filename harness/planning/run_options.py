@@ -22,6 +22,7 @@ REQUESTS_MAX = 10_000
 BATCH_US_MAX = 1_000_000
 VALUE_BYTES_MAX = 4_000_000
 BYTES_S_MAX = 1 << 40
+SEED_MAX = 1_000_000
 
 Links = Literal["inside", "gateway"]
 """Where link faults between containers are injected: inside their network namespaces, or at a gateway."""
@@ -128,6 +129,7 @@ SHORT = Option("short", BOOLEAN, default=False, scope=SIMULATION)
 BATCH_US = Option("batch_us", _count(0, BATCH_US_MAX, "microseconds"), 0, SIMULATION)
 MALFORMED = Option("malformed", _count(0, REQUESTS_MAX, "requests"), 0, SIMULATION)
 VALUE_BYTES = Option("value_bytes", _count(0, VALUE_BYTES_MAX, "bytes"), 0)
+UNUSUAL_DATA = Option("unusual_data", _count(0, SEED_MAX, "as a seed"), 0, SIMULATION)
 LINK_BYTES_S = Option("link_bytes_s", _count(0, BYTES_S_MAX, "bytes per second"), 0, SIMULATION)
 WAKE: Option[Wake] = Option("wake", _choice(Wake), "in-order", SIMULATION)
 AGREE_S: Option[float | None] = Option("agree_s", DURATION_OR_ZERO, None, POLLED)

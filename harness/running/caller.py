@@ -9,6 +9,7 @@ from typing import Any, Protocol
 
 from checkers.formatting import canonical
 from checkers.liveness.service import REJECTED_FIRST, REJECTED_LAST
+from checkers.requests import ClientName
 from harness.runtime import Believe
 from nodes.description import Translate
 from workloads.port import CallError, CallTimeoutError
@@ -97,7 +98,7 @@ class Caller:
 
     ``answers`` is the number of identical replies required. It exceeds 1 for Byzantine systems, and each request
     then goes to all nodes. ``sign(client, msg_id, body)`` adds the client's signature. ``translate`` converts
-    requests for a system with a different protocol.
+    requests for a system with a different protocol. ``naming`` gives a process another name and numbering.
 
     If the system deduplicates requests (``sessions``), an unanswered request is retried at the next node with the
     same id until ``timeout_ns`` has passed. A failure is definite only if every attempt definitely failed.
@@ -117,13 +118,15 @@ class Caller:
         pause_ns: int = PAUSE_NS,
         sessionless: Container[str] = (),
         signs_replies: bool = False,
+        naming: Callable[[int], ClientName] | None = None,
     ) -> None:
+        name = naming(process) if naming is not None and isinstance(process, int) else None
         self._signs_replies = signs_replies
         self._sessionless = sessionless
         self._pause_ns = pause_ns
         self._runtime = runtime
         self._nodes = nodes
-        self._client = client_name(process)
+        self._client = client_name(process) if name is None else str(name)
         self._timeout_ns = timeout_ns
         self._sessions = sessions
         self._answers = answers
@@ -144,7 +147,7 @@ class Caller:
                 sessionless=sessionless,
                 signs_replies=signs_replies,
             )
-        self._msg_id = 0
+        self._msg_id = 0 if name is None else name.offset
         self.on_request: Callable[[Mapping[str, Any]], None] | None = None
         self.answered_by: str | None = None
         """The node that sent the last reply; None if a quorum of replies was required."""

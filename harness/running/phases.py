@@ -14,7 +14,7 @@ from checkers.faults import faults as recorded_faults
 from harness.errors import UsageError
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
-from harness.planning.run_options import RETRIES, VALUE_BYTES
+from harness.planning.run_options import RETRIES, UNUSUAL_DATA, VALUE_BYTES
 from harness.planning.spec import SECOND
 from harness.planning.timeouts import set_up_s, settle_s, setup_timeout_s
 from harness.running import requests
@@ -33,6 +33,8 @@ from harness.running.recovery_wait import repeat_failed_reads, repeat_lagging_re
 from harness.running.request_needs import RequestNeeds
 from harness.running.self_checks.audit import Attempts, Outcomes, raise_on, unhealed
 from harness.running.self_checks.ledger import Ledger
+from harness.running.unusual_data import READS, UnusualData, unusual_client
+from nodes.description import Translate
 from workloads.generators import Gen
 from workloads.generators.timing import TimeLimit
 
@@ -261,18 +263,28 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
         answers=(bug and bug.answers) or system.answers(len(cluster.nodes)),
         sign=partial(system.sign, config) if system.sign else None,
         signs_replies=system.signs_replies,
-        translate=with_large_values(
-            system.translate, VALUE_BYTES.of(planned.spec), is_random=not planned.spec.simulated
-        ),
+        translate=_translation(planned),
+        naming=partial(unusual_client, seed) if (seed := UNUSUAL_DATA.of(planned.spec)) else None,
         sessionless=tuple(system.sessionless),
         pause_ns=planned.spec.short_ns // SHORT_PAUSES or PAUSE_NS,
     )
 
 
+def _translation(planned: Plan) -> Translate | None:
+    """Return what turns the workload's requests into those that the nodes get."""
+    spec, workload, translate = planned.spec, planned.workload, planned.sut.translate
+    seed, size = UNUSUAL_DATA.of(spec), VALUE_BYTES.of(spec)
+    if seed and spec.workload in READS:
+        return UnusualData(seed, spec.workload, workload.requests, size, translate)
+    return with_large_values(translate, size, is_random=not spec.simulated)
+
+
 def setup_caller(planned: Plan, cluster: Cluster, wire: Wire) -> Caller:
     """Return the sender of setup requests. The run's own clients may give up before a forwarded request returns."""
     timeout_s = setup_timeout_s(planned)
-    return caller_of(planned, cluster)(wire, process=SETUP_PROCESS, timeout_ns=int(timeout_s * SECOND))
+    return caller_of(planned, cluster)(
+        wire, process=SETUP_PROCESS, timeout_ns=int(timeout_s * SECOND), naming=None
+    )
 
 
 def routing_of(planned: Plan, cluster: Cluster) -> LeaderRouting | None:

@@ -13,7 +13,7 @@ from checkers.liveness.positions import SCALES, position
 from harness.errors import HarnessError, UsageError, as_usage_error
 from harness.planning.node_settings import config_of
 from harness.planning.random_streams import Streams
-from harness.planning.run_options import BATCH_US, LINK_BYTES_S, WAKE
+from harness.planning.run_options import BATCH_US, CONFIG, LINK_BYTES_S, WAKE
 from harness.planning.spec import INTERVAL_S, SECOND, RunSpec
 from harness.planning.subject import fair_damage
 from harness.running.caller import expel, farewell
@@ -158,7 +158,7 @@ class SimCluster:
         self._pace = Pace(limit(spec), self.world.trace)
         self._traps = Traps(self.world, self)
         served = tuple(node for group in system.groups if group.serves for node in group.nodes)
-        self._prompts = Prompts(self.world, system, served or self.nodes, self._request)
+        self._prompts = Prompts(self.world, system, served or self.nodes, self._request, CONFIG.of(spec))
         recovery_us = max(1_000, round((spec.recovery_s or INTERVAL_S) * 1e6))
         # Another version's invariant may be one that a change relaxes on purpose.
         stops_early = spec.checks_from is None

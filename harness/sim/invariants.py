@@ -91,9 +91,10 @@ class Invariants:
     def _report(self, node: str, invariant: object, violation: _Violation) -> None:
         self.violated = True
         name = getattr(invariant, "__name__", type(invariant).__name__)
-        self._world.trace(
-            node, "invariant", {"name": name, "why": one_line(violation.why), **violation.source}
-        )
+        world, only = self._world, self._world.only
+        world.only = only and "invariant"  # a trace that takes only crashes takes this failure too
+        world.trace(node, "invariant", {"name": name, "why": one_line(violation.why), **violation.source})
+        world.only = only
 
     def conclude(self) -> None:
         """Record how many steps were checked, without which the checker cannot say that the invariants held."""

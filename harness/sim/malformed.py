@@ -1,7 +1,8 @@
 """Sends malformed requests at the end of a simulated run, and then restarts every node. No node may fail.
 
 Each request is one that a client sent, with one field missing or of another type. Such a request may still be valid
-and change the data, so this happens after the final reads, and the trace records nothing of it but failures.
+and change the data, so this happens after the final reads, and the trace records nothing of it but failures:
+crashes and violated invariants. With ``unusual_data``, most requests are rare ones instead (rare_requests.py).
 """
 
 from __future__ import annotations
@@ -11,9 +12,11 @@ from contextlib import suppress
 from typing import Any
 
 from harness.planning.random_streams import Stream
+from harness.planning.run_options import UNUSUAL_DATA
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
 from harness.sim.cluster import SimCluster
+from harness.sim.rare_requests import rare_requests
 from nodes import panics
 from workloads.port import CallTimeoutError
 
@@ -45,8 +48,11 @@ async def send_malformed(subject: Subject, cluster: SimCluster, count: int) -> N
     cluster.world.only = panics.KIND
     sent = list(cluster.examples.values())
     patience_ns = int(subject.spec.op_timeout * SECOND) // 4
+    rare = rare_requests(draws, system, cluster.members) if UNUSUAL_DATA.of(subject.spec) else None
     for msg_id in range(1, count + 1):
-        body = spoiled(draws, draws.choice(sent) if sent else {}, sorted(system.requests))
+        body = next(rare) if rare else draws.choice(sent) if sent else {}
+        if not rare or not draws.below(4):
+            body = spoiled(draws, body, sorted(system.requests))
         cluster.world.context = {"request": repr(body)[:REQUEST_MAX]}
         if system.sign is not None:
             body = system.sign(subject.config, CLIENT, msg_id, body)

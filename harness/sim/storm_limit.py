@@ -14,6 +14,7 @@ import msgspec
 
 from harness.planning.spec import SECOND, RunSpec
 from nemeses.steps import TICK_NS
+from nemeses.types.request import BURST
 from nodes.kernel import Event, Receive, Request, Timer
 
 EVENTS = 10_000
@@ -30,7 +31,8 @@ SHOWN_MAX = 8
 
 def limit(spec: RunSpec) -> int:
     """Return how many events a node may handle in a virtual second."""
-    return EVENTS + int(EVENTS_AN_OPERATION * spec.rate * len(spec.node_names()))
+    at_once = sum(int(fault.parameters.get("clients", 0)) for fault in spec.faults if fault.shape == BURST)
+    return EVENTS + int(EVENTS_AN_OPERATION * (spec.rate + at_once) * len(spec.node_names()))
 
 
 class Budget(msgspec.Struct):

@@ -9,6 +9,7 @@ from harness.sim.event_loop import World
 from harness.sim.step_faults import Armed
 from nemeses.types.request import (
     AFTER_RESTART,
+    BURST,
     CUT_OFF,
     HAND_OVER,
     NEW_LEADER,
@@ -37,8 +38,15 @@ class Prompts:
     """
 
     def __init__(
-        self, world: World, system: System, nodes: tuple[str, ...], deliver: Callable[[str, Asked], None]
+        self,
+        world: World,
+        system: System,
+        nodes: tuple[str, ...],
+        deliver: Callable[[str, Asked], None],
+        config: dict[str, Any],
     ) -> None:
+        self._config = config
+        self._burst_clients = 0
         self.prompt: Callable[..., bool] = lambda *_: False
         self.armed: list[Armed] = []
         self._world = world
@@ -54,6 +62,8 @@ class Prompts:
 
     def arm(self, armed: Armed) -> None:
         self.armed.append(armed)
+        if armed.trap.shape == BURST:
+            self._burst(armed)
         if armed.trap.shape == HAND_OVER and self._system.hand_over and self._leaders:
             draws = self._world.streams.stream("hand-over")
             node = self._leaders[-1] if draws.below(3) else draws.choice(self._nodes)
@@ -63,6 +73,22 @@ class Prompts:
             )
             self._transfers[msg_id] = strike
             armed.strikes.append(strike)
+
+    def _burst(self, armed: Armed) -> None:
+        """Send each request to one target in turn, or to all of them if clients need several answers."""
+        system, world, parameters = self._system, self._world, armed.trap.parameters
+        targets = [node for node in armed.trap.nodes if node in self._nodes]
+        for number in range(parameters["clients"] if targets else 0):
+            self._burst_clients += 1
+            client = f"{BURST}-{self._burst_clients}"
+            body: dict[str, Any] = {"type": "read", "key": BURST}
+            if parameters["keys"]:
+                body = {"type": "write", "key": f"{BURST}-{number % parameters['keys']}", "value": number}
+            if system.sign is not None:
+                body = system.sign(self._config, client, 1, body)
+            for node in targets if system.answers(len(self._nodes)) > 1 else [targets[number % len(targets)]]:
+                world.at(world.time, self._deliver, node, (client, 1, body))
+        armed.strikes += [Strike(world.time, node, "a burst of requests") for node in targets]
 
     def replied(self, msg_id: int, body: dict[str, Any]) -> None:
         """Note the reply to a request of ``OPERATOR``."""

@@ -11,6 +11,7 @@ from nemeses.types.step import StepPort, observed, trapped
 
 NEW_LEADER, OLD_LEADER, RETRY, HAND_OVER = "new-leader", "old-leader", "retry", "hand-over"
 READ_BACK, AFTER_RESTART, CUT_OFF = "read-back", "after-restart", "cut-off"
+BURST = "burst"
 FOLLOW_UPS = (NEW_LEADER, OLD_LEADER, READ_BACK, AFTER_RESTART, CUT_OFF)
 """the variants that only start operations of the workload early. A pinned run lists those instead"""
 
@@ -21,6 +22,7 @@ _PHRASES = {
     READ_BACK: Phrase("another node", "", "was sent a read just after each write"),
     AFTER_RESTART: Phrase("each restarted node", "", "was sent requests immediately"),
     CUT_OFF: Phrase("each node that was cut off", "", "was sent writes immediately"),
+    BURST: Phrase("many clients", "", "sent requests at once"),
     HAND_OVER: Phrase("the leader", "", "was asked to transfer leadership"),
 }
 
@@ -54,6 +56,18 @@ FAMILY = Family(
             2,
             succession=True,
             if_tolerated=True,
+        ),
+        Shape(
+            BURST,
+            "many new clients each send one `write` or `read` at once, outside the history",
+            0,
+            (("one", 1), ("all", 1)),
+            (
+                Parameter("clients", 1, 2_000, lambda _: 200, doc="how many clients"),
+                Parameter(
+                    "keys", 0, 2_000, lambda _: 200, doc="how many keys of their own they write; 0: they read"
+                ),
+            ),
         ),
     ),
     trapped,

@@ -10,6 +10,7 @@ from nodes.bft import config
 from nodes.bft.bugs import BUGS
 from nodes.bft.config import BftConfig
 from nodes.bft.invariants import CatchUp, Duties, Execution, Recovery, Responses, Timeouts, Voting
+from nodes.bft.invariants.store import Store
 from nodes.bft.lies import LIES
 from nodes.bft.member import Member
 from nodes.bft.messages import BftMessage, BftRecord, command_bytes
@@ -73,9 +74,18 @@ SYSTEM = System(
         "growth",
     ),
     bugs=BUGS,
-    step_invariants=(Voting, Execution, Responses, CatchUp, Timeouts, Duties, Recovery),
+    step_invariants=(Voting, Execution, Responses, CatchUp, Timeouts, Duties, Recovery, Store),
     tuned=config.tuned,
     small=config.small,
+    any_data=True,
+    overload={
+        "batch_max": (64, 300, 2000),
+        "chunk_chars": (4_000, 1 << 20),
+        "pool_max": (100, 10_000, 10_000),
+        "batch_bytes": (4 << 20,),
+        "large_bytes": (64 << 10,),
+        "window_bytes": (4 << 20,),
+    },
     timeouts_grow=True,
     large_values=True,
     cache_bytes=lambda n: 4000 * HEIGHTS * n,  # the vote_log, at several rounds for each height

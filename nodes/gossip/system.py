@@ -52,6 +52,14 @@ SYSTEM = System(
     ),
     tuned=config.tuned,
     small=config.small,
+    any_data=True,
+    overload={
+        "message_bytes_max": (2_000, 1 << 14, 1 << 18),
+        "early_updates_max": (100, 1000, 4000),
+        "joined_updates_max": (50, 200),
+        "repair_messages_max": (16, 500, 1000),
+        "idle_records_max": (50, 1000),
+    },
     per_node=frozenset(
         {"gossip_nodes", "retransmit_mult", "indirect_checks", "idle_records_max", "tags", "new_writer"}
     ),

@@ -10,6 +10,7 @@ from nodes.raft.bugs import BUGS
 from nodes.raft.config import RaftConfig
 from nodes.raft.core import CANDIDATE, FOLLOWER, LEADER, Raft
 from nodes.raft.invariants import RaftState
+from nodes.raft.invariants.store import Store
 from nodes.raft.messages import RaftMessage, RaftRecord
 from nodes.raft.service import MEMBERS, TRANSFER
 from nodes.sessions import LASTS_MS
@@ -39,9 +40,19 @@ SYSTEM = System(
     # The "membership" checker expects failure detection, but Raft only reports the configured members.
     promises=Promises(unclaimed=["membership"]),
     bugs=BUGS,
-    step_invariants=(RaftState,),
+    step_invariants=(RaftState, Store),
     tuned=config.tuned,
     small=config.small,
+    any_data=True,
+    overload={
+        "append_entries_max": (64, 300, 2000),
+        "append_bytes_max": (8_000, 1_000_000),
+        "inflight_bytes_max": (20_000, 8_000_000),
+        "log_entries_max": (50, 100, 100_000),
+        "log_bytes_max": (64_000_000,),
+        "snapshot_piece_bytes": (4_000, 1_000_000),
+        "waiting_bytes_max": (8_000, 64_000_000, 64_000_000),
+    },
     per_node=frozenset(
         {
             "append_entries_max",

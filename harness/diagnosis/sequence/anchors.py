@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple, TypeVar
 
 from checkers.record import TraceEvent
+from checkers.requests import plain_name
 from harness.diagnosis import prose
 from harness.diagnosis.event_descriptions import trace_words
 from harness.diagnosis.findings import Findings
@@ -91,7 +92,7 @@ def _of_operation(graph: Graph, operation: Operation, *, is_wrong: bool) -> Iter
     client = f"c{invoke.process}"
     until = operation.complete.time if operation.complete else graph.steps[-1].time_ns
     during = [step for step in graph.steps if invoke.time <= step.time_ns <= until]
-    requests = [(step, one) for step in during for one in step.received if one.src == client]
+    requests = [(step, one) for step in during for one in step.received if plain_name(one.src) == client]
     if not requests:
         return
     msg_id = requests[-1][1].body.get("msg_id")
@@ -101,7 +102,7 @@ def _of_operation(graph: Graph, operation: Operation, *, is_wrong: bool) -> Iter
         (step, one)
         for step in during
         for one in step.sent
-        if one.dst == client and one.body.get("in_reply_to") == msg_id
+        if plain_name(one.dst) == client and one.body.get("in_reply_to") == msg_id
     ]
     versions = _versions(replies)
     if start not in versions:

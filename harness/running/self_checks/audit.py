@@ -18,6 +18,7 @@ from checkers.history import Op
 from checkers.honest_trace import ByzantineFilter
 from checkers.models import MODELS, freeze
 from checkers.operations import Operation, operations
+from checkers.requests import plain_name
 from checkers.result import Result
 from harness.errors import HarnessError
 from harness.running.caller import Wire, client_name
@@ -71,6 +72,7 @@ class Attempts:
         return await self._noted(client, msg_id, asked)
 
     async def _noted(self, client: str, msg_id: int, call: Awaitable[dict[str, Any]]) -> dict[str, Any]:
+        client = plain_name(client)
         if self._latest.get(client) != msg_id:
             self._latest[client] = msg_id
             self._open.discard(client)

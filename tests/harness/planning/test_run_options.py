@@ -27,6 +27,7 @@ VALUES = {
     "batch_us": 100,
     "malformed": 3,
     "value_bytes": 1000,
+    "unusual_data": 7,
     "link_bytes_s": 125_000,
     "wake": "timers-first",
     "compose": {"nonsense": 1},
@@ -45,7 +46,7 @@ VALUES = {
 }
 """a valid value of each option"""
 EVERYWHERE = {"workload", "config", "checker", "latency", "retries", "burst", "value_bytes"}
-SIMULATED = {"disk", "short", "batch_us", "malformed", "wake", "link_bytes_s", "node_config"}
+SIMULATED = {"disk", "short", "batch_us", "malformed", "wake", "link_bytes_s", "node_config", "unusual_data"}
 THIRD_PARTY = {"init_timeout_s", "agree_s", "reply_pattern"}
 BRIEF = ("--nodes", "1", "--time-limit", "0.3", "--rate", "30", "--seed", "1")
 

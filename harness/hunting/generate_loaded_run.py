@@ -1,0 +1,128 @@
+"""Generates the short runs that reach limits of number and size: bursts, many items, and values of mixed sizes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from checkers.liveness.quorums import RECOVERIES
+from harness.hunting.generate_short_run import ShortSchedule, is_declared, usual_short_run
+from harness.hunting.generate_stepped_run import may_be_stepped, stepped_run
+from harness.hunting.generate_strained_run import BANDWIDTHS, SIZES, TRANSFERS
+from harness.hunting.recipe import Draft
+from harness.hunting.space import SearchSpace
+from harness.planning.random_streams import Stream
+from harness.planning.run_options import SEED_MAX, UNUSUAL_DATA, VALUE_BYTES
+from harness.planning.spec import MS, RunSpec
+from harness.running.unusual_data import MANY, ONE, READS
+from nemeses.draws import weighted
+from nemeses.fault import Fault
+from nemeses.types import request
+from workloads import registry as workloads
+
+BURSTS = ((80, 6), (140, 5), (270, 4), (520, 1), (1_050, 1))
+"""pairs: the requests of a burst, just above the usual limits, and their weight"""
+ITEMS, CLIENTS, AT_ONCE = (150, 150, 300), "12n", 30
+"""the operations of a run with many items, its clients, and how many of them send at once"""
+GROWING = ("g-set", "broadcast", "kafka", "or-set")
+"""the workloads whose data grows, and takes few final reads"""
+MEDIUM_SIZES = (300, 3_000, 9_000, 20_000)
+"""sizes of values that need no longer timeouts"""
+
+
+def may_be_overloaded(draft: Draft) -> bool:
+    return is_declared(draft.space.base, draft.space.system, "overload") and not draft.space.nemesis
+
+
+def may_have_mixed_sizes(draft: Draft) -> bool:
+    return is_declared(draft.space.base, draft.space.system, "any_data")
+
+
+def _with_options(space: SearchSpace, **options: Any) -> SearchSpace:
+    return replace(space, base=replace(space.base, options=space.base.options | options))
+
+
+def _roomy(space: SearchSpace, draws: Stream) -> SearchSpace:
+    """Return the space with the limits that the protocol declares for overload, except those that the user set."""
+    limits = {name: draws.choice(values) for name, values in (space.system.overload or {}).items()}
+    return _with_options(space, config=limits | space.base.options.get("config", {}))
+
+
+def _usual_or_stepped(space: SearchSpace, draft: Draft, draws: Stream) -> RunSpec:
+    if may_be_stepped(draft) and not draws.below(3):
+        return stepped_run(Draft(space, draft.streams, draft.make_usual), draws)
+    return usual_short_run(space, draft.streams)
+
+
+def _with_absence(space: SearchSpace, draft: Draft, draws: Stream) -> RunSpec:
+    """Generate a run in which a node misses most requests, and in half of the cases all nodes restart at the end."""
+    spec = usual_short_run(space, draft.streams)
+    recovery_ms = spec.short_ns // MS
+    limit_ms = 3 * recovery_ms
+    schedule = ShortSchedule(draws, space, spec.options["config"], spec.member_names(), recovery_ms, limit_ms)
+    faults = schedule.drawn(spares=spec.spares or 0, lagging=spec.nodes > 1)
+    if space.has("kill:all") and draws.below(2):
+        end_ms = max((limit_ms, *(fault.stop_ms for fault in faults))) + 1
+        faults.append(Fault(start_ms=end_ms, stop_ms=end_ms + 1, family="kill", shape="all", target="all"))
+        limit_ms = end_ms + 1
+    return replace(spec, faults=faults, time_limit=limit_ms / 1000)
+
+
+def overloaded_run(draft: Draft, draws: Stream) -> RunSpec:
+    """Generate a run with a burst of requests at one node or at all, often just as another fault begins."""
+    spec = draws.choice((_usual_or_stepped, _with_absence))(_roomy(draft.space, draws), draft, draws)
+    limit_ms = round(1000 * spec.time_limit)
+    earliest_ms = min(spec.short_ns // MS * 3 // 4, limit_ms // 2)  # there may be a leader by then
+    moments = [fault.start_ms + draws.choice((-1, 1)) for fault in spec.faults]
+    moments = [ms for ms in moments if earliest_ms <= ms < limit_ms - 1]
+    start_ms = draws.between(earliest_ms, limit_ms * 2 // 3)
+    start_ms = draws.choice(moments) if moments and not draws.below(3) else start_ms
+    count = weighted(draws, BURSTS)
+    burst = Fault(
+        start_ms=start_ms,
+        stop_ms=limit_ms,
+        family=request.FAMILY.name,
+        shape=request.BURST,
+        target=(draws.choice(spec.member_names()),) if draws.below(3) else "all",
+        parameters={"clients": count, "keys": draws.choice((0, 1, count, count, count))},
+    )
+    return replace(spec, faults=sorted([*spec.faults, burst], key=lambda fault: fault.start_ms))
+
+
+def run_with_many_items(draft: Draft, draws: Stream) -> RunSpec | None:
+    """Generate a run whose history has hundreds of elements or messages before a catch-up or a restart."""
+    names = [name for name in draft.space.workloads if name in GROWING]
+    if not names:
+        return None
+    spec = _with_absence(replace(_roomy(draft.space, draws), workloads=[draws.choice(names)]), draft, draws)
+    known = {option.name for option in workloads.get(spec.workload).options}
+    seldom = {name: 3 for name in ("read_percent", "poll_percent", "commit_percent") if name in known}
+    burst = draft.space.base.options.get("burst", AT_ONCE)
+    options = spec.options | {"burst": burst, "workload": seldom | spec.options["workload"]}
+    rate = round(draws.choice(ITEMS) / spec.time_limit, 3)
+    return replace(spec, rate=rate, concurrency=CLIENTS, options=options)
+
+
+def run_with_mixed_sizes(draft: Draft, draws: Stream) -> RunSpec | None:
+    """Generate a run with small limits and fast links in which every third value is large."""
+    space, base = draft.space, draft.space.base
+    names = [name for name in space.workloads if READS.get(name) in (ONE, MANY)]
+    is_large = space.system.large_values and draws.below(3)
+    size = VALUE_BYTES.of(base) or (min(SIZES) if is_large else draws.choice(MEDIUM_SIZES))
+    if is_large:  # otherwise the data would grow by megabytes
+        names = [name for name in names if "cas" in workloads.get(name).requests]
+    seed = base.options.get(UNUSUAL_DATA.name, draws.between(1, SEED_MAX))
+    if not names or not seed:
+        return None
+    space = _with_options(
+        replace(space, workloads=names), **{VALUE_BYTES.name: size, UNUSUAL_DATA.name: seed}
+    )
+    spec = (_usual_or_stepped if draws.below(4) else _with_absence)(space, draft, draws)
+    if space.system.large_values:
+        # A node that waits for a value which never comes cannot tell that the link is faster than the slowest.
+        patience_s = round(
+            RECOVERIES * (spec.recovery_s or 0.0) * (1 + TRANSFERS * size / min(BANDWIDTHS)), 3
+        )
+        spec.options["checker"] = {"patience_s": patience_s, **spec.options.get("checker", {})}
+    return spec

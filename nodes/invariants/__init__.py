@@ -1,0 +1,1 @@
+"""The invariants of the key-value store, which Raft and Tendermint share."""
