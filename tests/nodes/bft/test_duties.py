@@ -14,7 +14,6 @@ from nodes.bft.forgery import near_miss
 from nodes.bft.member import Member
 from nodes.bft.messages import (
     PRECOMMIT,
-    PREVOTE,
     Certificate,
     Chunk,
     ChunkRequest,
@@ -25,22 +24,14 @@ from nodes.bft.messages import (
     Status,
 )
 from nodes.bft.pool import Pool
-from nodes.bft.rules import MS, PROPOSE, RULES, Rules
+from nodes.bft.rules import MS, PROPOSE, Rules
 from nodes.bft.state_sync import StateSync
 from nodes.bft.transfers import LARGE_BYTES
 from nodes.kernel import Now, Receive
 from nodes.liar import Liar
 from tests.nodes.bft.chain import nothing, write
 from tests.nodes.bft.checked import checked_chain, grow, lagging
-
-
-def tick(chain, times, *names):
-    for _ in range(times):
-        chain.pass_time("status", *names)
-
-
-def vote(chain, by, round_, value=None):
-    chain.give("n0", Receive(by, chain.members[by]._sign_statement(Statement(by, PREVOTE, 1, round_, value))))
+from tests.nodes.bft.duty_steps import tick, vote, without
 
 
 def steady():
@@ -158,10 +149,6 @@ def verifying(kind, result, verified=Member._verified):
 
 def skip(*_):
     return None
-
-
-def without(rule):
-    return [other for other in RULES if other is not rule]
 
 
 def withholding(kind, missed=Tendermint._missed):

@@ -22,7 +22,7 @@ from nodes.bft.transfers import LARGE_BYTES
 from nodes.kernel import Now, Receive
 from tests.nodes.bft.chain import write
 from tests.nodes.bft.checked import checked_chain, lagging
-from tests.nodes.bft.test_duties import tick, vote, without
+from tests.nodes.bft.duty_steps import tick, vote, without
 
 
 def test_a_validator_with_a_block_due_by_its_clock_may_sleep_until_the_next_timer(monkeypatch):
