@@ -9,6 +9,7 @@ import msgspec
 
 from nodes.description import Draws
 from nodes.sessions import LASTS_MS
+from nodes.unusual_settings import unusual
 
 Count = Annotated[int, msgspec.Meta(ge=1)]
 Millis = Annotated[int, msgspec.Meta(ge=1, le=3_600_000)]
@@ -98,11 +99,11 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 
 
 def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
-    """Choose limits that a dozen requests reach, and few heartbeats."""
+    """Choose limits that a dozen requests reach, and few heartbeats. Some runs get unusual settings."""
     config = msgspec.structs.asdict(RaftConfig()) | dict(config)  # a subclass may tune only some settings
-    timeout_ms = config["election_ms_max"]
+    least_ms, timeout_ms = config["election_ms_min"], config["election_ms_max"]
     return {
-        "heartbeat_ms": max(1, config["election_ms_min"] * 2 // 5),
+        "heartbeat_ms": max(1, least_ms * 2 // 5),
         "append_entries_max": draws.choice((1, 2, 64)),
         "append_bytes_max": draws.choice((100, 1_000_000, 1_000_000, 1_000_000)),
         "log_entries_max": draws.choice((2, 2, 4, 100_000, 100_000)),
@@ -111,7 +112,19 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
         "inflight_bytes_max": draws.choice((100, 8_000_000, 8_000_000)),
         "waiting_bytes_max": draws.choice((150, 64_000_000, 64_000_000, 64_000_000)),
         "session_ms": draws.choice((2 * timeout_ms, 4 * timeout_ms, *[LASTS_MS] * 8)),
-    }
+    } | unusual(
+        draws,
+        election_ms_max=(timeout_ms, timeout_ms, timeout_ms + 2 * least_ms),
+        heartbeat_ms=(max(1, least_ms // 6), max(1, least_ms // 2), max(1, least_ms * 3 // 5)),
+        append_entries_max=(3, 5, 100_000),
+        append_bytes_max=(1, 250, 8_000_000),
+        log_entries_max=(2, 3, 3, 10_000_000),
+        log_bytes_max=(1, 400, 1 << 33),
+        snapshot_piece_bytes=(60, 100, 400, 16_000_000),
+        inflight_bytes_max=(1, 300, 1 << 33),
+        waiting_bytes_max=(400, 1 << 33),
+        session_ms=(3 * timeout_ms, 1000 * LASTS_MS, 1000 * LASTS_MS),
+    )
 
 
 def drift_ppm(config: Mapping[str, Any]) -> int:

@@ -32,8 +32,9 @@ Section numbers refer to the thesis.
 | QuorumKept | a successor, and a majority of the voters after a removal, have responded recently and have a state |
 | VersionAgreed | the protocol version rises, durably, as soon as all members support it, and its features wait |
 | LogBounded | applied entries, in memory and on disk, expired sessions and abandoned snapshots are released |
+| NothingLeft | each waiting request, deadline and transfer has an owner in this term; sizes match the entries |
 | SameState | data, sessions and time at an index are equal on all nodes, before and after a snapshot |
-| SessionKept | an applied write has a session, which holds the response |
+| SessionKept | an applied write has a session, which holds the response and prevents repeats until it expires |
 | TimeFlows | the log's time never goes back, and runs as fast as the leader's clock |
 | CopiesExpire | a forwarded request carries the time of its arrival, and is executed only in that term and in time |
 | RefusalIsFinal | error 11 is never the response to a write or transfer of which a copy may still take effect |
@@ -41,10 +42,11 @@ Section numbers refer to the thesis.
 | WorkFinished | a request, change or snapshot is finished, repeated or given up when nothing holds it up any more |
 | RoutesAnswered | the response to a write goes to every node at which a copy waits |
 | ReadConfirmed | a read sees all that was committed when it arrived, and has a lease or a later heartbeat round |
-| LeaseGranted | a lease expires in time after the last confirmed round, and ends with a leadership transfer |
+| LeaseGranted | a lease is used, expires in time after the last confirmed round, and ends with a transfer |
 | LeaseRespected | after a heartbeat, a node supports no candidate for ``election_ms_min``, except in a transfer |
 
-LogKept and SameState also read back a sample of the snapshots, to see without a crash what a restart would lose.
+Two *trials* show what a rare event would do, and leave the run as it is: a restart (`restarts`), and messages of
+another term (`other_terms`). TrialPassed means that the core's own assertions hold in them.
 With lease reads, LeaseRespected also holds across a restart. The board adds BoardConsistent (fleet/invariants.py).
 
 `steps` follows a run, and `observed` holds the separate record. The other modules have the rules, by subject. Keep

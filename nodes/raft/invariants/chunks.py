@@ -7,8 +7,9 @@ from typing import Any
 
 from nodes.kernel import Send
 from nodes.raft.config import LARGE_BYTES
+from nodes.raft.core import PATIENCE, Raft
 from nodes.raft.invariants import elections, large_messages, snapshots
-from nodes.raft.invariants.observed import Node, remember, sent
+from nodes.raft.invariants.observed import Node, Peer, remember, sent, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.messages import Appended, InstallSnapshot, SnapshotArrived
 
@@ -31,7 +32,12 @@ def sent_chunk(node: Node, send: Send, events: Sequence[Any]) -> None:
         return
     peer, size = node.reign.peers[send.to], len(m.piece.state)
     if size > LARGE_BYTES:
-        large_messages.sends(node, send)
+        large_messages.sends(node, send, size)
+        if len(events) == 1:
+            large_messages.copies(core, send, peer, (m.piece.index, m.piece.number))
+    if m != peer.chunk:
+        _moves_on(core, send, peer, len(events) == 1)
+        node.needs_deliveries = True
     if m.piece.number > 1 and peer.joins and size > 2 * core.config.snapshot_piece_bytes:
         raise ViolationError(
             "FlowLimited", f"{core.id} sent {send.to} a chunk of {size} bytes without cutting it"
@@ -47,17 +53,51 @@ def sent_chunk(node: Node, send: Send, events: Sequence[Any]) -> None:
     peer.neglected, peer.counted_round = 0, node.reign.round
 
 
+def _moves_on(core: Raft, send: Send, peer: Peer, alone: bool) -> None:
+    """Check that a leader starts over only for a reason. Otherwise a long transfer would never end."""
+    is_early = timeouts_since(core, peer.chunk_ns) < PATIENCE / 2
+    if alone and send.message.piece.number == 1 and peer.wants_rest and is_early:
+        raise ViolationError(
+            "RepairAdvances", f"{core.id} began another snapshot while {send.to} was receiving the last one"
+        )
+    peer.chunk_ns = core.now_ns
+    peer.wants_rest = alone and timeouts_since(core, core.followers[send.to].answered_ns) < 1
+
+
+def ticked(node: Node, name: str, peer: Peer) -> None:
+    """Check that the log continues a snapshot in transfer, which a dead or stalled follower does not hold open."""
+    core = node.core
+    transfer = core.followers[name].transfer
+    if transfer is None:
+        return
+    if transfer.index < core.log.start:
+        raise ViolationError(
+            "RepairAdvances",
+            f"{core.id} dropped entries that followed the snapshot that it was sending {name}",
+        )
+    since_ns = peer.active_ns
+    if snapshots.is_far_behind(core, transfer.index):
+        since_ns = min(since_ns, max(peer.chunk_ns, peer.acknowledged_ns))
+    if timeouts_since(core, max(since_ns, node.busy_ns)) > PATIENCE + 1:
+        raise ViolationError(
+            "LogBounded", f"{core.id} kept a snapshot and its log for {name}, which took none of it"
+        )
+
+
 def got_snapshot_arrived(
     node: Node, src: str, m: SnapshotArrived, effects: Sequence[Any], alone: bool
 ) -> None:
     core, reign = node.core, node.reign
     if reign is None:
         return
-    reign.peers[src].was_damaged |= not m.index
+    peer, chunk = reign.peers[src], reign.peers[src].chunk
+    peer.was_damaged |= not m.index
+    if m.index and chunk is not None:
+        peer.acknowledged_ns, peer.copies = core.now_ns, 0
+        peer.wants_rest &= alone and m.index == chunk.piece.index and m.number >= chunk.piece.number - 1
     if not alone:
         return
-    peer, following = reign.peers[src], sent(effects, src, InstallSnapshot)
-    chunk = peer.chunk
+    following = sent(effects, src, InstallSnapshot)
     is_current = m.term == reign.term and chunk is not None and m.index == chunk.piece.index
     if (
         following is not None
@@ -70,6 +110,11 @@ def got_snapshot_arrived(
     if m.term != reign.term or src not in node.members:
         return
     peer.joins |= m.joins
+    is_due = is_current and peer.wants_rest and timeouts_since(core, peer.chunk_ns) < PATIENCE / 2
+    if is_due and chunk and m.number == chunk.piece.number and not chunk.last and following is None:
+        raise ViolationError(
+            "RepairAdvances", f"{src} acknowledged chunk {m.number}, but {core.id} sent no other"
+        )
     if not m.index:
         peer.damaged_ns = core.now_ns
     elif chunk is not None and m.index >= chunk.piece.index:
@@ -95,10 +140,19 @@ def got_chunk(node: Node, src: str, m: InstallSnapshot, effects: Sequence[Any], 
     else:
         is_next = node.chunk == (*key, piece.number - 1) or (piece.number == 1 and key == max(node.chunks))
         is_useful = not is_next or (answer.number >= piece.number and not m.last)
+        if answer.number == piece.number:
+            _took(node, m)
     if not is_useful:
         raise ViolationError(
             "RepairAdvances", f"{core.id} neither used {what} nor said what it needed instead"
         )
+
+
+def _took(node: Node, m: InstallSnapshot) -> None:
+    if m.piece.number == 1:
+        node.download = [m]
+    elif node.download and (node.download[0].term, node.download[0].piece.index) == (m.term, m.piece.index):
+        node.download[1:], node.needs_deliveries = [m], True
 
 
 def sent_snapshot_arrived(node: Node, send: Send, _: Sequence[Any]) -> None:
@@ -115,5 +169,9 @@ def sent_snapshot_arrived(node: Node, send: Send, _: Sequence[Any]) -> None:
         raise ViolationError(
             "SameState",
             f"{node.core.id} acknowledged {m.number} chunks, but got fewer from the leader of term {m.term}",
+        )
+    if node.disk.chunk_tokens[0] > (send.after or node.disk.stored):
+        raise ViolationError(
+            "FlowLimited", f"{node.core.id} asked for more chunks while several waited for its disk"
         )
     node.chunk = m.term, m.index, m.number

@@ -10,8 +10,8 @@ from nodes.kernel import Reply, Request, Send
 from nodes.raft import changes
 from nodes.raft.config import LARGE_BYTES, MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants import large_messages, membership, refusals
-from nodes.raft.invariants.observed import Node, Reign, is_alone, remember, sent
+from nodes.raft.invariants import large_messages, leases, membership, refusals, versions
+from nodes.raft.invariants.observed import Node, Reign, is_alone, is_read, remember, sent
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.messages import Entries, Forward, Forwarded
 from nodes.raft.service import MEMBERS, TRANSFER, size_of
@@ -36,6 +36,8 @@ def appended(node: Node, reign: Reign, record: Entries, alone: bool) -> None:
                 f"elapsed time was {passed} ms"
             )
             raise ViolationError("TimeFlows", why)
+        if entry.time and not core.version:
+            versions.cluster_uses(node, "a timestamp")
         reign.stamp = entry.time, core.now_ns
         if entry.body is not None:
             node.started.add((entry.client, entry.msg_id))
@@ -67,6 +69,8 @@ def requested(node: Node, request: Request, effects: Sequence[Any], alone: bool)
         refusals.declined(node, request, effects[0].body)
     if node.reign is not None:
         _arrived(node, node.reign, key, request.body, None)
+        if alone and request.body.get("type") == "read" and not is_handled(key, effects):
+            leases.read_waits(node.core, node.reign)
         return
     remember(node.arrivals, key, set()).add(node.beat)
     if key in node.relayed:
@@ -137,11 +141,11 @@ def sent_forwarded(node: Node, send: Send, events: Sequence[Any]) -> None:
     if (
         node.reign is not None
         and len(events) == 1
-        and size_of(m.reply) > LARGE_BYTES
+        and (size := size_of(m.reply)) > LARGE_BYTES
         and send.to in node.members
         and send.to in node.core.members
     ):
-        large_messages.sends(node, send)
+        large_messages.sends(node, send, size)
     answered(node, m.client, m.client_msg_id, m.reply, send.to)
 
 
@@ -172,13 +176,16 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
         del reign.requests[client, msg_id]
     if reply.get("code") in UNSERVED or body["type"] == TRANSFER:
         return
-    if not core._is_read(body):
+    if not is_read(core, body):
         session = core.sessions.get(client)
         before = min(commit, node.commit)  # a new leader may be behind the cluster
         if session is None:  # later entries of the same commit may have ended the session
             is_recorded = before < core.log.last_index and _age_ms(core, before + 1) > core.config.session_ms
         else:
-            is_recorded = session[0] > msg_id or (session[0] == msg_id and session[1] == reply)
+            # Once a later request has replaced the response, only the step that executed both still knows it.
+            is_recorded = (session[0] > msg_id and core.commit > node.commit) or (
+                session[0] == msg_id and session[1] == reply
+            )
         if not is_recorded:
             why = (
                 f"{core.id} responded to request {client}:{msg_id} without having that response in the "
@@ -235,4 +242,4 @@ def _age_ms(core: Raft, index: int) -> int:
 
 def has_effect(core: Raft, body: dict[str, Any]) -> bool:
     """Return whether a request is a write or a transfer. A membership change is neither: it can commit an error."""
-    return body["type"] == TRANSFER or not (body["type"] in changes.FIELDS or core._is_read(body))
+    return body["type"] == TRANSFER or not (body["type"] in changes.FIELDS or is_read(core, body))

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from nodes.kernel import Persist, Receive, Send, SetTimer, Stored, Trace
+from nodes.kernel import Persist, Receive, Send, SetTimer, Stored, Timer, Trace
 from nodes.raft.config import MS
 from nodes.raft.core import CANDIDATE, FOLLOWER, LEADER, Raft
-from nodes.raft.invariants import leases, membership, persistence, replication
+from nodes.raft.invariants import bookkeeping, leases, membership, persistence, replication, versions
 from nodes.raft.invariants.observed import Cluster, Node, Reign, is_alone, sent, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.messages import (
@@ -125,8 +125,10 @@ def asked(node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequen
                 "LeaseRespected", f"{core.id} was the leader, but yielded to the candidate {src}"
             )
         leases.unbound(node, f"yielded to the candidate {src}")
-    if free and core.lacks_state:
-        _shares_log(node, src, m)
+    if src not in core.members:
+        membership.tells_removed(core, src, effects)
+    if core.lacks_state:
+        _shares_log(node, src, m, effects, free=free)
     if core.lacks_state and core.role is CANDIDATE and is_alone(core, core.members):
         return  # it campaigns in the same step, to share its log
     if free and m.term <= node.term and (answer is None or answer.term != core.term):
@@ -147,12 +149,17 @@ def asked(node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequen
         raise ViolationError("VoteKept", f"{core.id} changed its term or vote when asked to grant {what}")
 
 
-def _shares_log(node: Node, src: str, m: RequestVote | RequestPreVote) -> None:
-    """Check that a node without a state campaigns if its longer log may keep a voter from being elected."""
+def _shares_log(
+    node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequence[Any], *, free: bool
+) -> None:
+    """Check that a node without a state campaigns just if its longer log may keep a voter from being elected."""
     core, log = node.core, node.core.log
     blocks = m.last_index >= log.start and (m.last_term, m.last_index) < (log.last_term, log.last_index)
-    is_idle = core.role is FOLLOWER and core.pre_votes is None
-    if type(m) is RequestPreVote and blocks and is_idle and src in core.members.voters and _must_stand(core):
+    if not blocks and sent(effects, src, RequestPreVote):
+        raise ViolationError("VoteDeserved", f"{core.id} had no state and no log to share, but campaigned")
+    is_idle = free and core.role is FOLLOWER and core.pre_votes is None
+    is_voter = src in core.members.voters or src in membership.leaving(core)
+    if type(m) is RequestPreVote and blocks and is_idle and is_voter and _must_stand(core):
         raise ViolationError(
             "ElectionAdvances",
             f"{core.id} had no state and a longer log than the candidate {src}, but did not campaign to share it",
@@ -165,6 +172,10 @@ def got_vote(node: Node, src: str, m: Vote | PreVote, _: Sequence[Any], alone: b
         term = m.asked
         if m.removed:
             node.removed_at, node.supporters = max(node.removed_at, m.removed), None
+            core = node.core
+            is_news = m.removed > core.log.last_index and m.term >= node.term and node.leader is None
+            if alone and is_news and not core.removed:
+                raise ViolationError("RemovalIsTrue", f"{core.id} ignored {src}'s notice of its removal")
     if alone and m.granted and node.supporters and node.supporters[:2] == (type(m), term):
         node.supporters[2].add(src)
 
@@ -199,6 +210,10 @@ def sent_request(node: Node, send: Send, events: Sequence[Any]) -> None:
         return
     kind, term = (Vote, core.term) if type(m) is RequestVote else (PreVote, core.term + 1)
     node.supporters = kind, m.term, {core.id}
+    if kind is PreVote:
+        versions.cluster_uses(node, "a pre-vote")
+    if type(events[0]) is Timer and (core.removed or core.lacks_state):
+        raise ViolationError("VoteDeserved", f"{core.id} campaigned, although it was removed or had no state")
     if (m.term, m.last_index, m.last_term) != (term, log.last_index, log.last_term) and not is_alone(
         core, core.members
     ):
@@ -223,7 +238,7 @@ def sent_request_vote(node: Node, send: Send, events: Sequence[Any]) -> None:
             raise ViolationError("LeaseRespected", why)
         return
     leases.unbound(node, "stood for election")
-    if len(events) == 1 and core.version >= 1:
+    if len(events) == 1 and (core.version >= 1 or core.members.change):
         _has_majority(node.cluster, core, PreVote, m.term)
 
 
@@ -316,9 +331,10 @@ def elected(node: Node, events: Sequence[Any]) -> Reign:
     if len(events) == 1:  # nothing may be left over from an earlier term
         replication.counted_copies(core, reign)
         leases.confirmed(node, reign)
-        if core.successor:
+        bookkeeping.elected(core)
+        if core.lacks_state and membership.leaving(core) - {*core.peers}:
             raise ViolationError(
-                "HandOverEnds", f"{core.id} began term {core.term} with a transfer to {core.successor}"
+                "RepairAdvances", f"{core.id} had no state, and kept its log from a leaving voter"
             )
     return reign
 
@@ -330,4 +346,4 @@ def _must_stand(core: Raft) -> bool:
     at = core.configurations.latest[0]
     belongs = core.id in core.members or (at > core.commit and core.id in core.configurations.at(at - 1)[1])
     belongs |= core.members.change is not None and core.members.change.leaves == core.id
-    return (belongs and not core.removed) or core._may_stand()
+    return belongs and not core.removed

@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from nodes.kernel import Send
+from nodes.kv import KeyValue
+from nodes.raft.config import MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants import leases, versions
 from nodes.raft.invariants.observed import Node, Reign, timeouts_since
@@ -15,9 +17,13 @@ from nodes.raft.messages import RequestVote, TakeOver
 
 def chosen(core: Raft, reign: Reign, alone: bool) -> None:
     """Check a leader's new successor, if it has one."""
-    successor = reign.successor = core.successor
+    earlier, successor = reign.successor, core.successor
+    reign.successor = successor
     delays_shutdown(core, is_expected=bool(successor))
     if not successor:
+        is_early = 2 * (core.now_ns - reign.chosen_ns) < core.config.election_ms_min * MS
+        if is_early and reign.is_healthy(core, earlier):
+            raise ViolationError("HandOverEnds", f"{core.id} gave up its transfer to {earlier} too early")
         return
     reign.chosen_ns = core.now_ns
     versions.uses(core, "a leadership transfer")
@@ -29,6 +35,23 @@ def chosen(core: Raft, reign: Reign, alone: bool) -> None:
             "recently or needed a snapshot"
         )
         raise ViolationError("QuorumKept", why)
+
+
+def retires(core: Raft, reign: Reign) -> None:
+    """Check that a graceful shutdown begins a transfer."""
+    reign.asked_ns = core.now_ns
+    if type(core.machine) is KeyValue and not core.lacks_state:
+        for name in core.peers:
+            passes_on(core, reign, name)
+
+
+def passes_on(core: Raft, reign: Reign, peer: str) -> None:
+    """Check that a leader that cannot go on has a successor, if this peer could be one."""
+    is_able = core.version and peer in core.members.voters and reign.keeps_up(core, peer)
+    if is_able and not core.successor and core.followers[peer].match == core.log.last_index:
+        raise ViolationError(
+            "HandOverEnds", f"{core.id} had to stop leading, but did not let {peer} take over"
+        )
 
 
 def delays_shutdown(core: Raft, *, is_expected: bool) -> None:

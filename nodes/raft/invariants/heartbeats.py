@@ -10,6 +10,7 @@ from nodes.raft.config import MS
 from nodes.raft.invariants import (
     elections,
     forwarding,
+    hand_over,
     large_messages,
     leases,
     membership,
@@ -32,9 +33,11 @@ def sent_heartbeat(node: Node, send: Send, _: Sequence[Any]) -> None:
             reign.began.append((m.round, node.core.now_ns))
             if not m.version:
                 reign.unbinding_round = m.round
-            elif m.time < reign.stamp[0]:  # forwarded requests would expire early
+            elif not reign.stamp[0] <= m.time <= reign.time_ms(node.core) + 1:
+                # Forwarded requests would expire early or late.
                 raise ViolationError(
-                    "TimeFlows", f"{node.core.id} reported the time {m.time} ms, which its log had passed"
+                    "TimeFlows",
+                    f"{node.core.id} reported the time {m.time} ms, which did not continue its log's",
                 )
         if m.commit > reign.peers[send.to].acknowledged:
             why = f"{node.core.id} told {send.to} to commit entry {m.commit}, which {send.to} had not acknowledged"
@@ -51,6 +54,10 @@ def got_heartbeat(node: Node, src: str, m: Heartbeat, effects: Sequence[Any], al
         return
     if m.pause_ms:
         large_messages.waits(core, m, effects)
+    elif m.commit > core.commit == node.commit and not core.lacks_state and core.token <= node.disk.stored:
+        raise ViolationError(
+            "CommitAdvances", f"{core.id} was told to commit entry {m.commit}, but applied nothing"
+        )
     if m.version != core.version:
         versions.differs_from_leader(core, m, sent(effects, src, HeartbeatReply))
     if core.lacks_state and sent(effects, src, SnapshotArrived) is None:
@@ -85,6 +92,9 @@ def sent_reply(node: Node, send: Send, events: Sequence[Any]) -> None:
         node.bound_ns = core.now_ns + config.election_ms_min * MS
     if config.reads == "lease":
         leases.bound(node)
+        if core.now_ns < node.bound_ns:
+            is_voter, has_term = core.id in core.members.voters, core.log.last_term == core.term
+            node.sample_restart("lease", core.vote is None, is_voter, has_term, core.lacks_state)
         if node.disk.hard_writes:  # without its term and version, a restarted node would not keep its promise
             persistence.promised(node, send, None)
 
@@ -95,11 +105,13 @@ def got_reply(node: Node, src: str, m: HeartbeatReply, _: Sequence[Any], alone: 
         return
     if m.term == reign.term:
         peer = reign.peers[src]
-        peer.active_ns, peer.has_replied = core.now_ns, True
+        peer.active_ns, peer.has_replied, peer.copies = core.now_ns, True, 0
         peer.round, peer.excused_ns = max(peer.round, m.round), core.now_ns + m.pause_ms * MS
         if m.pause_ms:
             large_messages.expects(node, m.pause_ms)
         if (peer.report is None or m.agreed) and m.round and src in core.peers:
             versions.reported(core, src, peer, m, alone)
+        if alone and core.lacks_state:
+            hand_over.passes_on(core, reign, src)
     if alone and m.round > reign.confirmed and (core.config.reads == "lease" or len(reign.began) > KEPT_MAX):
         leases.confirmed(node, reign)

@@ -6,33 +6,44 @@ from collections.abc import Sequence
 from typing import Any
 
 from nodes.kernel import Send, SetTimer
-from nodes.raft.config import MS
+from nodes.raft.config import LARGE_BYTES, MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants.observed import Node, timeouts_since
+from nodes.raft.invariants.observed import Node, Peer, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.messages import Heartbeat
 
 
 def expects(node: Node, pause_ms: int) -> None:
     node.busy_ns = max(node.busy_ns, node.core.now_ns) + pause_ms * MS
+    node.longest_pause_ns = max(node.longest_pause_ns, pause_ms * MS)
 
 
 def announces(node: Node, to: str, pause_ms: int) -> None:
-    node.announced.add(to)
+    node.announced[to] = pause_ms
     peer = node.reign.peers[to] if node.reign is not None else None
     if peer is not None and peer.round and 0 < timeouts_since(node.core, peer.active_ns) < 1:
         peer.excused_ns = max(peer.excused_ns, peer.active_ns + pause_ms * MS)
     expects(node, pause_ms)
 
 
-def sends(node: Node, send: Send) -> None:
-    """Check that a message of more than ``LARGE_BYTES`` was announced."""
-    if send.to not in node.announced:
+def sends(node: Node, send: Send, size: int) -> None:
+    """Check that a message of more than ``LARGE_BYTES`` was announced, with at least half of its due time."""
+    if node.announced.pop(send.to, 0) < size * node.core.config.election_ms_max // LARGE_BYTES:
         raise ViolationError(
             "LargeAnnounced",
-            f"{node.core.id} sent {send.to} a large {type(send.message).__name__} without announcing it",
+            f"{node.core.id} sent {send.to} a large {type(send.message).__name__} without announcing enough time",
         )
-    node.announced.remove(send.to)
+
+
+def copies(core: Raft, send: Send, peer: Peer, payload: object) -> None:
+    """Check that copies of large entries or chunks do not pile up on a link. One may follow a rejection."""
+    peer.copies = peer.copies + 1 if payload == peer.payload else 1
+    peer.payload = payload
+    if peer.copies > 2:
+        raise ViolationError(
+            "FlowLimited",
+            f"{core.id} kept repeating a large {type(send.message).__name__} that might still reach {send.to}",
+        )
 
 
 def waits(core: Raft, m: Heartbeat, effects: Sequence[Any]) -> None:

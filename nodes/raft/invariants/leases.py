@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
+from nodes.kv import KeyValue
+from nodes.raft.config import MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants.observed import Node, Reign, is_alone
 from nodes.raft.invariants.violation import ViolationError
@@ -15,7 +15,7 @@ def bound(node: Node) -> None:
     if (
         core.now_ns < node.bound_ns
         and core.config.reads == "lease"
-        and not _at(core, node.bound_ns - 1, core._hears_a_leader)
+        and _at(core, node.bound_ns - 1, "_hears_a_leader") is False
     ):
         raise ViolationError(
             "LeaseRespected",
@@ -43,7 +43,7 @@ def confirmed(node: Node, reign: Reign) -> None:
             f"{core.id} counted round {core.rounds.confirmed} as confirmed without a majority of its voters",
         )
     end_ns = max(core.now_ns, reign.lease_end_ns(core))
-    if _at(core, end_ns, core._holds_lease) and not is_alone(core, core.members):
+    if _at(core, end_ns, "_holds_lease") and not is_alone(core, core.members):
         why = (
             f"{core.id} kept its read lease after asking another node to take over as leader"
             if reign.handed_over
@@ -52,10 +52,26 @@ def confirmed(node: Node, reign: Reign) -> None:
         raise ViolationError("LeaseGranted", why)
 
 
-def _at(core: Raft, now_ns: int, guard: Callable[[], bool]) -> bool:
-    """Return what a guard of ``core`` would say at the time ``now_ns``."""
+def read_waits(core: Raft, reign: Reign) -> None:
+    """Check that a leader which lets a read wait has no lease, or one that is near its end."""
+    may_read = core.commit >= core.term_start and reign.confirmed > reign.reconfigured_round
+    is_settled = not (core.successor or core.unsettled) and core.commit >= core.configurations.latest[0]
+    lasts = 2 * (reign.lease_end_ns(core) - core.now_ns) > core.config.election_ms_min * MS
+    if may_read and is_settled and lasts and not core.lacks_state and type(core.machine) is KeyValue:
+        raise ViolationError(
+            "LeaseGranted", f"{core.id} let a read wait, although a majority had granted a lease"
+        )
+
+
+def _at(core: Raft, now_ns: int, guard: str) -> bool | None:
+    """Return what a guard of ``core`` would say at the time ``now_ns``; None if it has no such guard.
+
+    That only shows a mistake sooner. The votes and reads themselves are checked too.
+    """
     present, core.now_ns = core.now_ns, now_ns
     try:
-        return guard()
+        return bool(getattr(core, guard)())
+    except (AttributeError, TypeError):
+        return None
     finally:
         core.now_ns = present

@@ -11,8 +11,9 @@ from nodes.raft.config import MS
 from nodes.raft.configurations import Change, Configuration
 from nodes.raft.core import LEADER, Raft
 from nodes.raft.invariants import leases, versions
-from nodes.raft.invariants.observed import Cluster, Node, Reign, names, timeouts_since
+from nodes.raft.invariants.observed import Cluster, Node, Reign, names, sent, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.messages import PreVote
 
 
 def reconfigured(node: Node, alone: bool) -> None:
@@ -40,10 +41,13 @@ def reconfigured(node: Node, alone: bool) -> None:
                 versions.uses(core, "a membership change")
             _stepped(core, reign, node.members, core.members.change)
             _tells_outcome(core, reign, node.members, core.members.change)
+            _keeps_addresses(core, node.members)
         reign.confirm(core, node.members)
         reign.reconfigured_ns, reign.reconfigured_round = core.now_ns, reign.round
         for name in core.members.learners:
             reign.peers[name].stalled_ns = 0
+        for peer in reign.peers.values():
+            peer.wants_rest = False
         reign.owed.clear()
     if core.id in node.members and core.id not in core.members:
         node.cluster.left.add(core.id)
@@ -67,7 +71,7 @@ def _stepped(core: Raft, reign: Reign, before: Configuration, change: Change) ->
         wrong = f"turned {names(before)} into {names(after)}"
     elif left and change.joins and change.joins not in after.voters:
         wrong = f"removed {change.leaves} before {change.joins} had a vote"
-    elif joined and reign.copy_of(core, change.joins) < _logged_at(core, before):
+    elif joined and _lags(core, reign.copy_of(core, change.joins), before):
         wrong = f"gave {change.joins} a vote before it had caught up"
     elif (
         before.learners.keys() - after.learners - joined
@@ -78,6 +82,21 @@ def _stepped(core: Raft, reign: Reign, before: Configuration, change: Change) ->
     else:
         return
     raise ViolationError("ChangeInSteps", f"at {core.id}, {change.kind} {wrong}")
+
+
+def _lags(core: Raft, index: int, members: Configuration) -> bool:
+    """Return whether a log up to ``index`` lacks a configuration, or an entry that is two election timeouts old."""
+    log = core.log
+    age_ms = log.last_time - log[min(max(index, log.start) + 1, log.last_index)].time
+    return index < _logged_at(core, members) or age_ms > 2 * core.config.election_ms_max
+
+
+def _keeps_addresses(core: Raft, before: Configuration) -> None:
+    """Check that a step of a change loses no address. A node that joins later has only the log to go by."""
+    known = before.voters | before.learners
+    for name, address in (core.members.voters | core.members.learners).items():
+        if not address and known.get(name, core.configurations.book.get(name)):
+            raise ViolationError("Reachable", f"{core.id} left the address of {name} out of a configuration")
 
 
 def _logged_at(core: Raft, members: Configuration) -> int:
@@ -118,6 +137,23 @@ def reported_removal(node: Node, peer: str, index: int) -> None:
             "RemovalIsTrue",
             f"{core.id} told {peer} that it was removed by index {index}, without having applied such a change",
         )
+
+
+def tells_removed(core: Raft, candidate: str, effects: Sequence[Any]) -> None:
+    """Check that a candidate outside the cluster learns of that. It would campaign for ever."""
+    is_applied = core.members.change is not None and core.configurations.latest[0] <= core.commit
+    notice = sent(effects, candidate, PreVote)
+    if is_applied and not core.lacks_state and not (notice and notice.removed):
+        raise ViolationError(
+            "RemovalIsTrue", f"{core.id} did not tell the candidate {candidate} that it was removed"
+        )
+
+
+def leaving(core: Raft) -> set[str]:
+    """Return the other voters whose removal may be uncommitted. One of them may have the only state."""
+    at = core.configurations.latest[0]
+    before = core.configurations.at(at - 1)[1].voters if at > core.commit else ()
+    return {name for name in before if name != core.id and name not in core.members}
 
 
 def latest_members(core: Raft) -> None:

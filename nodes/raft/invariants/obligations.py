@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from nodes.kernel import Reply
+from nodes.kernel import Reply, Send
 from nodes.raft import changes
-from nodes.raft.config import LONG_AGO, MS
-from nodes.raft.core import SHARING_TIMEOUTS, Raft
-from nodes.raft.invariants import hand_over, leases, snapshots, versions
-from nodes.raft.invariants.observed import Node, Peer, Reign, is_alone, majority_of, timeouts_since
+from nodes.raft.config import LARGE_BYTES, LONG_AGO, MS
+from nodes.raft.core import PATIENCE, SHARING_TIMEOUTS, Raft
+from nodes.raft.invariants import bookkeeping, chunks, hand_over, leases, snapshots, versions
+from nodes.raft.invariants.observed import Node, Peer, Reign, held_ms, is_alone, majority_of, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.messages import TakeOver
 
 TRIPS_MAX = 2
 """for how many whole round trips work may stay undone. A read may have to wait for the batch before it"""
@@ -41,17 +42,33 @@ def ticked(node: Node, reign: Reign) -> None:
             is_heard = False
         if peer.acknowledged < last or peer.damaged_ns >= reign.ticked_ns:
             _serves(core, reign, name, peer)
+        if peer.chunk is not None:
+            chunks.ticked(node, name, peer)
     reign.ticked_ns = core.now_ns
-    if not is_heard and max(reign.reconfigured_ns, node.busy_ns) < recently_ns:
-        _hears_majority(core, reign, recently_ns)
-    if core.rounds.confirmed > reign.confirmed and not is_heard:
-        leases.confirmed(node, reign)
-    if core.commit < last:
+    if not is_heard:
+        _hears_majority(node, reign, recently_ns)
+        if core.rounds.confirmed > reign.confirmed:
+            leases.confirmed(node, reign)
+    _works(core, reign)
+
+
+def _works(core: Raft, reign: Reign) -> None:
+    if core.pending:
+        bookkeeping.pending_writes(core)
+    if core.machine.due is not None and core.version and not (reign.unbinding_round or reign.successor):
+        _keeps_time(core, reign, core.machine.due)
+    if core.commit < core.log.last_index:
         _commits(core, reign)
     if reign.routes or reign.owed or core.members.change is not None:
         _finishes(core, reign)
     if core.sessions._readers:
         snapshots.closed(core)
+
+
+def _keeps_time(core: Raft, reign: Reign, due_ms: int) -> None:
+    """Check that the log's time reaches a deadline of the state machine, even if no client writes."""
+    if reign.stamp[0] < due_ms < reign.time_ms(core) - core.config.election_ms_max:
+        raise ViolationError("TimeFlows", f"{core.id} appended no entry after the deadline at {due_ms} ms")
 
 
 def _serves(core: Raft, reign: Reign, name: str, peer: Peer) -> None:
@@ -75,9 +92,17 @@ def _serves(core: Raft, reign: Reign, name: str, peer: Peer) -> None:
         )
 
 
-def _hears_majority(core: Raft, reign: Reign, recently_ns: int) -> None:
-    heard = [core.now_ns if name == core.id else reign.peers[name].active_ns for name in core.members.voters]
-    if majority_of(heard) < recently_ns:
+def _hears_majority(node: Node, reign: Reign, recently_ns: int) -> None:
+    """A follower responds between any two large messages, so they explain only the longest one's pause."""
+    core, is_busy = node.core, node.busy_ns >= recently_ns
+    peers = [reign.peers[name] for name in core.members.voters if name != core.id]
+    heard = [
+        max(peer.active_ns, peer.acknowledged_ns) + node.longest_pause_ns if is_busy else peer.active_ns
+        for peer in peers
+    ]
+    if core.id in core.members.voters:
+        heard.append(core.now_ns)
+    if max(reign.reconfigured_ns, majority_of(heard)) < recently_ns:
         raise ViolationError(
             "LeaderYields",
             f"{core.id} stayed the leader, although no majority had responded for two election timeouts",
@@ -115,7 +140,7 @@ def _due(core: Raft, reign: Reign) -> list[tuple[str, int] | None]:
     due: list[tuple[str, int] | None] = []
     for key in reign.routes:
         body = reign.requests[key][0][0] if key in reign.requests else None
-        if body and not (core._held_ms(body) or (members.under_way and body["type"] in changes.FIELDS)):
+        if body and not (held_ms(body) or (members.under_way and body["type"] in changes.FIELDS)):
             due.append(key)
     if (
         (members.under_way or core.id not in members)
@@ -129,10 +154,14 @@ def _due(core: Raft, reign: Reign) -> list[tuple[str, int] | None]:
 
 
 def _is_lost(core: Raft, reign: Reign, learner: str) -> bool:
-    """Return whether a learner has never responded, in far more time than a leader should give it."""
-    peer = reign.peers[learner]
-    patience_ns = 2 * changes.PATIENCE * core.config.election_ms_max * MS
-    return peer.active_ns == LONG_AGO and peer.stalled_ns > patience_ns
+    """Return whether a learner has taken nothing for longer than a leader should give it."""
+    peer, log = reign.peers[learner], core.log
+    size = log.bytes_between(log.start, log.last_index) + (len(peer.chunk.piece.state) if peer.chunk else 0)
+    # The end of a snapshot's transfer, after ``PATIENCE``, begins a new round.
+    timeouts = changes.PATIENCE + 1 + (PATIENCE + 1 if peer.chunk else 0)
+    stalled_ns = min(peer.stalled_ns, core.now_ns - max(peer.acknowledged_ns, peer.chunk_ns))
+    may_be_busy = size >= LARGE_BYTES and peer.active_ns != LONG_AGO
+    return not may_be_busy and stalled_ns > timeouts * core.config.election_ms_max * MS
 
 
 def stepped_down(node: Node, reign: Reign, effects: Sequence[Any], *, at_tick: bool) -> None:
@@ -146,10 +175,18 @@ def stepped_down(node: Node, reign: Reign, effects: Sequence[Any], *, at_tick: b
             )
     snapshots.closed(core)
     hand_over.delays_shutdown(core, is_expected=False)
-    if core.term != reign.term or core.lacks_state or core.removed:
+    has_shared = core.lacks_state and 2 * timeouts_since(core, reign.since_ns) > SHARING_TIMEOUTS
+    if core.term != reign.term or has_shared or core.removed:
         return
-    if core.id not in core.members and not at_tick and core.commit < core.configurations.latest[0]:
-        raise ViolationError("LeaderYields", f"{core.id} stepped down before its removal was committed")
+    if core.id not in core.members and not at_tick:
+        has_successor = reign.handed_over or any(
+            type(e) is Send and type(e.message) is TakeOver for e in effects
+        )
+        if core.commit < core.configurations.latest[0] or not has_successor:
+            raise ViolationError(
+                "LeaderYields",
+                f"{core.id} stepped down before its removal was committed and a successor told",
+            )
     if core.id in core.members and _has_majority(core, reign):
         raise ViolationError(
             "LeaderYields", f"{core.id} stepped down, although no response of a majority was overdue"

@@ -8,11 +8,12 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from nodes.kernel import Send
+from nodes.kernel import Persist, Send
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.configurations import Configuration
 from nodes.raft.core import Raft
 from nodes.raft.messages import HeartbeatReply, InstallSnapshot
+from nodes.raft.service import MEMBERS
 
 M = TypeVar("M")
 
@@ -52,6 +53,16 @@ class Peer(msgspec.Struct, gc=False):
     """whether it has since reported that it has or cannot use that chunk, and how often it got it again anyway"""
     joins: bool = False
     """whether it can join chunks that are cut"""
+    chunk_ns: int = LONG_AGO
+    wants_rest: bool = False
+    """when it was first sent ``chunk``, and whether nothing since has been a reason to begin another snapshot"""
+    acknowledged_ns: int = LONG_AGO
+    """when it last acknowledged entries or a chunk, even as a repetition"""
+    needs_compacted: bool = False
+    """whether it has rejected the first entries that the leader had"""
+    payload: object = None
+    copies: int = 0
+    """which entries or chunk it was sent last, and how often since it last confirmed anything"""
 
 
 class Reign:
@@ -102,6 +113,10 @@ class Reign:
         is_current = peer.round > self.reconfigured_round and peer.acknowledged == core.log.last_index
         return is_current and not peer.was_damaged and self.is_healthy(core, name)
 
+    def time_ms(self, core: Raft) -> int:
+        """Return the cluster's time, if it has run since the last entry. Rounding may add 1 ms."""
+        return self.stamp[0] + (core.now_ns - self.stamp[1]) // MS
+
     def copy_of(self, core: Raft, name: str) -> int:
         """Return the last index that a member is known to have stored in this term."""
         return self.stored if name == core.id else self.peers[name].acknowledged
@@ -126,18 +141,32 @@ class Reign:
 
 
 class Relayed(msgspec.Struct, gc=False):
-    """A request that a follower has forwarded and not responded to, with the times of its arrival and last copy."""
+    """A request that a follower has forwarded and not responded to, with its first and last arrival and last copy."""
 
     body: dict[str, Any]
+    first_ns: int
     arrived_ns: int
     sent_ns: int
 
 
-class Summary(msgspec.Struct):
-    """A snapshot on disk: its own ``records``, and the ``others`` since it began."""
+class Records(msgspec.Struct):
+    """A disk's records (``kernel.Compaction``): those ``before`` its last snapshot began, and those ``since``."""
 
-    records: list[Any]
-    others: list[Any]
+    before: list[Any] | None = None
+    """None if they were too many to remember"""
+    since: list[Any] = []
+    summary: list[Any] = []
+    """the unfinished snapshot"""
+    after_damage: list[list[Any]] = []
+    """what may be left of ``before`` if snapshots are damaged"""
+
+    def write(self, write: Persist) -> None:
+        if write.compacts in ("begins", "whole"):
+            self.before = None if self.before is None else self.before + self.since
+            self.since, self.summary, self.after_damage = [], [], [[]]
+        (self.summary if write.compacts in ("goes on", "whole") else self.since).extend(write.records)
+        if write.compacts in ("ends", "whole"):
+            self.after_damage, self.before = [self.before or []], self.summary
 
 
 class Disk:
@@ -155,8 +184,10 @@ class Disk:
         self.log_writes: deque[tuple[int, int, int, int]] = deque()
         """(token, first index, last index, the node's term) of the writes that are not yet durable"""
         self.is_compacting = False
-        self.summary: Summary | None = None
-        """the last snapshot, if it is one of those that are read back"""
+        self.records: Records | None = None
+        """None while they are too many to remember"""
+        self.chunk_tokens: deque[int] = deque((0, 0), maxlen=2)
+        """the writes of the last two chunks"""
         self.compacted = core.commit, core.log.bytes_at(max(core.commit, core.log.start))
         """the commit index at the last snapshot, and the log's cumulative size there"""
 
@@ -166,7 +197,9 @@ class Node:
 
     def __init__(self, cluster: Cluster, core: Raft) -> None:
         self.cluster, self.core = cluster, core
-        cluster.founders.update(core.configurations._founders)
+        self.founders = core.configurations._founders
+        cluster.founders.update(self.founders)
+        cluster.is_upgraded |= core.version > 0
         self.term, self.vote, self.role = core.term, core.vote, core.role
         self.commit, self.last_index, self.members = core.commit, core.log.last_index, core.members
         self.machine, self.log, self.leader = core.machine, core.log, core.leader
@@ -188,6 +221,8 @@ class Node:
         """(term, index, number) of the last chunk of a snapshot that it acknowledged"""
         self.chunks: dict[tuple[int, int], int] = {}
         """(term, index) of a snapshot -> up to which number its chunks have arrived in order"""
+        self.download: list[InstallSnapshot] = []
+        """the first and the latest chunk of a snapshot that it has taken"""
         self.relayed: dict[tuple[str, int], Relayed] = {}
         self.supporters: tuple[type, int, set[str]] | None = None
         """``Vote`` or ``PreVote``, the term that it last asked for, and whose consent has arrived since"""
@@ -195,8 +230,17 @@ class Node:
         """the highest index in a notice of its removal, since it last heard a leader"""
         self.busy_ns = LONG_AGO
         """until when the large messages that were announced by it or to it may take"""
-        self.announced: set[str] = set()
-        """the peers to which it has announced a large message that it has not sent yet"""
+        self.longest_pause_ns = 0
+        """the longest time that one of them may take"""
+        self.announced: dict[str, int] = {}
+        """peer -> the ms that it has announced for a large message that it has not sent yet"""
+        self.needs_restart = self.needs_deliveries = False
+        """whether a trial follows this step (restarts.py, other_terms.py)"""
+
+    def sample_restart(self, *circumstances: object) -> None:
+        """Ask for a trial restart the 1st, 8th, 64th... time that the run is in these circumstances."""
+        count = self.cluster.count(circumstances)
+        self.needs_restart |= count.bit_count() == 1 and count.bit_length() % 3 == 1
 
 
 class Cluster:
@@ -213,12 +257,20 @@ class Cluster:
         self.founders: set[str] = set()
         self.left: set[str] = set()
         """the nodes that have seen their own removal"""
-        self.snapshots: dict[object, int] = {}
-        """circumstances -> how many snapshots began in them"""
+        self.is_upgraded = False
+        """whether any node has left protocol version 0"""
+        self.executed: dict[str, tuple[int, int]] = {}
+        """client -> its last msg_id that was executed, and the log's time then; least recent first"""
+        self._counts: dict[object, int] = {}
         self.summaries: dict[int, object] = {}
         self.states: dict[int, object] = {}
         self.configurations: dict[int, object] = {}
         """commit index -> a summary of the state, a checksum of all of it, and the members"""
+
+    def count(self, circumstances: object) -> int:
+        """Note that the run is in these circumstances, and return how often it has been."""
+        count = self._counts[circumstances] = self._counts.get(circumstances, 0) + 1
+        return count
 
 
 def sent(effects: Sequence[Any], to: str, kind: type[M]) -> M | None:
@@ -241,6 +293,16 @@ def majority_of(values: list[int]) -> int:
 
 def is_alone(core: Raft, members: Configuration) -> bool:
     return len(members.voters) == 1 and core.id in members.voters
+
+
+def is_read(core: Raft, body: dict[str, Any]) -> bool:
+    return body["type"] == MEMBERS or core.machine.is_read(body)
+
+
+def held_ms(body: dict[str, Any]) -> int:
+    """Return how long a leader may hold a long poll before it responds."""
+    wait_ms = body.get("wait_ms")
+    return max(0, wait_ms) if isinstance(wait_ms, int) else 0
 
 
 def names(members: Configuration) -> tuple[list[str], list[str]]:

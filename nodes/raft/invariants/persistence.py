@@ -2,26 +2,29 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from nodes.kernel import Persist, Send
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.core import Raft
-from nodes.raft.invariants import clients, leases, membership, snapshots
-from nodes.raft.invariants.observed import KEPT_MAX, Cluster, Node
+from nodes.raft.invariants import bookkeeping, clients, leases, membership, snapshots
+from nodes.raft.invariants.observed import KEPT_MAX, Cluster, Node, Records
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.messages import Entries, HardState
 
 
 def written(node: Node, write: Persist, alone: bool) -> None:
     core, disk = node.core, node.disk
+    if disk.records is None and write.compacts == "begins":
+        disk.records = Records()
+    if disk.records is not None:
+        disk.records.write(write)
+        if len(disk.records.since) > KEPT_MAX:
+            disk.records = None
     if write.compacts:
         snapshots.written(node, write, alone)
         return
-    if disk.summary is not None:
-        disk.summary.others += write.records
-        if len(disk.summary.others) > KEPT_MAX:
-            disk.summary = None
     for record in write.records:
         if type(record) is Entries:
             first, entries = record.first, record.entries
@@ -37,12 +40,26 @@ def written(node: Node, write: Persist, alone: bool) -> None:
             disk.log_writes.append((write.token, first, last, core.term))
             if first <= node.last_index or [entry for entry in entries if entry.members]:
                 membership.latest_members(core)
+                bookkeeping.log_sizes(core)
+                node.sample_restart("entries", first <= node.last_index, disk.is_compacting)
             if node.reign is not None and entries[0].term == node.reign.term:
                 clients.appended(node, node.reign, record, alone)
         elif type(record) is HardState:
             disk.hard, disk.hard_token = (record.term, record.vote), write.token
             disk.version = record.version
             disk.hard_writes.append((write.token, disk.hard))
+            if disk.is_compacting or core.lacks_state:
+                node.sample_restart("term", core.lacks_state)
+
+
+def unsynced(core: Raft, write: Persist, effects: Sequence[Any]) -> None:
+    """Check a write without a sync. The node will be told that it is stored, so no promise may rest on it."""
+    promises = [r for r in write.records if type(r) is Entries or (type(r) is HardState and r.vote)]
+    is_needed = bool(write.records) if write.compacts == "ends" else bool(promises) and not write.compacts
+    if is_needed and not any(type(e) is Persist and e.sync and e.token > write.token for e in effects):
+        raise ViolationError(
+            "DurableFirst", f"{core.id} wrote a vote, entries or a leader's snapshot without a sync"
+        )
 
 
 def synced(node: Node, token: int) -> None:

@@ -11,7 +11,7 @@ from nodes import kernel
 from nodes.kv import KeyValue
 from nodes.raft import changes
 from nodes.raft.core import Raft
-from nodes.raft.invariants.observed import Node, Reign
+from nodes.raft.invariants.observed import Node, Reign, is_read
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.messages import Entry, Forward
 from nodes.raft.service import MEMBERS, TRANSFER
@@ -31,7 +31,7 @@ def declined(node: Node, request: Any, reply: dict[str, Any]) -> None:
         has_reason = (
             code not in (kernel.TIMEOUT, kernel.TEMPORARILY_UNAVAILABLE)
             or core.sessions.has_seen(request.client, msg_id)
-            or _is_late(core, request)
+            or _is_late(core, node.reign, request)
             or _may_decline(core, node.reign, body)
         )
     if not has_reason:
@@ -55,9 +55,9 @@ def _is_plain(node: Node, body: dict[str, Any]) -> bool:
     )
 
 
-def _is_late(core: Raft, request: Any) -> bool:
+def _is_late(core: Raft, reign: Reign, request: Any) -> bool:
     return type(request) is Forward and (
-        request.term != core.term or core._cluster_ms() - request.since >= core.config.session_ms // 4
+        request.term != core.term or reign.time_ms(core) + 1 - request.since >= core.config.session_ms // 4
     )
 
 
@@ -67,7 +67,7 @@ def _may_decline(core: Raft, reign: Reign, body: dict[str, Any]) -> bool:
     if core.lacks_state or core.successor or core.commit < core.term_start or core.id not in members.voters:
         return True
     if body["type"] not in (TRANSFER, *changes.FIELDS):
-        return core._is_read(body) or core.commit < last  # a response or the backlog may be too large
+        return is_read(core, body) or core.commit < last  # a response or the backlog may be too large
     if not core.version or members.under_way or core.commit < core.configurations.latest[0]:
         return True
     able = {name for name in members.voters if reign.keeps_up(core, name)}

@@ -6,10 +6,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from nodes.kernel import Send
+from nodes.kv import KeyValue
 from nodes.raft.config import LARGE_BYTES
 from nodes.raft.core import FOLLOWER, LEADER, Raft
-from nodes.raft.invariants import elections, large_messages, persistence, refusals, snapshots
-from nodes.raft.invariants.observed import Node, Reign, majority_of, remember, sent
+from nodes.raft.invariants import elections, large_messages, persistence, refusals, sessions, snapshots
+from nodes.raft.invariants.observed import Node, Peer, Reign, majority_of, remember, sent
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.messages import Append, Appended
 
@@ -22,11 +23,19 @@ def sent_append(node: Node, send: Send, events: Sequence[Any]) -> None:
         return
     peer, log, config, prev, count = reign.peers[send.to], core.log, core.config, m.prev_index, len(m.entries)
     peer.neglected, peer.counted_round = 0, reign.round
+    if m.commit > core.commit or (prev >= log.start and log[prev].term != m.prev_term):
+        raise ViolationError(
+            "MatchIsTrue", f"{core.id} misinformed {send.to} about its log or its commit index"
+        )
+    if count and prev != peer.payload:
+        peer.copies = 0
     if not count or prev < log.start:
         return
     size = log.bytes_between(prev, prev + count)
     if size > LARGE_BYTES:
-        large_messages.sends(node, send)
+        large_messages.sends(node, send, size)
+        if len(events) == 1:
+            large_messages.copies(core, send, peer, prev)
     if count > 1 and (count > config.append_entries_max or size > config.append_bytes_max):
         raise ViolationError(
             "FlowLimited", f"{core.id} sent {send.to} too much in one message: {count} entries, {size} bytes"
@@ -52,13 +61,29 @@ def got_append(node: Node, src: str, m: Append, effects: Sequence[Any], alone: b
         )
     elif answer.ok:
         is_useful = answer.index >= prev + len(m.entries) or answer.index > prev
+        if m.entries and prev < node.last_index:
+            _overwrote(core, m, answer)
     else:
         is_useful = answer.index < prev and prev >= core.log.start and not core.log.has(prev, m.prev_term)
+        is_useful &= answer.rejected == prev
     if not is_useful:
         why = f"{core.id} responded to {len(m.entries)} entries after index {prev} with the useless {answer}"
         raise ViolationError("RepairAdvances", why)
     if answer is not None and answer.ok and answer.lacks_state != core.lacks_state:
         raise ViolationError("RepairAdvances", f"{core.id} misinformed {src} about whether it has a state")
+
+
+def _overwrote(core: Raft, m: Append, answer: Appended) -> None:
+    """Check that a follower has the entries that it acknowledges, and none of an earlier term after them."""
+    log, last = core.log, min(answer.index, m.prev_index + len(m.entries))
+    start = max(log.start, m.prev_index)
+    if start < last and (
+        log.slice(start + 1, last - start) != m.entries[start - m.prev_index : last - m.prev_index]
+        or log.last_term < log[last].term
+    ):
+        raise ViolationError(
+            "MatchIsTrue", f"{core.id} kept entries that conflict with those up to index {last}"
+        )
 
 
 def got_appended(node: Node, src: str, m: Appended, effects: Sequence[Any], alone: bool) -> None:
@@ -70,12 +95,46 @@ def got_appended(node: Node, src: str, m: Appended, effects: Sequence[Any], alon
         if m.ok:
             if m.index > peer.acknowledged:
                 peer.acknowledged, peer.neglected, peer.stalled_ns = m.index, 0, 0
+                if alone and m.index < node.last_index and src in node.members:
+                    _keeps_sending(core, src, m.index)
+            peer.acknowledged_ns, peer.copies = core.now_ns, 0
+            if peer.chunk is not None and m.index >= peer.chunk.piece.index:
+                _caught_up(core, src, peer, m, alone)
         else:
             peer.hint = max(peer.hint, m.index, m.rejected - 1)
+            peer.needs_compacted |= m.rejected <= core.log.start
             if alone and src in node.members:
-                _repairs(core, src, m, effects)
+                _repairs(core, reign, src, m, effects)
+                if (
+                    core.lacks_state
+                    and not peer.needs_compacted
+                    and core.followers[src].next <= core.log.start
+                ):
+                    raise ViolationError(
+                        "RepairAdvances",
+                        f"{core.id} had no snapshot, but did not offer {src} its first entries",
+                    )
     if alone and src in core.followers and core.followers[src].match > peer.acknowledged:
         counted_copies(core, reign)
+
+
+def _keeps_sending(core: Raft, name: str, index: int) -> None:
+    """Check that a follower which lags, and has acknowledged all that it was sent, gets more without a pause."""
+    progress = core.followers[name]
+    is_idle = progress.match == progress.next - 1 == index >= core.log.start and progress.transfer is None
+    if is_idle and type(core.machine) is KeyValue:  # other services may hold entries back
+        raise ViolationError(
+            "RepairAdvances", f"{name} acknowledged entry {index}, but {core.id} sent no later one"
+        )
+
+
+def _caught_up(core: Raft, name: str, peer: Peer, m: Appended, alone: bool) -> None:
+    """Check that a snapshot's transfer ends once the follower has its entries, unless it needs the state."""
+    if m.lacks_state:
+        return
+    peer.wants_rest, transfer = False, core.followers[name].transfer
+    if alone and transfer is not None and transfer.index <= m.index:
+        raise ViolationError("NothingLeft", f"{core.id} went on with a snapshot that {name} no longer needed")
 
 
 def sent_appended(node: Node, send: Send, _: Sequence[Any]) -> None:
@@ -113,7 +172,7 @@ def sent_appended(node: Node, send: Send, _: Sequence[Any]) -> None:
         )
 
 
-def _repairs(core: Raft, peer: str, m: Appended, effects: Sequence[Any]) -> None:
+def _repairs(core: Raft, reign: Reign, peer: str, m: Appended, effects: Sequence[Any]) -> None:
     """Check that a leader goes back after a rejection, unless the follower has acknowledged that entry since."""
     progress = core.followers[peer]
     appends = [e.message for e in effects if type(e) is Send and e.to == peer and type(e.message) is Append]
@@ -121,7 +180,9 @@ def _repairs(core: Raft, peer: str, m: Appended, effects: Sequence[Any]) -> None
     # The follower's hint only saves time. Any point before the rejected entry leads to a match.
     latest = max(m.index, m.rejected - 1, progress.match, earliest)
     resumes = min([progress.next - 1, *(append.prev_index for append in appends)])
-    if progress.repair_round is not None and not appends:
+    # A node's responses do not count while it is no member.
+    responded = reign.peers[peer].round if reign.peers[peer].round > reign.reconfigured_round else 0
+    if progress.repair_round is not None and responded <= progress.repair_round and not appends:
         resumes = min(resumes, progress.repair_prev)  # large entries are on their way from there
     if m.rejected > progress.match and resumes > latest:
         why = (
@@ -140,9 +201,9 @@ def counted_copies(core: Raft, reign: Reign) -> None:
                 "not acknowledged it"
             )
             raise ViolationError("MatchIsTrue", f"{why} in term {core.term}")
-    if core._own_match() > reign.stored:
+    if core.own.match > reign.stored:
         why = (
-            f"{core.id} counted itself as a replica of entry {core._own_match()}, although it had not "
+            f"{core.id} counted itself as a replica of entry {core.own.match}, although it had not "
             "seen a write of that entry complete"
         )
         raise ViolationError("MatchIsTrue", f"{why} in term {core.term}")
@@ -151,6 +212,7 @@ def counted_copies(core: Raft, reign: Reign) -> None:
 def _first_commit(node: Node) -> None:
     """Check that the first node to commit an entry is a leader, to which a majority has reported its copies."""
     core, reign = node.core, node.reign
+    sessions.committed(node, node.cluster.commit + 1)
     node.cluster.commit = core.commit
     if reign is not None and core.members is node.members:
         copies = [reign.copy_of(core, name) for name in core.members.voters]
@@ -181,8 +243,8 @@ def committed(node: Node, events: Sequence[Any]) -> None:
     if core.machine is not node.machine:
         snapshots.installed(node, events)
     elif commit > core.log.start:
-        entry, sessions = core.log[commit], core.sessions
-        if entry.body and entry.time == sessions.now and not sessions.has_seen(entry.client, entry.msg_id):
+        entry, now_ms = core.log[commit], core.sessions.now
+        if entry.body and entry.time == now_ms and not core.sessions.has_seen(entry.client, entry.msg_id):
             why = (
                 f"{core.id} applied entry {commit}, but did not record request {entry.identity} in the "
                 "client's session"
@@ -190,7 +252,7 @@ def committed(node: Node, events: Sequence[Any]) -> None:
             raise ViolationError("SessionKept", why)
         if entry.body and node.reign is not None and commit == node.commit + 1:
             refusals.applied(node, entry)
-        if entry.time > sessions.now:
+        if entry.time > now_ms:
             raise ViolationError(
                 "TimeFlows", f"{core.id} applied entry {commit} without advancing to its time"
             )

@@ -9,15 +9,12 @@ from zlib import crc32
 import msgspec
 
 from nodes.kernel import Persist
-from nodes.machine import Machine
 from nodes.raft.configurations import Configuration
-from nodes.raft.core import LEADER, Raft
-from nodes.raft.invariants import membership
-from nodes.raft.invariants.observed import Cluster, Node, Summary, names, remember
+from nodes.raft.core import LEADER, PATIENCE, Raft
+from nodes.raft.invariants import bookkeeping, membership, versions
+from nodes.raft.invariants.observed import Cluster, Node, Reign, names, remember, timeouts_since
 from nodes.raft.invariants.violation import ViolationError
-from nodes.raft.log import recover
 from nodes.raft.messages import Beginning, Snapshot
-from nodes.sessions import Sessions
 
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -31,77 +28,42 @@ def written(node: Node, write: Persist, alone: bool) -> None:
         if members is not None or (type(record) is Snapshot and record.number == 1):
             describes_commit(core, record)
     if write.compacts == "begins":
-        _begins(node, write, alone)
+        _begins(node, alone)
     elif write.compacts == "goes on":
-        if disk.summary is not None:
-            disk.summary.records += write.records
+        disk.chunk_tokens.append(write.token)
     elif write.compacts == "ends":
         if write.records:  # a leader's snapshot replaces the log
             disk.log_writes.append((write.token, 0, 0, 0))
             disk.last_index, node.chunk = max(core.log.last_index, write.records[0].index), (0, 0, 0)
-        if disk.summary is not None:
-            disk.summary.others += write.records
-            if alone:
-                _recovers(node, disk.summary, has_state=not core.lacks_state and core.commit > 0)
         closed(core)
+    if write.compacts != "goes on":
+        at, is_own = (
+            core.configurations.latest[0],
+            core.snapshots.incoming is None and core.machine is node.machine,
+        )
+        is_interrupted = write.compacts == "begins" and disk.is_compacting
+        has_tail = core.commit < core.log.last_index
+        node.sample_restart(
+            write.compacts, is_own, is_interrupted, has_tail, at > 0, at > core.commit, core.lacks_state
+        )
+        if node.needs_restart:
+            bookkeeping.log_sizes(core)
     disk.is_compacting = write.compacts != "ends"
 
 
-def _begins(node: Node, write: Persist, alone: bool) -> None:
-    """Check the beginning of a snapshot. Only some are read back, because that costs as much as a restart."""
-    core, disk = node.core, node.disk
-    is_own = core.snapshots.incoming is None
-    if is_own:  # it replaces the one that the node was receiving
-        node.chunk = 0, 0, 0
-    is_settled = alone and core.machine is node.machine
-    if is_settled and disk.summary is not None and not disk.is_compacting and core.configurations.latest[0]:
-        disk.summary.others += write.records
-        _recovers(node, disk.summary)  # the new snapshot may never be finished
-    disk.summary, disk.compacted = None, (core.commit, core.log.bytes_at(core.commit))
-    has_tail, is_changing = core.commit < core.log.last_index, core.commit < core.configurations.latest[0]
-    kind = is_own, core.role, has_tail, is_changing, core.lacks_state, core.configurations.latest[0] > 0
-    count = node.cluster.snapshots[kind] = node.cluster.snapshots.get(kind, 0) + 1
-    same_state(node.cluster, core)
-    if count.bit_count() == 1:
-        disk.summary = Summary([], list(write.records))
-        if is_settled:
-            _recovers(node, disk.summary)  # all that is left if the snapshots get damaged
-
-
-def _recovers(node: Node, summary: Summary, *, has_state: bool = False) -> None:
-    """Check what a restart would find in the records that replace all earlier ones."""
-    core, disk = node.core, node.disk
-    found = recover([*summary.records, *summary.others], core.machine_type, core.config.session_ms)
-    has, had = (
-        (found.term, found.vote, found.version, found.log.last_index),
-        (*disk.hard, disk.version, disk.last_index),
-    )
-    if has != had:
-        raise ViolationError(
-            "LogKept",
-            f"{core.id} would restart with (term, vote, version, last index) = {has}; expected {had}",
-        )
-    state, (at, members) = found.state, found.members
-    applied = found.log.start if state is None else state.index
-    if has_state and state is None:
-        raise ViolationError(
-            "SameState", f"{core.id} finished a snapshot from which a restart would get no state"
-        )
-    if at > applied or (
-        members is None and core.members.change and 0 < core.configurations.latest[0] <= applied
-    ):
-        raise ViolationError(
-            "LatestMembers", f"{core.id} would restart without the members at index {applied}"
-        )
-    if state is not None:
-        if not found.log.has(state.index, state.term):
+def _begins(node: Node, alone: bool) -> None:
+    core, held = node.core, node.core.snapshots
+    versions.cluster_uses(node, "a snapshot")
+    if held.incoming is None:  # it replaces the one that the node was receiving
+        if alone and node.chunk[0] == core.term and node.chunk[1] > core.log.last_index:
             raise ViolationError(
-                "LogKept", f"{core.id} would restart with a log that does not continue its snapshot"
+                "RepairAdvances", f"{core.id} abandoned its leader's snapshot for an older one of its own"
             )
-        state.machine.loaded(state.sessions.now)
-        _same_data(node.cluster, core, state.index, state.machine, state.sessions)
-    if members is not None:
-        _same_members(node.cluster, core, at, members)
+        node.chunk = 0, 0, 0
+    elif held.saving is not None:
+        raise ViolationError("NothingLeft", f"{core.id} wrote its own snapshot and its leader's at once")
+    node.disk.compacted = core.commit, core.log.bytes_at(core.commit)
+    same_state(node.cluster, core)
 
 
 def describes_commit(core: Raft, record: Snapshot | Beginning) -> None:
@@ -166,10 +128,7 @@ def bounded(node: Node, events: Sequence[Any]) -> None:
         return
     needed = commit
     if node.role is LEADER or node.reign is not None:  # it may keep what a follower lacks
-        positions = (
-            p.match if p.transfer is None else min(p.match, p.transfer.index) for p in core.followers.values()
-        )
-        needed = max(log.start, min([commit, *positions])) if len(events) == 1 and node.reign else log.start
+        needed = _needed(node, node.reign) if len(events) == 1 and node.reign else log.start
     entries, size = needed - log.start, log.bytes_between(log.start, needed)
     if entries > entries_max or size > bytes_max:
         why = f"{core.id} kept too many applied log entries in memory ({entries} entries, {size} bytes)"
@@ -184,15 +143,36 @@ def bounded(node: Node, events: Sequence[Any]) -> None:
         )
 
 
+def _needed(node: Node, reign: Reign) -> int:
+    """Return the index after which a leader may keep entries: for a follower that responds and is not far behind."""
+    core, log = node.core, node.core.log
+    needed = core.commit
+    for name, progress in core.followers.items():
+        peer = reign.peers[name]
+        is_gone = timeouts_since(core, max(peer.active_ns, node.busy_ns)) > PATIENCE + 1
+        index = max(log.start, min(progress.match, core.commit))
+        if peer.chunk is not None:
+            needed = min(needed, index, peer.chunk.piece.index)
+        elif not is_gone and not is_far_behind(core, index):
+            needed = min(needed, index)
+    return max(log.start, needed)
+
+
+def is_far_behind(core: Raft, index: int) -> bool:
+    """Return whether the applied entries after ``index`` cost far more than a new snapshot."""
+    return core.log.bytes_between(index, core.commit) > 2 * (core.config.log_bytes_max + core.snapshots.bytes)
+
+
 def same_state(cluster: Cluster, core: Raft) -> None:
     """Compare the whole state with any earlier one at this index. Called where a snapshot is made or loaded."""
     if core.lacks_state or not core.commit:
         return
-    _same_data(cluster, core, core.commit, core.machine, core.sessions)
+    _same_data(cluster, core)
     _same_members(cluster, core, core.commit, core.configurations.at(core.commit)[1])
 
 
-def _same_data(cluster: Cluster, core: Raft, at: int, machine: Machine, sessions: Sessions) -> None:
+def _same_data(cluster: Cluster, core: Raft) -> None:
+    at, machine, sessions = core.commit, core.machine, core.sessions
     oldest = sessions.now - core.config.session_ms
     live = [item for item in sessions.items() if item[1][2] >= oldest]
     state = crc32(_encode((machine.figures, machine.tables, sessions.now, live)))

@@ -7,7 +7,19 @@ from typing import Any
 
 from nodes import kernel
 from nodes.description import WatchesSyncs
-from nodes.kernel import CancelTimer, Persist, Receive, Reply, Request, Send, SetTimer, Stored, Timer, Trace
+from nodes.kernel import (
+    CancelTimer,
+    Persist,
+    Receive,
+    Reply,
+    Request,
+    Send,
+    SetTimer,
+    Start,
+    Stored,
+    Timer,
+    Trace,
+)
 from nodes.raft.core import LEADER, Raft
 from nodes.raft.invariants import (
     chunks,
@@ -18,11 +30,13 @@ from nodes.raft.invariants import (
     heartbeats,
     membership,
     obligations,
+    other_terms,
     persistence,
     replication,
+    restarts,
     versions,
 )
-from nodes.raft.invariants.observed import Cluster, Node
+from nodes.raft.invariants.observed import Cluster, Node, Records
 from nodes.raft.invariants.violation import ViolationError
 from nodes.raft.messages import (
     Append,
@@ -52,7 +66,7 @@ class RaftState(WatchesSyncs):
         if node in self._cluster.nodes:
             persistence.synced(self._cluster.nodes[node], token)
 
-    def __call__(self, name: str, core: Any, given: Any, effects: Sequence[Any], _: kernel.Now) -> None:
+    def __call__(self, name: str, core: Any, given: Any, effects: Sequence[Any], now: kernel.Now) -> None:
         cluster = self._cluster
         node = cluster.nodes.get(name)
         if node is None or node.core is not core:
@@ -87,8 +101,10 @@ class RaftState(WatchesSyncs):
                 node.timers.discard(timer)
             elif kind is Request:
                 clients.requested(node, event, effects, alone)
-            elif event is None and reign is not None:  # a graceful shutdown asks for a transfer
-                reign.asked_ns = core.now_ns
+            elif kind is Start:
+                node.disk.records = Records([], list(event.recovered))
+            elif event is None and reign is not None:
+                hand_over.retires(core, reign)
 
         for effect in effects:
             kind = type(effect)
@@ -102,7 +118,11 @@ class RaftState(WatchesSyncs):
                 node.timers.add(effect.name)
             elif kind is Persist:
                 persistence.written(node, effect, alone)
+                if not effect.sync:
+                    persistence.unsynced(core, effect, effects)
             elif kind is Reply:
+                if alone and reign is None:
+                    forwarding.replied(node, before, effect, events[0])
                 clients.answered(node, effect.client, effect.msg_id, effect.body, None)
             elif kind is CancelTimer:
                 node.timers.discard(effect.name)
@@ -131,7 +151,12 @@ class RaftState(WatchesSyncs):
                 obligations.stepped_down(node, before, effects, at_tick=timer == "heartbeat")
             forwarding.leader_changed(node, alone)
             elections.voted(node)
+            node.needs_deliveries = True
         node.role, node.last_index = core.role, core.log.last_index
+        if node.needs_restart:
+            restarts.try_out(node, now)
+        if node.needs_deliveries:
+            other_terms.try_out(node, now)
 
 
 _WITH_SENDERS_TERM = {Heartbeat, HeartbeatReply, Append, Appended, InstallSnapshot, Vote, PreVote}

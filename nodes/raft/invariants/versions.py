@@ -18,6 +18,12 @@ def uses(core: Raft, feature: str) -> None:
         raise ViolationError("VersionAgreed", f"{core.id} used {feature} at protocol version 0")
 
 
+def cluster_uses(node: Node, feature: str) -> None:
+    """Check a feature that a node may also use if it has missed the upgrade."""
+    if not node.cluster.is_upgraded:
+        uses(node.core, feature)
+
+
 def reported(core: Raft, name: str, peer: Peer, m: HeartbeatReply, alone: bool) -> None:
     peer.report = peer.report or m
     if alone and core.version < min(m.agreed, core.last_version):
@@ -47,7 +53,7 @@ def upgraded(node: Node, events: Sequence[Any]) -> None:
         is_told = type(events[0]) is Receive and getattr(events[0].message, "agreed", 0) > 0
         if not (is_told or _may_upgrade(core, reign, is_fresh=True)):
             raise ViolationError("VersionAgreed", f"{change}, although a member might not support that")
-    node.version = core.version
+    node.version, node.cluster.is_upgraded = core.version, True
 
 
 def stays_at_first_version(core: Raft, reign: Reign) -> None:
