@@ -13,10 +13,6 @@ from nodes.kernel import Now
 
 HEARD_MAX = 15
 """the number of members whose clocks are remembered: those that answered a probe last"""
-STALE_ANSWERS = 300
-"""a clock is forgotten after this many answers from other members. So the dead do not outvote the living for ever,
-and a member that is cut off from all keeps the clocks that it knows
-"""
 ASKED_MAX = 8
 """the number of latest probes whose answers still count"""
 
@@ -24,9 +20,10 @@ ASKED_MAX = 8
 class Clocks:
     """Estimates of peers' wall clocks, as offsets from the monotonic clock, so that they survive local jumps."""
 
-    __slots__ = ("_answers", "_asked", "_heard", "_off_max_ns")
+    __slots__ = ("_answers", "_answers_max", "_asked", "_heard", "_off_max_ns")
 
-    def __init__(self, off_max_ms: int) -> None:
+    def __init__(self, off_max_ms: int, answers_max: int) -> None:
+        self._answers_max = answers_max
         self._off_max_ns = off_max_ms * MS
         self._asked: dict[int, int] = {}
         """number of a probe that has no answer yet -> when it was sent, by the monotonic clock"""
@@ -50,7 +47,7 @@ class Clocks:
         self._answers += 1
         self._heard[member] = wall_ns - now.monotonic_ns, wall_ns - asked_ns, self._answers
         oldest = next(iter(self._heard))
-        if len(self._heard) > HEARD_MAX or self._answers - self._heard[oldest][2] > STALE_ANSWERS:
+        if len(self._heard) > HEARD_MAX or self._answers - self._heard[oldest][2] > self._answers_max:
             del self._heard[oldest]
 
     def forget(self, has_left: Callable[[str], bool], *, alone: bool) -> None:

@@ -76,6 +76,12 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     new_writer: bool = False
     """whether to number updates under a new writer id after this start, because the disk may have been rolled back"""
+    reported_updates_max: Limit = 200
+    """each comparison reports the overwritten updates among the next this many of one writer"""
+    clock_answers_max: Limit = 300
+    """a peer's clock is forgotten after this many answers from other members. So the dead do not outvote the living
+    for ever, and a member that is cut off from all keeps the clocks that it knows
+    """
 
     def __post_init__(self) -> None:
         if self.probe_timeout_ms >= self.probe_interval_ms:
@@ -127,7 +133,7 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     }
     others = unusual(
         draws,
-        indirect_checks=(0, 1),
+        indirect_checks=(0, 1, 5),
         suspicion_max_timeout_mult=(4, 8),
         awareness_max_multiplier=(1, 2),
         lifeguard=(False,),
@@ -138,6 +144,14 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
         discover=(limits["overlay"] == "mesh",),
         new_writer=(True,),
         overlay=({"ring": "random", "star": "hierarchy"}.get(limits["overlay"], "mesh"),),
+        suspicion_mult=(1, 2, 4, 5),
+        push_pull_interval_ms=(interval_ms, 3 * interval_ms),
+        gossip_nodes=(1, 2, 5),
+        retransmit_mult=(1, 3, 6),
+        joined_updates_max=(2, 5, 200),
+        idle_records_max=(0, 1, 4),
+        reported_updates_max=(2, 8),
+        clock_answers_max=(4, 8),
     )
     if "suspicion_max_timeout_mult" in others:
         limits["suspicion_mult"] = 3  # the least with which Lifeguard lengthens a suspicion

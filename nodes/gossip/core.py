@@ -91,7 +91,7 @@ class Gossip:
         self.membership = self.membership_type(self.members, config, self.out, self._given_up)
         self.replica = self.replica_type(node_id, config, self.out, self.members)
         self.requests = Requests(self.replica)
-        self.clocks = Clocks(config.clock_off_max_ms)
+        self.clocks = Clocks(config.clock_off_max_ms, config.clock_answers_max)
         self.detector: Detector
         self.choices: kernel.Choices
         self.joined = False

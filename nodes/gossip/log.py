@@ -32,8 +32,6 @@ from nodes.gossip.config import GossipConfig
 from nodes.gossip.crdt import Overwritten, place_of
 from nodes.gossip.messages import Dot, Have, Span, Update, mark, text
 
-PART_MAX = 200
-"""``replaced_next`` looks for replaced updates among this many at each call"""
 JOINED_BYTES_MAX = 8192
 """the greatest size of *joined* updates, which are always sent together, in one message"""
 PRIME = (1 << 61) - 1
@@ -276,7 +274,7 @@ class Log:
             origins = list(self.have)
             place = origins.index(origin) + 1 if origin in self.have else 0
             origin, first = origins[place % len(origins)] if origins else "", 1
-        last = min(first + PART_MAX, self.have.get(origin, 0) + 1) - 1
+        last = min(first + self._config.reported_updates_max, self.have.get(origin, 0) + 1) - 1
         self._turn = origin, last + 1
         return list(self._gaps((origin, first, last), anyway=anyway))
 

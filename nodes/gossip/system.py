@@ -61,7 +61,20 @@ SYSTEM = System(
         "idle_records_max": (50, 1000),
     },
     per_node=frozenset(
-        {"gossip_nodes", "retransmit_mult", "indirect_checks", "idle_records_max", "tags", "new_writer"}
+        {
+            "gossip_nodes",
+            "retransmit_mult",
+            "indirect_checks",
+            "idle_records_max",
+            "tags",
+            "new_writer",
+            "message_bytes_max",
+            "early_updates_max",
+            "joined_updates_max",
+            "repair_messages_max",
+            "reported_updates_max",
+            "push_pull_interval_ms",
+        }
     ),
     monotonic_replicas=True,
     step_invariants=(Steps,),

@@ -23,12 +23,16 @@ Each check starts from what the step logged, sent or traced.
 | exchanges | a view is sent whole; each gone neighbour gets its turn; a node that was away asks for deletions |
 | checksums | they are equal exactly if their subjects are; what a node says of a peer's updates is true |
 | repair | a difference starts a comparison; a response is whole; updates and reports are applied once they can be |
+| successors | a node gives up a successor once all members have shown that they lack it, and no sooner |
+| agreement | a node with tombstones asks who has them, and its neighbours pass on the question and the answers |
+| tables | none has far more entries than the node has a reason to keep |
 | growth | tombstones that all have are collected, an outdated log is compacted, and the long dead are removed |
 
 A rule must hold for every correct variant of the protocol. So deadlines have slack, and a node may skip work that a
 later message makes up for, though not for ever (``Observed.expect``).
 
-`steps` follows a run, `observed` holds the record that the rules share, and `specification` says what a log means.
+`steps` follows a run and `node` one node, `observed` holds the record that the rules share, and `specification` says
+what a log means. `rehearsal` applies the rules to a restarted copy of a node.
 """
 
 from nodes.gossip.invariants.steps import Steps

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from nodes.gossip.core import NEED_DATA
 from nodes.gossip.invariants.observed import Observed, require
-from nodes.gossip.invariants.specification import TYPES, canonical
+from nodes.gossip.invariants.specification import TYPES, canonical, is_same_read
 from nodes.gossip.messages import (
     Update,
 )
@@ -17,10 +16,12 @@ from nodes.kernel import (
 )
 
 OF_DATA = ("read", "add", "remove", "write", "broadcast")
+NEED_DATA = ("read", "remove", "write")
 READ_FIRST = ("lww-register", "mv-register", "or-set", "pn-counter", "messages")
 """a read that names no type returns the first of these that its key holds"""
 REQUIRED = {"remove": ("element",), "write": ("key", "value"), "broadcast": ("message",)}
-PLAIN_MAX = 1 << 53
+COUNT_MAX = (1 << 63) - 1
+PLAIN_DEPTH = 20
 
 
 class Clients:
@@ -79,25 +80,36 @@ class Clients:
                 "the node acknowledged `remove`, but by its log the element was still in the set",
             )
         else:
-            is_logged = any(type(record) is Update and _fulfils(record, request) for record in records)
-            require(is_logged, f"the node acknowledged `{kind}` without logging it")
+            self._check_update(request, reply.body, records)
+
+    def _check_update(self, request: dict[str, Any], reply: dict[str, Any], records: Sequence[Any]) -> None:
+        updates = [record for record in records if type(record) is Update and _fulfils(record, request)]
+        require(updates, f"the node acknowledged `{request['type']}` without logging it")
+        update = updates[0]
+        require(
+            update.f != "count" or abs(update.value) <= COUNT_MAX,
+            "update {} exceeded the counter's limit",
+            update.dot,
+        )
+        if request["type"] == "write":
+            is_right = [*reply["timestamp"]] == [update.stamp, update.origin]
+            require(is_right, "the response to a write did not have the timestamp of update {}", update.dot)
 
     def _check_rejected(self, request: dict[str, Any], code: int) -> None:
-        if (
-            self._seen.cluster.is_embedded
-            or not all(map(_is_plain, request.values()))
-            or not _is_well_formed(request)
-        ):
+        if self._seen.cluster.is_embedded or not _is_plain(request) or not _is_well_formed(request):
             return
         totals = self._logged.slot(("pn-counter", request.get("key"), self._logged.origin)).values()
-        if all(_is_plain(total.value) for total in totals):
+        delta = request.get("delta", 0) if request["type"] == "add" else 0
+        if abs(delta + sum(total.value for total in totals)) <= COUNT_MAX:
             raise AssertionError(f"the node rejected a valid `{request['type']}` with error {code}")
 
     def _check_read(self, key: Any, crdt: str | None, reply: dict[str, Any]) -> None:
         logged = self._logged
         if key is None and crdt is None:
             crdt = "pn-counter" if logged.holds("pn-counter", None) else "or-set"
-            _require_logged("the broadcast messages", reply["messages"], logged.read("messages", None))
+            _require_logged(
+                "the broadcast messages", reply["messages"], logged.read("messages", None), "messages"
+            )
         crdt = crdt or next((kind for kind in READ_FIRST if logged.holds(kind, key)), "lww-register")
         if crdt == "lww-register" and not logged.holds(crdt, key):
             require(
@@ -106,7 +118,7 @@ class Clients:
             )
         else:
             what = f"the {crdt}" if key is None else f"the {crdt} at key {key!r}"
-            _require_logged(what, reply.get("value"), logged.read(crdt, key))
+            _require_logged(what, reply.get("value"), logged.read(crdt, key), crdt)
 
 
 def _is_well_formed(request: dict[str, Any]) -> bool:
@@ -122,13 +134,17 @@ def _is_well_formed(request: dict[str, Any]) -> bool:
     )
 
 
-def _is_plain(value: Any) -> bool:
-    """Return whether a value is far from every limit."""
-    return (
-        value is None
-        or (type(value) is int and abs(value) < PLAIN_MAX)
-        or (type(value) is str and value.isascii())
-    )
+def _is_plain(value: Any, depth: int = PLAIN_DEPTH) -> bool:
+    """Return whether a value is JSON that every node must accept."""
+    if type(value) is dict:
+        return all(type(name) is str for name in value) and _is_plain([*value, *value.values()], depth)
+    if type(value) is list:
+        return depth > 0 and all(_is_plain(item, depth - 1) for item in value)
+    if type(value) is str:
+        return value.encode(errors="ignore").decode() == value
+    if type(value) is int:
+        return -(1 << 63) <= value < 1 << 64
+    return value is None or type(value) in (bool, float)
 
 
 def _fulfils(update: Update, request: dict[str, Any]) -> bool:
@@ -141,17 +157,13 @@ def _fulfils(update: Update, request: dict[str, Any]) -> bool:
         crdt, value = "or-set", request["element"]
     else:
         crdt, value = "pn-counter", update.value  # data.py checks the total
-    return (TYPES[update.f], update.key, update.value) == (crdt, request.get("key"), value)
+    return canonical((TYPES[update.f], update.key, update.value)) == canonical(
+        (crdt, request.get("key"), value)
+    )
 
 
-def _require_logged(what: str, returned: Any, logged: Any) -> None:
-    if not _same(returned, logged):
+def _require_logged(what: str, returned: Any, logged: Any, crdt: str) -> None:
+    if not is_same_read(returned, logged, crdt):
         raise AssertionError(
             f"a read of {what} returned {returned!r:.100}, but the node's log gives {logged!r:.100}"
         )
-
-
-def _same(one: Any, other: Any) -> bool:
-    if one == other:
-        return True
-    return type(one) is type(other) is list and sorted(map(canonical, one)) == sorted(map(canonical, other))

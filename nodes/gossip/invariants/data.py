@@ -6,8 +6,8 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Any
 
-from nodes.gossip.invariants.observed import Observed, require
-from nodes.gossip.invariants.specification import Logged, Place, covers, merge, place
+from nodes.gossip.invariants.observed import COMPARED_MAX, Observed, require
+from nodes.gossip.invariants.specification import Logged, Place, covers, is_same_read, merge, place
 from nodes.gossip.invariants.timestamps import Timestamps
 from nodes.gossip.messages import (
     Ack,
@@ -27,8 +27,6 @@ from nodes.kernel import (
     Trace,
 )
 
-COMPARED_MAX = 64
-"""the most updates that a periodic check goes through"""
 GAP_MAX = 4
 """how many of the updates that a gap skips are checked"""
 
@@ -51,14 +49,24 @@ class Data:
         """updates that have lost their values to a successor, and that the node may still keep as tombstones"""
         self._doomed: list[Dot] = []
         """live updates that one without a value overwrites. They go once the log is complete"""
+        self._gone: dict[Place, list[Update]] = {}
+        """the updates that arrived without a value, before all that they overwrite"""
+        self.last_write = 0
+        """the token of the last write that added or deleted an update"""
         self._needs: Have = {}
         """all successors that the logged updates name"""
-        self._records = len(recovered)
+        self.records = [*recovered]
+        """the node's log, once all its writes are durable"""
         self._dropped = 0
         """how many updates the node had dropped at the last ``check_kept``"""
         self.has_changed = True
         """whether the checksums have yet to be checked"""
-        for record in _applied(recovered):
+        self._unarrived: list[Dot] = []
+        """the updates that logged ones overwrite, and that the node may still lack"""
+        applied = _applied(recovered)
+        self.torn = len(recovered) - len(applied)
+        """how many joined updates the node has recovered without the end of their group"""
+        for record in applied:
             self._add(record)
         cluster.made.forget(self._logged.origin, self._logged.have.get(self._logged.origin, 0))
         self._now_stored(dict(self._logged.have))
@@ -75,7 +83,11 @@ class Data:
         if write.compacts:
             self._check_compaction(write.records)
             return
-        self._records += len(write.records)
+        self.records += write.records
+        if any(type(record) is Update for record in write.records):
+            self.last_write = write.token
+            require(write.sync, "the node logged updates without asking for a sync")
+        require(write.sync or request is None, "the node logged a request's effect without asking for a sync")
         new = {}
         for record in write.records:
             if type(record) is Update and record.seq > logged.have.get(record.origin, 0):
@@ -97,15 +109,15 @@ class Data:
         logged, cluster = self._logged, self._cluster
         if type(record) is not Update:
             logged.add(record)
-            cluster.intact &= not any(logged.left.values())
+            cluster.has_losses |= type(record) is Claim and record.state == "left"
             return
         dot, before = record.dot, logged.have.get(record.origin, 0)
         at = self._check_content(record)
         self._touched[at] = record
         if record.needs:
             merge(self._needs, record.needs)
-        if record.seq > before and record.gone:
-            self._doomed += (old for old in logged.slot(at) if covers(dict(record.over), (old,)))
+        if record.seq > before:
+            self._note_doomed(record, at)
         for deleted in logged.add(record):
             self._check_obsolete(deleted, logged.have if cluster.intact else None)
             if not record.gone:
@@ -114,6 +126,17 @@ class Data:
             self.absent += ((record.origin, seq) for seq in range(before + 1, record.seq))
         if record.seq > before and dot not in logged.live:
             self.absent.append(dot)
+
+    def _note_doomed(self, update: Update, at: Place) -> None:
+        """Match the updates without values to those that they overwrite, whichever arrive first."""
+        self._unarrived += update.over
+        if update.gone:
+            self._doomed += (old for old in self._logged.slot(at) if covers(dict(update.over), (old,)))
+            if not covers(self._logged.have | {update.origin: update.seq}, update.over):
+                self._gone.setdefault(at, []).append(update)
+        for gone in self._gone.get(at, ()):
+            if covers(dict(gone.over), (update.dot,)) and self._replica.log.is_tombstone(gone.dot):
+                self._doomed.append(update.dot)
 
     def _check_content(self, record: Update) -> Place:
         """Compare an update with its writer's copy, and return its place."""
@@ -186,6 +209,8 @@ class Data:
                     else f"update {text(wrong[0])} was logged and never overwritten, but was missing from "
                     "the node's memory"
                 )
+        if sum(logged.have.values()) <= COMPARED_MAX:
+            self._check_reads()
         self._touched.clear()
         self.standing = log.standing
         self.has_changed = True
@@ -203,6 +228,16 @@ class Data:
         self.absent.clear()
         self._doomed.clear()
 
+    def _check_reads(self) -> None:
+        """Check what a client would get from the keys that have changed."""
+        logged, data = self._logged, self._replica.data
+        for crdt, key in dict.fromkeys(at[:2] for at in self._touched):
+            is_right = is_same_read(data.read(crdt, key), logged.read(crdt, key), crdt)
+            if not is_right or data.knows(crdt, key) != logged.holds(crdt, key):
+                raise AssertionError(
+                    f"a read of the {crdt} at key {key!r} would not return what the node's log gives"
+                )
+
     def check_checksums(self) -> None:
         if self.has_changed:
             self.has_changed = False
@@ -213,11 +248,16 @@ class Data:
                     (log.checksum, frozenset(logged.live)), (log.checksum, log.standing)
                 )
 
+    def unarrived(self) -> int:
+        """Return how many references to overwritten updates are ahead of the log."""
+        self._unarrived = [dot for dot in self._unarrived if not covers(self._logged.have, (dot,))]
+        return len(self._unarrived)
+
     def check_log_size(self) -> None:
         idle_max = self._core.config.idle_records_max
-        if self._records > idle_max and not self._cluster.is_embedded:
+        if len(self.records) > idle_max and not self._cluster.is_embedded:
             useful = 1 + len(self._core.members.names) + self._replica.log.size * (3 if idle_max else 1)
-            self._seen.expect(self._records <= idle_max + useful, "compact its log")
+            self._seen.expect(len(self.records) <= idle_max + useful, "compact its log")
 
     def check_needs(self, update: Update) -> None:
         """Check that an update which is sent or rewritten names a successor for each value that it leaves out."""
@@ -231,7 +271,7 @@ class Data:
                 )
 
     def _check_compaction(self, records: Sequence[Any]) -> None:
-        self._records = len(records)
+        self.records = [*records]
         self._seen.expect(is_done=True, work="compact its log")
         old, new = self._logged, Logged(self._core.id)
         for record in _applied(records):
@@ -241,17 +281,23 @@ class Data:
                 self._check_content(record)
                 if record.over or record.after + 1 < record.seq:
                     self.check_needs(record)
-            elif type(record) is Claim and record.state == "left":
-                is_held = self._core.members.of(record.member) == (record.incarnation, "left")
-                require(is_held, "compaction recorded a departure that was not in the node's view")
             new.add(record)
         for part in ("origin", "syncing", "have", "live"):
             if getattr(old, part) != getattr(new, part):
                 raise AssertionError(f"compaction changed `{part}` in the node's log")
-        require(
-            old.left.items() <= new.left.items(),
-            "compaction changed the log's record of which members had left or joined",
-        )
+        self._check_claims(new.claims)
+        old.claims = new.claims
+
+    def _check_claims(self, claims: dict[str, Claim]) -> None:
+        """Check that a compacted log has the view of the members that the old one had. Accusations may lapse."""
+        for member in self._logged.claims | claims:
+            held, kept = self._core.members.claim(member), claims.get(member)
+            if kept is None or (kept != held and "left" in (kept.state, held.state)):
+                raise AssertionError(
+                    "compaction changed the log's record of which members had left or joined"
+                )
+            is_current = (kept.incarnation, kept.tags) == (held.incarnation, held.tags)
+            require(is_current, f"compaction did not keep the incarnation and tags of {member}")
 
     # --- durability ---------------------------------------------------------------------------------------
 
@@ -284,6 +330,10 @@ class Data:
                     )
         if isinstance(message, Compare | Missing):
             have = message.have
+            require(
+                not after or have is not self._replica.log.have,
+                "a message that waited for the disk shared the node's version vector, which may grow meanwhile",
+            )
             # The report of a departed node also names the successors that it lacks.
             if type(message) is Missing and self._core.membership.left:
                 have = {name: min(seq, self._logged.have.get(name, 0)) for name, seq in have.items()}
@@ -300,8 +350,9 @@ class Data:
     # --- repair and garbage collection --------------------------------------------------------------------
 
     def check_replaced(self, report: Compare | Missing) -> None:
-        """Check that a node which has skipped updates reports none as replaced without having its successor."""
-        for dot in self.absent if self._cluster.intact else ():
+        """Check that the receiver of a report will wait for the successors of the updates that it names."""
+        suspects = self.absent if report.have == self._logged.have else [*self.absent, *self.overwritten]
+        for dot in suspects if self._cluster.intact else ():
             if any(dot[0] == origin and first <= dot[1] <= last for origin, first, last in report.replaced):
                 holds = self._cluster.made.may_be_absent(dot, report.have)
                 require(

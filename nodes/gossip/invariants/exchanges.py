@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Any
 
+from nodes.gossip.config import ADDRESS
 from nodes.gossip.core import PUSH_PULL, RECONNECT
 from nodes.gossip.invariants.observed import SLACK, Observed, require
-from nodes.gossip.members import GONE
+from nodes.gossip.invariants.specification import GONE
 from nodes.gossip.messages import (
     Claim,
     Compare,
+    Missing,
     PushPull,
 )
 from nodes.gossip.outbox import MS
@@ -31,6 +34,8 @@ class Exchanges:
         asked = {send.to for send in seen.sends if type(send.message) is PushPull and send.message.answer}
         for peer in sorted(asked):
             self._check_whole(peer, ())
+        if timer == PUSH_PULL:
+            self._check_joining(asked)
         if timer == RECONNECT:
             targets = [claim.member for claim in core.members.differing() if claim.state in GONE]
             targets += (
@@ -56,6 +61,14 @@ class Exchanges:
                     )
                 self.attempts.clear()
 
+    def _check_joining(self, asked: set[str]) -> None:
+        """Check that a node which is no founder also tries those that may have replaced all members that it knows."""
+        core, members = self._core, self._core.members
+        is_unknown = members.has_left(core.id) or (core.restarted and not self._seen.has_joined)
+        if is_unknown and not core.membership.left and not members.is_founder(core.id):
+            gone = {name for name in members.near if name != core.id and members.of(name)[1] in GONE}
+            self._seen.expect(not gone or asked & gone, "try a node that was gone while it joined")
+
     def check_hurry(self, dead: Iterable[str]) -> None:
         """Check that a node which has lost most of its neighbours tries to reconnect more often."""
         seen, config, near = self._seen, self._core.config, self._core.members.near
@@ -69,17 +82,19 @@ class Exchanges:
     def _check_whole(self, peer: str, known: Sequence[Claim]) -> None:
         """Check that the step sends the version vector, and all of the view that is not ``known`` to the peer."""
         seen = self._seen
-        told, vector = set(), None
+        told, vector = {}, None
         for send in seen.sends:
             if send.to == peer:
                 if type(send.message) is Compare:
                     vector = send.message
                 elif type(send.message) is PushPull:
                     for claim in send.message.claims:
-                        told.add(claim.member)
+                        told[claim.member] = claim.incarnation, claim.tags
         for claim in self._core.members.differing():
-            if claim.member not in told and claim not in known:
+            if told.get(claim.member) != (claim.incarnation, claim.tags) and claim not in known:
                 raise AssertionError(f"the view that the node sent to {peer} left out {claim.member}")
+        if self._core.members.of(peer)[1] in GONE:
+            require(peer in told, f"the node did not tell {peer} that it was not a live member")
         seen.expect(vector, "send its version vector with its view")
         if vector and seen.was_away and not seen.has_joined:
             require(
@@ -88,6 +103,8 @@ class Exchanges:
 
     def received(self, src: str, message: PushPull) -> None:
         core = self._core
+        if core.config.discover:
+            self._check_address(src, message)
         if not message.answer:
             if core.config.tags:
                 is_announced = core.config.tags.items() <= dict(core.members.claim(core.id).tags).items()
@@ -97,8 +114,23 @@ class Exchanges:
         require(responses and not responses[0].answer, "the node did not respond to a request for its view")
         self._check_whole(src, message.claims)
 
+    def _check_address(self, src: str, message: PushPull) -> None:
+        """Check that the node can respond to a peer that has moved, even if its incarnation is outdated."""
+        for claim in message.claims:
+            if claim.member == src and (address := dict(claim.tags).get(ADDRESS)):
+                require(self._core.address(src) == address, f"the node did not note the address of {src}")
+
+    def check_stranger(self, src: str, message: Any) -> None:
+        """Check that a seed which has left says so to an unlisted node only if that cannot make it start alone."""
+        serves = type(message) is Compare and not message.syncing
+        is_told = self._core.id in self._seen.told(src)
+        require(is_told or not serves, f"the node had left, and did not tell {src} so")
+        is_silent = not (is_told or self._seen.sent(Compare, src) or self._seen.sent(Missing, src))
+        require(serves or is_silent, f"the node had left, but let the new node {src} start without a member")
+
     def check_referred(self, src: str, message: PushPull) -> None:
         """Check that a seed which has left names the members that it knew, and overrides nothing about them."""
+        self._check_address(src, message)
         core, told = self._core, self._seen.told(src)
         mentioned = {src, core.id, *(claim.member for claim in message.claims)}
         for claim in core.members.differing():
@@ -110,6 +142,16 @@ class Exchanges:
             if claim.member != core.id
         )
         require(is_harmless, "the node had left, but spread its outdated view")
+
+    def check_timer(self, delay_ns: int) -> None:
+        """Check that the node does not put off its periodic exchange."""
+        seen, config = self._seen, self._core.config
+        if delay_ns > SLACK * max(config.probe_interval_ms, config.gossip_interval_ms) * MS:
+            require(
+                delay_ns <= SLACK * config.push_pull_interval_ms * MS,
+                "the node set its `push_pull` timer far beyond the configured interval",
+            )
+            seen.expect(PUSH_PULL not in seen.timers, "let its `push_pull` timer fire before it set it again")
 
     def check_retry(self) -> None:
         """Check that a node which is joining, syncing or leaving tries again long before a periodic exchange."""

@@ -7,12 +7,12 @@ from typing import Any
 
 from nodes.gossip.core import PUSH_PULL, Gossip
 from nodes.gossip.initial_sync import ASKED_MAX, age_max_ms
-from nodes.gossip.invariants.observed import Observed, require
-from nodes.gossip.invariants.specification import covers
-from nodes.gossip.members import GONE
+from nodes.gossip.invariants.observed import SLACK, Observed, require
+from nodes.gossip.invariants.specification import GONE, covers, merge
 from nodes.gossip.messages import (
     Compare,
     Have,
+    Missing,
 )
 from nodes.gossip.outbox import MS
 from nodes.gossip.overlay import neighbours
@@ -24,6 +24,9 @@ from nodes.kernel import (
     Start,
     Timer,
 )
+
+HOPS = 8
+"""over how many nodes the name of an empty one must be able to travel"""
 
 
 class InitialSync:
@@ -39,6 +42,8 @@ class InitialSync:
         """node -> when it was last empty according to anybody"""
         self._asked: set[str] = set()
         self._rounds = self._now_ms = 0
+        self._continued: Have = {}
+        """where the truncated responses have ended"""
 
     def step(self, event: Any, effects: Sequence[Effect], now: Now) -> None:
         self._now_ms = now_ms = now.monotonic_ns // MS
@@ -63,7 +68,13 @@ class InitialSync:
 
     def _empty(self, when_ms: dict[str, int]) -> set[str]:
         """Return this node and those that were empty so recently that they still count."""
-        oldest_ms = self._now_ms - age_max_ms(self._core.config, len(self._core.members.names))
+        config, nodes = self._core.config, len(self._core.members.names)
+        age_ms, hop_ms = age_max_ms(config, nodes), config.probe_timeout_ms + 2 * config.gossip_interval_ms
+        require(
+            HOPS / SLACK <= age_ms / hop_ms <= SLACK * max(HOPS, nodes),
+            "the time for which a node counts as empty did not suit the time that its name travels",
+        )
+        oldest_ms = self._now_ms - age_ms
         return {self._core.id, *(name for name, ms in when_ms.items() if ms >= oldest_ms)}
 
     def _are_most(self, empty: set[str]) -> bool:
@@ -117,6 +128,15 @@ class InitialSync:
                 len(self._empty(self._said_ms)) == 1,
                 "the node passed on none of the empty nodes that it knew",
             )
+
+    def check_continued(self, seen: Observed, src: str, response: Missing) -> None:
+        """Check that the node asks for the rest of a truncated response, but not again for a duplicate."""
+        end = [update.dot for update in response.updates[-1:]]
+        if covers(self._continued, end):
+            require(not seen.sent(Compare, src), "the node asked twice for the rest of a response")
+        else:
+            require(seen.sent(Compare, src), "the node did not ask for the rest of a truncated response")
+        merge(self._continued, end)
 
     def check_pending(self, seen: Observed) -> None:
         """Check a round after which the node still waits."""

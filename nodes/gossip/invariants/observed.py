@@ -6,8 +6,7 @@ from collections.abc import Hashable, Iterable
 from typing import Any
 
 from nodes.gossip.core import Gossip
-from nodes.gossip.invariants.specification import Logged, Made
-from nodes.gossip.members import GONE
+from nodes.gossip.invariants.specification import GONE, Logged, Made
 from nodes.gossip.messages import (
     Ack,
     Claim,
@@ -30,6 +29,10 @@ SLACK = 2
 SKIPS_MAX = 2
 """how often in a row a node may skip work that a later message makes up for"""
 REMEMBERED_MAX = 256
+COMPARED_MAX = 64
+"""the most updates that a periodic check goes through"""
+NODES_MAX = 32
+"""the largest cluster in which the whole view is gone through"""
 
 
 def require(holds: object, why: str, *dots: Dot) -> None:
@@ -66,11 +69,22 @@ class Cluster:
         """node -> what it has logged in its latest life"""
         self.incarnations: dict[str, int] = {}
         """node -> the highest incarnation that it has announced"""
+        self.has_losses = False
+        """whether a disk was lost or a node removed, so that updates can have vanished"""
         self.intact = True
-        """whether no disk was lost and no node removed, so that no update can have vanished"""
+        """whether no node has given up a successor after such a loss"""
         self.views = Checksums("membership views")
         self.vectors = Checksums("version vectors")
         self.values = Checksums("sets of live updates")
+
+    def copy(self) -> Cluster:
+        """Return a record in which the run can go on differently."""
+        other = Cluster(is_embedded=self.is_embedded)
+        other.made = self.made.copy()
+        other.stored = {node: dict(have) for node, have in self.stored.items()}
+        other.logs, other.incarnations = dict(self.logs), dict(self.incarnations)
+        other.has_losses, other.intact = self.has_losses, self.intact
+        return other
 
 
 class Observed:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections import deque
+
 import msgspec
 
 from nodes.gossip.detector import INDIRECT
 from nodes.gossip.invariants.observed import SLACK, Observed, require
-from nodes.gossip.members import GONE
+from nodes.gossip.invariants.specification import GONE
 from nodes.gossip.messages import (
     Ack,
     Nack,
@@ -49,6 +51,8 @@ class Probes:
         """the size of the address book during those probes"""
         self._relays: dict[int, tuple[str, int, int]] = {}
         """unanswered probe for another node -> that node, the number of its request, and when that arrived"""
+        self._nacks_ns: deque[int] = deque()
+        """when the nacks within a timeout of the last one were sent"""
         self.owed: list[int] = []
         """those of them for which no nack was sent yet"""
 
@@ -84,8 +88,7 @@ class Probes:
             is_allowed = config.lifeguard and 0 < health < config.awareness_max_multiplier
             require(is_allowed, "the node's local health was outside its configured range")
         if config.indirect_checks and len(near) > 2:
-            due_ns = seen.now.monotonic_ns + config.probe_interval_ms * MS * (1 + health)
-            require(seen.wakes(INDIRECT, due_ns), "the node began a probe with no timer for indirect probes")
+            self._check_timeout(1 + health)
         self._probe = _Probe(ping.seq, target, incarnation, core.membership.incarnation, health)
         self.unanswered, self._idle = {ping.seq: target}, 0
         if self._listed != len(core.members.names):  # a founder counts as alive even before it is discovered
@@ -95,6 +98,19 @@ class Probes:
             if missed := {*seen.living(near)}.difference(self.targets):
                 raise AssertionError(f"the node did not probe {min(missed)} in two rounds")
             self.targets.clear()
+
+    def _check_timeout(self, factor: int) -> None:
+        """Check that both the direct probe and the indirect ones get their share of the period."""
+        seen, now_ns = self._seen, self._seen.now.monotonic_ns
+        latest_ns = (self._timeout_ns + self._core.config.probe_interval_ms * MS) // 2
+        require(
+            seen.wakes(INDIRECT, now_ns + factor * latest_ns),
+            "the node began a probe with no timer for indirect probes",
+        )
+        require(
+            SLACK * (seen.timers[INDIRECT] - now_ns) >= factor * self._timeout_ns,
+            "the node gave its direct probe too little time",
+        )
 
     def _check_number(self, seq: int) -> None:
         if seq in self._relays or (self._probe is not None and seq == self._probe.seq):
@@ -106,16 +122,17 @@ class Probes:
         if self.unanswered:
             has_changed = core.members.of(probe.target) != (probe.incarnation, "alive")
             require(has_changed, "the node did not suspect the target of an unanswered probe")
-        if probe.health:
-            require(self._idle, "the node found itself slow, but gave its probe no more time")
+        require(
+            SLACK * self._idle >= probe.health, "the node found itself slow, but gave its probe no more time"
+        )
         if not core.config.lifeguard or core.membership.incarnation != probe.own_incarnation:
             return  # a refutation changes the health too
         if not self.unanswered:
             require(not health or health < probe.health, "an answered probe did not improve the local health")
-        elif probe.nacks < probe.helpers:
+        elif probe.nacks < probe.helpers or not probe.helpers:
             is_worse = health > probe.health or health == core.config.awareness_max_multiplier - 1
             require(is_worse, "a probe that lacked nacks did not worsen the local health")
-        elif probe.helpers:
+        else:
             require(
                 health <= probe.health, "a probe worsened the local health, although all nacks had arrived"
             )
@@ -170,9 +187,8 @@ class Probes:
     def requested(self, src: str, request: PingRequest) -> None:
         seen = self._seen
         pings = seen.sent(Ping, request.target)
-        require(
-            pings or not seen.living([request.target]), "the node ignored a request to probe a live member"
-        )
+        is_member = request.target != self._core.id and not self._core.members.has_left(request.target)
+        require(pings or not is_member, "the node ignored a request to probe a member")
         require(not seen.sent(Ack, src), "the node acknowledged an indirect probe before its target did")
         for ping in pings:
             self._check_number(ping.seq)
@@ -181,11 +197,20 @@ class Probes:
         if len(self._relays) > RELAYS_MAX + len(self.owed):
             del self._relays[next(seq for seq in self._relays if seq not in self.owed)]
 
+    @property
+    def relays(self) -> int:
+        """How many probes for other nodes the node has a reason to remember."""
+        return len(self.owed) + len(self._nacks_ns)
+
     def nack_sent(self, to: str, nack: Nack) -> None:
+        now_ns = self._seen.now.monotonic_ns
+        self._nacks_ns.append(now_ns)
+        while self._nacks_ns[0] < now_ns - self._timeout_ns:
+            self._nacks_ns.popleft()
         for seq in self.owed:
             if self._relays[seq][:2] == (to, nack.seq):
                 self.owed.remove(seq)
-                waited_ns = self._seen.now.monotonic_ns - self._relays[seq][2]
+                waited_ns = now_ns - self._relays[seq][2]
                 require(
                     SLACK * waited_ns >= self._timeout_ns,
                     "the node sent a nack before the target could respond",

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
-from nodes.gossip.invariants.observed import Observed, require
+from nodes.gossip.invariants.observed import COMPARED_MAX, SLACK, Observed, require
 from nodes.gossip.invariants.specification import covers, merge, place
+from nodes.gossip.invariants.tables import check_size
 from nodes.gossip.messages import (
     Ack,
     Compare,
+    Dot,
     Have,
     Missing,
     Ping,
@@ -40,8 +43,12 @@ class Repair:
         """the peers that have shown all of the node's updates since it last logged one"""
         self._quiet = 0
         """for how many probe periods those were all live members"""
-        self._unmet: Have = {}
-        """the successors that the node was last seen to wait for"""
+        self._unreported: list[Dot] = []
+        """the overwritten updates that the present round of partial reports has yet to name"""
+        self._parts = 0
+        """how many reports that round has had, except those that new updates may have taken up"""
+        self._total = 0
+        """the number of updates at the last report"""
         self.heard_of: Have = {}
         """all that peers' version vectors have shown"""
 
@@ -52,8 +59,31 @@ class Repair:
             raise AssertionError("the node misreported whether its initial sync was pending")
         if message.have != self._logged.have and self._seen.written == self._seen.stored:
             raise AssertionError("the node sent a version vector that did not match its log")
+        if not self._core.membership.left:
+            self._check_part(message.replaced)
         for member, have in dict(message.others).items() if message.others else ():
             self._check_stored(member, have)
+
+    def _check_part(self, spans: Sequence[Span]) -> None:
+        """Check that the partial reports come round to every overwritten update."""
+        have, live = self._logged.have, self._logged.live
+        total = sum(have.values())
+        if not len(live) < total <= COMPARED_MAX:
+            return
+        if not self._unreported or not self._replica.log.complete:
+            dots = ((origin, seq) for origin, last in have.items() for seq in range(1, last + 1))
+            self._unreported, self._parts = [dot for dot in dots if dot not in live], 0
+        for origin, first, last in spans:
+            self._unreported = [
+                dot for dot in self._unreported if dot[0] != origin or not first <= dot[1] <= last
+            ]
+        self._parts += total == self._total
+        self._total = total
+        needed = len(have) + total // self._core.config.reported_updates_max
+        if self._unreported and self._parts > SLACK * needed:
+            raise AssertionError(
+                f"two rounds of comparisons did not report update {text(self._unreported[0])} as overwritten"
+            )
 
     def check_same(self, message: Ping | Ack) -> None:
         if message.held == self._replica.log.checksum:
@@ -71,6 +101,10 @@ class Repair:
         if seen.written == seen.stored:
             is_current = ping.held == log.checksum and ping.standing == log.standing
             seen.expect(is_current, "put its current checksums into a probe")
+        seen.expect(
+            ping.claims or ping.seen == self._core.members.checksum,
+            "put the checksum of its view into a probe",
+        )
 
     # --- what it responds ---------------------------------------------------------------------------------
 
@@ -154,6 +188,8 @@ class Repair:
         if report.replaced and not self._is_applied(*waiting) and waiting not in self._waiting:
             self._has_overflowed |= len(self._waiting) >= WAITING_MAX // 2
             self._waiting = [] if self._has_overflowed else [*self._waiting, waiting]
+        if report.replaced:  # none that is ready may wait behind another
+            check_size(self._replica, "_waiting", WAITING_MAX if self._has_overflowed else len(self._waiting))
 
     def _is_applied(self, have: Have, spans: tuple[Span, ...]) -> bool:
         """Return whether the node has caught up with a report. It must then have deleted what that names."""
@@ -174,19 +210,6 @@ class Repair:
         self._quiet = 0
         if self._waiting:
             self._waiting = [report for report in self._waiting if not self._is_applied(*report)]
-
-    def check_needs(self, *, may_give_up: bool) -> None:
-        """Check that the node waits for the successors that it lacks, until no member can have them."""
-        log = self._replica.log
-        if not log.complete:
-            self._unmet = log.unmet_needs()
-        elif self._unmet:
-            is_met = covers(self._logged.have, self._unmet.items())
-            require(
-                is_met or may_give_up, "the node gave up a successor that a missing member might have had"
-            )
-            self._unmet = {}
-            self.log_changed()
 
     def check_tombstones(self) -> None:
         """Check a probe period. Each writer's last tombstone stays, as does one that overwrites absent updates."""
@@ -229,6 +252,11 @@ class Repair:
             )
             if lags or event.message.ask_replaced or not had_handed_off:
                 self.check_reports(reports)
+            if lags:
+                self._check_response(event.src, event.message)
+            self._check_part(
+                [span for send in self._seen.sends for span in getattr(send.message, "replaced", ())]
+            )
 
     def _check_handoff(self, peer: str, have: Have, reports: list[Missing]) -> None:
         """Check that ``peer`` learns of each deletion that it has missed, from an update or from a report."""

@@ -9,7 +9,8 @@ import msgspec
 
 from nodes.gossip.core import GOSSIP
 from nodes.gossip.invariants.data import Data
-from nodes.gossip.invariants.observed import Observed, require
+from nodes.gossip.invariants.observed import SLACK, Observed, require
+from nodes.gossip.log import JOINED_BYTES_MAX
 from nodes.gossip.messages import (
     Claim,
     Dot,
@@ -24,19 +25,33 @@ class Rumours:
 
     def __init__(self, seen: Observed, data: Data) -> None:
         self._seen, self._core, self._data = seen, seen.core, data
-        self.members: set[str] = set()
-        """the members whose latest change the node has yet to send"""
+        self.members: dict[str, int] = {}
+        """member -> how often the node must still send its latest change"""
+        self._recovered = seen.logged.have.get(seen.logged.origin, 0)
+        """the number of the node's last update before its start"""
+        self._allowance = 0
+        """how many more messages may gossip about the updates so far"""
         self.updates: dict[Dot, int] = {}
         """update that the node has yet to send -> the token of its write"""
         self._checked: tuple[Update, ...] = ()
 
+    def member_changed(self, member: str) -> None:
+        self.members[member] = -(-self._core.config.retransmit_mult // SLACK)
+
+    def logged(self, records: int) -> None:
+        digits = len(str(len(self._core.members.names)))
+        self._allowance += records * SLACK * self._core.config.retransmit_mult * digits
+
     def claims_sent(self, to: str, claims: tuple[Claim, ...]) -> None:
         for claim in claims:
-            self.members.discard(claim.member)
+            if (owed := self.members.pop(claim.member, 0)) > 1:
+                self.members[claim.member] = owed - 1
         if len(claims) > 1:  # an accusation and a refutation may exceed the limit
             self._check_size([claim for claim in claims if claim.member not in (to, self._core.id)])
 
-    def updates_sent(self, updates: tuple[Update, ...]) -> None:
+    def updates_sent(self, updates: tuple[Update, ...], *, is_repair: bool) -> None:
+        self._allowance -= not is_repair
+        require(self._allowance >= 0, "the node gossiped its updates far more often than `retransmit_mult`")
         if updates == self._checked:
             return
         self._checked, are_joined = updates, False
@@ -46,6 +61,7 @@ class Rumours:
                 self._data.check_needs(update)
             are_joined |= update.joined
         if are_joined:
+            self._check_groups(updates)
             followed = {(update.origin, update.after) for update in updates}
             for update in updates:
                 if update.joined:
@@ -59,6 +75,17 @@ class Rumours:
                 [(update.origin, update.stamp, update.f, update.key, update.value) for update in updates]
             )
 
+    def _check_groups(self, updates: tuple[Update, ...]) -> None:
+        """Check the limits on the updates that the node has made. Received or recovered groups may merge."""
+        count = size = 0
+        for update in updates:
+            if update.joined and update.origin == self._seen.logged.origin and update.seq > self._recovered:
+                count, size = count + 1, size + len(_encode(update.value))
+                fits = count < self._core.config.joined_updates_max and size <= JOINED_BYTES_MAX
+                require(fits, "the group of updates joined to {} exceeded its limit", update.dot)
+            else:
+                count = size = 0
+
     def _check_size(self, items: Sequence[Any]) -> None:
         if len(items) > 1 and sum(map(len, map(_encode, items))) > self._core.config.message_bytes_max:
             raise AssertionError(
@@ -68,7 +95,9 @@ class Rumours:
     def check_queued(self) -> None:
         seen, core = self._seen, self._core
         if self.members and not core.membership.news:
-            raise AssertionError(f"the node neither sent nor queued its news about {min(self.members)}")
+            raise AssertionError(
+                f"the node dropped its news about {min(self.members)} before it had sent it often enough"
+            )
         if self.updates and not core.replica.news:
             for dot, token in [*self.updates.items()]:
                 if token > seen.stored:
@@ -87,6 +116,8 @@ class Rumours:
             "the node gossiped to more peers than `gossip_nodes`",
         )
         is_idle = (
-            not seen.sends and (core.membership.news or core.replica.news) and seen.living(core.members.near)
+            len(seen.sends) < core.config.gossip_nodes
+            and (core.membership.news or core.replica.news)
+            and len(seen.sends) < len(seen.living(core.members.near))
         )
-        seen.expect(not is_idle, "send its news when its `gossip` timer fired")
+        seen.expect(not is_idle, "send its news to `gossip_nodes` peers when its `gossip` timer fired")

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from nodes.gossip.messages import Born, Dot, GossipRecord, Have, Update
+from nodes.gossip.messages import Born, Claim, Dot, GossipRecord, Have, Update
 
 Place = tuple[str, Any, Any]
 """(type, key, part of the key's value). An update overwrites those in its place that its writer has seen"""
@@ -24,6 +24,9 @@ TYPES = {
     "assign": "mv-register",
     "broadcast": "messages",
 }
+RANK = {"alive": 0, "suspect": 1, "dead": 2, "left": 3}
+"""of two claims about one incarnation, that with the higher rank wins"""
+GONE = ("dead", "left")
 
 canonical = msgspec.json.Encoder(order="sorted").encode
 
@@ -48,6 +51,14 @@ def merge(have: Have, dots: Iterable[Dot]) -> None:
             have[origin] = seq
 
 
+def is_same_read(one: Any, other: Any, crdt: str) -> bool:
+    """Compare two results of a read as JSON, in which 1 is not true. Only a register's own list has an order."""
+    if canonical(one) == canonical(other):
+        return True
+    are_sets = crdt != "lww-register" and type(one) is type(other) is list
+    return are_sets and sorted(map(canonical, one)) == sorted(map(canonical, other))
+
+
 class Made:
     """All updates of a run, as their writers made them."""
 
@@ -57,6 +68,12 @@ class Made:
         """(place, origin) -> writer -> (number overwritten, number of the update that first did so), ascending"""
         self._removed: dict[tuple[Place, str], int] = {}
         """(place, origin) -> the highest number that a remove has overwritten"""
+
+    def copy(self) -> Made:
+        other = Made()
+        for update, _ in self.updates.values():
+            other.add(update)
+        return other
 
     def add(self, update: Update) -> None:
         at = place(update)
@@ -108,8 +125,8 @@ class Logged:
         self.syncing = False
         self.have: Have = {}
         self.live: dict[Dot, Place] = {}
-        self.left: dict[str, bool] = {}
-        """other node -> whether its last record says that it has left"""
+        self.claims: dict[str, Claim] = {}
+        """other node -> its last record"""
         self._cells: dict[tuple[str, Any], dict[Any, dict[Dot, Update]]] = {}
         self._over: dict[tuple[Place, str], int] = {}
         """(place, origin) -> the highest number that is overwritten"""
@@ -123,7 +140,7 @@ class Logged:
         elif record.member == self.me:
             self.syncing = False
         else:
-            self.left[record.member] = record.state == "left"
+            self.claims[record.member] = record
         return []
 
     def _add_update(self, update: Update) -> list[Dot]:

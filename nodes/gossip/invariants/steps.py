@@ -1,58 +1,25 @@
-"""Follows a run, and passes each step to the rules that it concerns."""
+"""Follows a run: checks each step, and now and then rehearses a restart."""
 
 from __future__ import annotations
 
+from collections import defaultdict, deque
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 from nodes.description import WatchesSyncs
-from nodes.gossip.core import GOSSIP, PUSH_PULL, RECONNECT, Gossip
-from nodes.gossip.detector import INDIRECT, PROBE
-from nodes.gossip.invariants.clients import OF_DATA, Clients
-from nodes.gossip.invariants.data import Data
-from nodes.gossip.invariants.exchanges import Exchanges
-from nodes.gossip.invariants.initial_sync import InitialSync
-from nodes.gossip.invariants.observed import SLACK, WITH_CLAIMS, Cluster, Observed, require
-from nodes.gossip.invariants.probes import Probes
-from nodes.gossip.invariants.repair import Repair
-from nodes.gossip.invariants.rumours import Rumours
-from nodes.gossip.invariants.specification import covers
-from nodes.gossip.invariants.suspicions import Suspicions
-from nodes.gossip.invariants.timestamps import Timestamps
-from nodes.gossip.invariants.view import View
-from nodes.gossip.members import GONE
-from nodes.gossip.membership import SUSPICION
-from nodes.gossip.messages import (
-    Ack,
-    Claim,
-    Compare,
-    Missing,
-    Nack,
-    News,
-    Ping,
-    PingRequest,
-    PushPull,
-    Update,
-)
-from nodes.gossip.outbox import MS
-from nodes.kernel import (
-    CancelTimer,
-    Effect,
-    Now,
-    Persist,
-    Receive,
-    Reply,
-    Request,
-    Send,
-    SetTimer,
-    Start,
-    Stored,
-    Timer,
-    Trace,
-)
+from nodes.gossip.core import Gossip
+from nodes.gossip.invariants.node import Node
+from nodes.gossip.invariants.observed import NODES_MAX, Cluster
+from nodes.gossip.invariants.rehearsal import Rehearsal
+from nodes.kernel import Effect, Now, Receive, Request, Start
 
-PERIODIC = (PROBE, RECONNECT, PUSH_PULL)
-WITH_UPDATES = (Ping, Ack, News, Missing)
+REHEARSAL_STEPS = 120
+"""the least steps between two rehearsals. The gaps grow with the run, so a long one pays little for them"""
+PAST_MAX = 200
+"""how many of a node's events a rehearsal chooses from"""
+UPDATES_MAX = 400
+"""a run with more updates has no further rehearsals"""
 
 
 class Steps(WatchesSyncs):
@@ -63,306 +30,28 @@ class Steps(WatchesSyncs):
 
     def __init__(self, *, is_embedded: bool = False) -> None:
         self._cluster = Cluster(is_embedded=is_embedded)
-        self._nodes: dict[str, _Node] = {}
+        self._nodes: dict[str, Node] = {}
+        self._past: dict[str, deque[Receive | Request]] = defaultdict(partial(deque, maxlen=PAST_MAX))
+        self._steps = 0
+        self._rehearsal_step = REHEARSAL_STEPS
 
     def __call__(self, node: str, core: Gossip, event: Any, effects: Sequence[Effect], now: Now) -> None:
-        if type(event) is Start:
-            if node in self._nodes and not event.recovered:
-                self._cluster.intact = False
-            self._nodes[node] = _Node(core, self._cluster, event.recovered)
+        kind = type(event)
+        if kind is Start:
+            self._cluster.has_losses |= node in self._nodes and not event.recovered
+            self._nodes[node] = Node(core, self._cluster, event.recovered)
         self._nodes[node].step(event, effects, now)
+        self._steps += 1
+        # A subclass may need more than its settings to be copied.
+        if (
+            (kind is Receive or kind is Request)
+            and type(core) is Gossip
+            and 1 < len(core.members.names) <= NODES_MAX
+        ):
+            self._past[node].append(event)
+            if self._steps >= self._rehearsal_step and len(self._cluster.made.updates) <= UPDATES_MAX:
+                self._rehearsal_step = self._steps + REHEARSAL_STEPS + self._steps // 4
+                Rehearsal(self._nodes[node], self._past[node]).check()
 
     def synced(self, node: str, token: int) -> None:
         self._nodes[node].data.synced(token)
-
-
-class _Node:
-    """The checks of one node, from its start until it stops."""
-
-    def __init__(self, core: Gossip, cluster: Cluster, recovered: Sequence[Any]) -> None:
-        self._core, config = core, core.config
-        self._seen = seen = Observed(core, cluster)
-        seen.was_away = bool(recovered)
-        self._time = Timestamps(seen)
-        self.data = Data(seen, self._time, recovered)
-        self._clients = Clients(seen)
-        self._sync = InitialSync(core)
-        self._probes = Probes(seen)
-        self._suspicions = Suspicions(seen, self._probes)
-        self._view = View(seen, self._suspicions)
-        self._exchanges = Exchanges(seen)
-        self._rumours = Rumours(seen, self.data)
-        self._repair = Repair(seen)
-        self._intervals_ns = {
-            PROBE: config.probe_interval_ms * MS,
-            GOSSIP: config.gossip_interval_ms * MS,
-            RECONNECT: config.reconnect_interval_ms * MS,
-        }
-        self._status: dict[str, Any] = {}
-        self._records: Sequence[Any] = ()
-        """what the present step has appended to the log"""
-        self._changes: list[Claim] = []
-        """the changes of the view that it has traced"""
-        self._reports: list[Missing] = []
-        """the reports of overwritten updates that it has sent"""
-
-    def step(self, event: Any, effects: Sequence[Effect], now: Now) -> None:
-        seen, kind = self._seen, type(event)
-        seen.now, seen.sends = now, []
-        if seen.logged.syncing or kind is Start:
-            self._sync.step(event, effects, now)
-        if kind is Timer:
-            seen.timers.pop(event.name, None)
-        elif kind is Stored:
-            seen.stored = event.token
-            self.data.stored(event.token)
-        if effects:
-            self._follow(event, effects)
-        if self._records or self._core.replica.log.standing != self.data.standing:
-            self._records = ()
-            self.data.check_state()
-            self._repair.log_changed()
-            if kind is not Timer:
-                self._repair.check_needs(may_give_up=False)
-        if kind is Receive:
-            self._received(event.src, event.message)
-        if self._changes:
-            self._view_changed(event)
-        if self._core.membership.left:
-            self._check_departed(event)
-        else:
-            self._check_member(event)
-        if self._rumours.members or self._rumours.updates:
-            self._rumours.check_queued()
-
-    # --- effects ------------------------------------------------------------------------------------------
-
-    def _follow(self, event: Any, effects: Sequence[Any]) -> None:
-        for effect in effects:
-            kind = type(effect)
-            if kind is Send:
-                self._sent(effect)
-            elif kind is SetTimer:
-                self._timer_set(effect, event)
-            elif kind is Trace:
-                self._traced(effect, event)
-            elif kind is CancelTimer:
-                self._seen.timers.pop(effect.name, None)
-                self._suspicions.has_changed |= effect.name == SUSPICION
-            elif kind is Persist:
-                self._wrote(effect, event)
-            elif kind is Reply and event.body.get("type") in OF_DATA:
-                unstored = self.data.unstored[-1][0] if self.data.unstored else 0
-                self._clients.check_data(event.body, effect, self._records, unstored)
-            elif kind is Reply:
-                self._clients.check_members(event.body, effect)
-
-    def _sent(self, send: Send) -> None:
-        self._seen.sends.append(send)
-        message, data = send.message, self.data
-        kind = type(message)
-        if data.unstored or (kind is Compare and message.have != self._seen.logged.have):
-            data.check_durable(message, send.after or 0)
-        if kind is Ping or kind is Ack:
-            if message.same:
-                self._repair.check_same(message)
-            if kind is Ping and message.seq:
-                self._time.asked(message.seq)
-                self._repair.check_probe(message)
-        elif kind is Compare:
-            self._repair.check_vector(message)
-            if message.syncing:
-                self._sync.check_names(message)
-        elif kind is Missing and message.replaced:
-            self._reports.append(message)
-        elif kind is Nack:
-            self._probes.nack_sent(send.to, message)
-        if data.absent and (kind is Compare or kind is Missing):
-            data.check_replaced(message)
-        if kind in WITH_CLAIMS and message.claims:
-            self._rumours.claims_sent(send.to, message.claims)
-        if kind in WITH_UPDATES and message.updates:
-            self._rumours.updates_sent(message.updates)
-        if send.to == self._core.id:
-            raise AssertionError("the node sent a message to itself")
-
-    def _timer_set(self, timer: SetTimer, event: Any) -> None:
-        seen, name = self._seen, timer.name
-        interval_ns = self._intervals_ns.get(name)
-        if interval_ns is not None:
-            if timer.delay_ns_max > SLACK * interval_ns:
-                raise AssertionError(f"the node set its `{name}` timer far beyond the configured interval")
-            if name == PROBE and SLACK * timer.delay_ns_min < interval_ns and type(event) is Timer:
-                require(self._core.config.aligned, "the node left its probe too little time")
-            seen.expect(name not in seen.timers, "let its `{}` timer fire before it set it again", name)
-        elif name == SUSPICION:
-            self._suspicions.has_changed = True
-        seen.timers[name] = seen.now.monotonic_ns + timer.delay_ns_max
-
-    def _traced(self, trace: Trace, event: Any) -> None:
-        data = trace.data
-        if trace.kind == "member":
-            self._changes.append(Claim(data["member"], data["state"], data["incarnation"], data["from"]))
-            if type(event) is not Start:
-                self._rumours.members.add(data["member"])
-        elif trace.kind == "status":
-            self._status = data
-            self._time.check_offset(data["clock_off_ms"])
-        elif trace.kind == "forgot" and type(event) is Timer:
-            self.data.check_forgotten(trace)
-
-    def _wrote(self, write: Persist, event: Any) -> None:
-        logged, kind = self._seen.logged, type(event)
-        self._seen.written, was_syncing = write.token, logged.syncing
-        self.data.wrote(write, event.body if kind is Request else None)
-        if not write.sync:
-            has_updates = any(type(record) is Update for record in write.records)
-            require(not has_updates, "the node logged updates without asking for a sync")
-        if write.compacts:
-            return
-        self._records = (*self._records, *write.records)
-        if was_syncing and not logged.syncing:
-            self._sync.check_ended(logged.have)
-        if kind is Request or (kind is Receive and type(event.message) is not Missing):
-            for record in write.records:
-                if type(record) is Update:
-                    self._rumours.updates[record.dot] = write.token
-
-    def _view_changed(self, event: Any) -> None:
-        for claim in self._changes:
-            was = self._view.changed(claim, event)
-            if was in GONE or claim.state in GONE:
-                self._probes.targets.clear()
-                self._exchanges.attempts.clear()
-            if claim.state == "left":
-                self._time.departed.add(claim.member)
-        for claim in self._changes:
-            self._view.check_member(claim.member)
-        self._changes.clear()
-
-    # --- events -------------------------------------------------------------------------------------------
-
-    def _received(self, src: str, message: Any) -> None:
-        kind = type(message)
-        if kind is PushPull and not message.answer:
-            self._seen.has_joined = True
-        if kind in WITH_CLAIMS and message.claims:
-            self._view.heard(src, message)
-        if self._core.membership.left:
-            return
-        if kind in WITH_UPDATES and message.updates:
-            self._repair.check_applied(message.updates)
-        if kind is Ping:
-            self._pinged(src, message)
-        elif kind is Ack:
-            self._probes.acked(message)
-            self._time.answered(src, message)
-            if message.same:
-                self._repair.acked(src, message)
-        elif kind is Compare:
-            self._repair.compared(src, message)
-        elif kind is PushPull:
-            self._exchanges.received(src, message)
-        elif kind is Missing:
-            self._repair.reported(message)
-        elif kind is PingRequest:
-            self._probes.requested(src, message)
-        elif kind is Nack:
-            self._probes.nacked(message)
-
-    def _pinged(self, src: str, ping: Ping) -> None:
-        if self._repair.pinged(src, ping, self._probes.pinged(src, ping)):
-            self._rumours.updates.clear()  # they have spread, so the node may leave the rest to anti-entropy
-        if ping.seen not in (-1, self._core.members.checksum) and not self._core.membership.news:
-            self._seen.expect(
-                self._seen.sent(PushPull, src), "exchange views with {}, whose checksum differed", src
-            )
-
-    def _check_member(self, event: Any) -> None:
-        """Check that a node which has not left does its periodic work, and has a timer for all pending work."""
-        seen = self._seen
-        if self._reports:
-            self._repair.check_reports(self._reports)
-            self._reports = []
-        if type(event) is Timer:
-            self._fired(event.name)
-        elif type(event) is Start:
-            self._view.check_recovered(event.recovered)
-            if self._core.config.new_writer and not seen.cluster.is_embedded:
-                require(seen.written, "the node did not log its new writer ID")
-            self._check_periodic()
-        if self._suspicions.has_changed:
-            self._suspicions.check_timer()
-        if self._probes.owed:
-            self._probes.check_owed()
-        if not seen.has_joined or seen.logged.syncing:
-            self._exchanges.check_retry()
-
-    def _check_periodic(self) -> None:
-        for name in PERIODIC:
-            if name not in self._seen.timers:
-                raise AssertionError(f"the node did not restart its `{name}` timer")
-
-    def _fired(self, timer: str) -> None:
-        self._check_periodic()
-        if timer == PROBE:
-            self._probed()
-        elif timer == GOSSIP:
-            self._rumours.check_round()
-        elif timer == INDIRECT:
-            self._probes.timed_out()
-        elif timer == SUSPICION:
-            self._suspicions.has_changed = True
-        elif timer == RECONNECT:
-            self._exchanges.check_begun(timer)
-            self._view.check_reaped()
-            if len(self._view.dead_ns) > 1:
-                self._exchanges.check_hurry(self._view.dead_ns)
-            self.data.check_log_size()
-        elif timer == PUSH_PULL:
-            self._exchanges.check_begun(timer)
-            if self._seen.logged.syncing:
-                self._sync.check_pending(self._seen)
-
-    def _probed(self) -> None:
-        for member in self._probes.unanswered.values():
-            self._suspicions.probe_failed(member)
-        self._probes.period()
-        if self.data.overwritten:
-            self.data.check_collected()
-        self._repair.check_needs(may_give_up=not self._view.dead_ns)
-        self._repair.check_tombstones()
-        self.data.check_kept()
-        if self.data.has_changed or self._view.has_changed:
-            self._check_status()
-        self.data.check_checksums()
-        if self._view.has_changed:
-            self._view.check_whole()
-
-    def _check_status(self) -> None:
-        have, missing = self._seen.logged.have, sorted((*self._suspicions.pending, *self._view.dead_ns))
-        expected = {
-            "missing": " ".join(missing) or "none",
-            "updates": sum(have.values()),
-            "behind": sum(max(0, seq - have.get(origin, 0)) for origin, seq in self._repair.heard_of.items()),
-        }
-        self._seen.expect(
-            expected.items() <= self._status.items(), "report its missing members and updates in its status"
-        )
-
-    def _check_departed(self, event: Any) -> None:
-        seen, exchanges = self._seen, self._exchanges
-        self._repair.check_departed(event, self._reports)
-        self._reports = []
-        for send in seen.sends:
-            is_probing = type(send.message) in (Ping, Ack) and send.message.seq
-            require(not is_probing, "the node took part in a probe after it had left")
-        message = event.message if type(event) is Receive else None
-        if type(message) is Compare and covers(message.have, seen.logged.have.items()):
-            exchanges.has_handed_off = True
-        elif type(message) is PushPull and message.answer and self._core.config.discover:
-            exchanges.check_referred(event.src, message)
-        if not exchanges.has_handed_off:
-            exchanges.check_retry()
-            if type(event) is Timer and event.name == PUSH_PULL:
-                exchanges.check_begun(PUSH_PULL)

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from math import log10
+from math import log, log10
 from typing import Any
 
 import msgspec
 
 from nodes.gossip.invariants.observed import SLACK, Observed, require
 from nodes.gossip.invariants.probes import Probes
-from nodes.gossip.members import GONE
+from nodes.gossip.invariants.specification import GONE
 from nodes.gossip.membership import SUSPICION
 from nodes.gossip.messages import (
     Claim,
+    Ping,
     PushPull,
     State,
 )
@@ -21,6 +22,9 @@ from nodes.kernel import (
     Start,
     Timer,
 )
+
+ROUNDING = 0.9
+"""the share of Lifeguard's shortened timeout that must pass, however a node computes logarithms"""
 
 
 class _Suspicion(msgspec.Struct):
@@ -52,7 +56,12 @@ class Suspicions:
 
     def probe_failed(self, member: str) -> None:
         """Note that the node itself may confirm a suspicion, which leaves no event in the trace."""
-        self._accusers.setdefault(member, set()).add((self._core.members.of(member)[0], self._core.id))
+        claim = Claim(member, "suspect", self._core.members.of(member)[0], self._core.id)
+        sends = self._seen.sends
+        if not sends or any(
+            type(send.message) is Ping and send.message.seq for send in sends
+        ):  # the probe is over
+            self.heard(claim)
 
     def changed(self, claim: Claim, was: State, event: Any) -> None:
         member = claim.member
@@ -69,7 +78,7 @@ class Suspicions:
             self._check_accusation(claim, was, before, event)
 
     def _check_accusation(self, claim: Claim, was: State, before: _Suspicion | None, event: Any) -> None:
-        member, config = claim.member, self._core.config
+        member = claim.member
         accusers = {one for one in self._accusers.get(member, ()) if one[0] >= claim.incarnation}
         self._accusers[member] = accusers | {(claim.incarnation, claim.by)}
         if type(event) is not Timer:
@@ -87,12 +96,35 @@ class Suspicions:
                 f"the node suspected {member}, although its last probe was answered or went to another node",
             )
         else:
-            timeout_ns = config.suspicion_mult * config.probe_interval_ms * MS
-            if len(accusers) == 1 and self._is_lengthened(self._core.members.size):
-                timeout_ns *= config.suspicion_max_timeout_mult
+            timeout_ns = self._least_ns(len(accusers))
             require(
                 before is not None and before.since_ns + timeout_ns <= self._seen.now.monotonic_ns,
                 f"the node declared {member} dead without having suspected that incarnation for a whole timeout",
+            )
+
+    def _least_ns(self, accusers: int) -> float:
+        """Return how long a suspicion must last that this many members share."""
+        config = self._core.config
+        shortest_ns = config.suspicion_mult * config.probe_interval_ms * MS
+        if not self._is_lengthened(self._core.members.size):
+            return shortest_ns
+        if accusers <= 1:
+            return shortest_ns * config.suspicion_max_timeout_mult
+        left = max(0, 1 - log(accusers, config.suspicion_mult - 1))
+        return shortest_ns * (1 + ROUNDING * left * (config.suspicion_max_timeout_mult - 1))
+
+    def check_warned(self, claim: Claim) -> None:
+        """Check that a neighbour hears at once of another node's suspicion, unless it gets Lifeguard's extra time."""
+        core = self._core
+        is_urgent = core.config.lifeguard and not self._is_lengthened(core.members.size)
+        if (
+            is_urgent
+            and claim.member in self.pending
+            and claim.by != core.id
+            and claim.member in core.members.near
+        ):
+            self._seen.expect(
+                claim.member in self._seen.told(claim.member), "warn a suspect that had little time"
             )
 
     def _is_lengthened(self, size: int) -> bool:

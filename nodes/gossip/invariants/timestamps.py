@@ -26,6 +26,8 @@ class Timestamps:
         self._clocks: dict[str, tuple[int, int]] = {}
         """peer -> the least and greatest offset of its wall clock from this node's monotonic clock"""
         self._answers = 0
+        self._numbers: dict[str, int] = {}
+        """peer -> the number of its last answer"""
         self.departed: set[str] = set()
         """the peers whose clocks the node may have dropped, because they had left"""
         self._earliest_ns: int | None = None
@@ -45,6 +47,7 @@ class Timestamps:
             self._earliest_ns = offset_ns
         if asked_ns is not None:
             self._answers += 1
+            self._numbers[src] = self._answers
             self._clocks[src] = offset_ns, ack.wall_ns - asked_ns
             if self._core.members.has_left(src):
                 self.departed.add(src)
@@ -54,9 +57,12 @@ class Timestamps:
     def _median(self) -> tuple[int, int] | None:
         """Return bounds on the time that most members' clocks show, unless the node may have forgotten some."""
         now, members = self._seen.now, self._core.members
-        if self._answers > clocks.STALE_ANSWERS or len(self._clocks) > clocks.HEARD_MAX:
+        if len(self._clocks) > clocks.HEARD_MAX:
             return None
-        peers = [peer for peer in self._clocks if not members.has_left(peer)]
+        oldest = self._answers - self._core.config.clock_answers_max
+        peers = [
+            peer for peer, number in self._numbers.items() if number >= oldest and not members.has_left(peer)
+        ]
         if not peers or not self.departed.isdisjoint(peers):
             return None
         own = now.wall_ns - now.monotonic_ns

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from functools import lru_cache
 from typing import Any
 
 from nodes.gossip.config import ADDRESS
-from nodes.gossip.invariants.observed import Observed, require
+from nodes.gossip.invariants.observed import NODES_MAX, Observed, require
+from nodes.gossip.invariants.specification import GONE, RANK
 from nodes.gossip.invariants.suspicions import Suspicions
-from nodes.gossip.members import GONE, RANK
 from nodes.gossip.messages import (
     Ack,
     Claim,
@@ -26,8 +26,8 @@ from nodes.kernel import (
     Timer,
 )
 
-NODES_MAX = 32
-"""the largest cluster in which the whole view is gone through after each change"""
+_name_set = lru_cache(maxsize=8)(frozenset[str])
+"""Thousands of nodes share one set."""
 
 
 class View:
@@ -35,6 +35,11 @@ class View:
 
     def __init__(self, seen: Observed, suspicions: Suspicions) -> None:
         self._seen, self._core, self._suspicions = seen, seen.core, suspicions
+        config, members = seen.core.config, seen.core.members
+        # With ``discover``, the log has already added to the address book.
+        listed = tuple(filter(members.is_founder, members.names)) if config.discover else members.names
+        self._founders = _name_set(config.members or listed)
+        self._was_syncing = seen.logged.syncing
         self.held: dict[str, tuple[int, State]] = {}
         """member -> the incarnation and state that the node has last traced"""
         self._claims: dict[str, Claim] = {}
@@ -49,7 +54,7 @@ class View:
         """since ``check_whole``"""
 
     def _initial(self, member: str) -> tuple[int, State]:
-        return 0, "alive" if self._core.members.is_founder(member) else "left"
+        return 0, "alive" if member in self._founders else "left"
 
     # --- claims that arrive -------------------------------------------------------------------------------
 
@@ -105,6 +110,8 @@ class View:
             self._check_refuted(
                 claim, src, {core.id, src} if is_cut_off else {core.id} if kind is Ping else set()
             )
+            if claim.state != "left" and core.config.lifeguard and core.config.awareness_max_multiplier > 1:
+                seen.expect(core.membership.health, "worsen its local health when it was accused")
             if claim.state in GONE:
                 require(
                     core.given_up,
@@ -161,6 +168,8 @@ class View:
                     f"the node took what it knew of {member} for news, so that rumour would never end",
                 )
             self._check_cause(claim, event)
+            if type(event) is not Receive and member != self._core.id:
+                self._check_verdict(member, before[0] + (type(event) is Request))
         self._suspicions.changed(claim, before[1], event)
         self._removed.discard(member)
         self._unsure.pop(member, None)
@@ -192,6 +201,13 @@ class View:
                 self._is_long_dead(member), f"the node removed {member} before it was dead for `reap_after_s`"
             )
 
+    def _check_verdict(self, member: str, least: int) -> None:
+        """Check a claim that the node has made by itself. A removal must also override a refutation on its way."""
+        claim, before = self._core.members.claim(member), self._claims.get(member)
+        require(claim.by == self._core.id, f"the node's own claim about {member} bore another node's name")
+        require(claim.incarnation >= least, f"the removal of {member} did not raise its incarnation")
+        require(before is None or claim.tags == before.tags, f"the node's claim dropped the tags of {member}")
+
     def _follows(self, claim: Claim, heard: Claim) -> bool:
         """Return whether ``claim`` adopts ``heard``, or repeats a removal that ``heard`` may predate."""
         if claim.incarnation == heard.incarnation and claim.state == heard.state:
@@ -217,19 +233,47 @@ class View:
             raise AssertionError(f"the node's view of {member} differed from its trace")
         if member == core.id:
             return
-        if self._seen.logged.left.get(member, not core.members.is_founder(member)) != (claim.state == "left"):
+        incarnation, state = self._initial(member)
+        logged = self._seen.logged.claims.get(member) or Claim(member, state, incarnation, core.id)
+        if logged != claim and "left" in (logged.state, claim.state):
             raise AssertionError(f"the node's view and its log disagreed on whether {member} had left")
         if core.config.discover:
-            is_known = core.members.is_listed(member) and (
-                ADDRESS not in dict(claim.tags) or core.address(member)
+            address = dict(claim.tags).get(ADDRESS)
+            require(
+                address in (None, dict(logged.tags).get(ADDRESS)),
+                f"the node did not log the address of {member}",
             )
+            is_known = core.members.is_listed(member) and address in (None, core.address(member))
             require(is_known, f"the node did not add {member} to its address book")
 
-    def check_recovered(self, records: Sequence[Any]) -> None:
-        latest = {record.member: record for record in records if type(record) is Claim}
-        for member, claim in latest.items():
-            if member != self._core.id and self._core.members.of(member)[0] != claim.incarnation:
+    def check_recovered(self, start: Start) -> None:
+        core, logged = self._core, self._seen.logged
+        for member, claim in logged.claims.items():
+            held = core.members.claim(member)
+            if (held.incarnation, held.tags) != (claim.incarnation, claim.tags):
                 raise AssertionError(f"the node did not restore its view of {member} from its log")
+        own = core.members.claim(core.id)
+        if start.recovered and not self._was_syncing:
+            require(
+                own.state == "alive", "the node had joined before its restart, but did not hold itself alive"
+            )
+        if core.config.discover and (address := start.addresses.get(core.id)):
+            require((ADDRESS, address) in own.tags, "the node did not announce its address")
+
+    def _check_queries(self) -> None:
+        """Recompute the answers on which the node's other parts, and the other rules, rely."""
+        members = self._core.members
+        for name in members.names:
+            held = self.held.get(name) or self._initial(name)
+            answers = members.of(name), members.has_left(name), members.is_founder(name)
+            if answers != (held, held[1] == "left", name in self._founders):
+                raise AssertionError(f"the node's view of {name} differed from its trace")
+        require(
+            {*members.others()} == {*self._seen.living(members.names)},
+            "the node's list of live members differed from its view",
+        )
+        missing = {name for name, (_, state) in self.held.items() if state in ("suspect", "dead")}
+        require({*members.missing()} == missing, "the node's list of missing members differed from its view")
 
     def check_whole(self) -> None:
         """Check what the node derives from its view."""
@@ -239,17 +283,29 @@ class View:
         self._seen.cluster.views.check(differing, members.checksum)
         if len(members.names) > NODES_MAX:
             return
+        self._check_queries()
         present = {name for name in members.names if members.of(name)[1] != "left"}
         if all(map(members.is_listed, core.config.members)):
             is_counted = members.size == len(present) and members.alone == (present <= {core.id})
             require(is_counted, "the node miscounted the members in its view")
         if core.config.overlay != "mesh":
-            for name in neighbours(core.config.overlay, members.names, core.id):
-                is_mutual = core.id in neighbours(core.config.overlay, members.names, name)
-                require(is_mutual, f"the overlay linked the node to {name} in only one direction")
             near = {core.id, *members.near}
             bridged = [name for name in near if name == core.id or members.of(name)[1] in GONE]
             reached = {core.id}.union(
                 *(neighbours(core.config.overlay, members.names, name) for name in bridged)
             )
             require(near == reached, "the node's neighbours were not its own and those of gone neighbours")
+        else:
+            require({*members.near} >= present - {core.id}, "a member of a mesh was not the node's neighbour")
+
+
+def check_overlay(overlay: str, size: int) -> None:
+    """Check that an overlay links this many nodes, in both directions."""
+    names = tuple(map(str, range(size)))
+    near = {name: neighbours(overlay, names, name) for name in names}
+    reached = [names[0]]
+    for name in reached:  # grows while it is read
+        is_mutual = all(name in near[other] for other in near[name])
+        require(is_mutual, f"the overlay `{overlay}` of {size} nodes had a link in only one direction")
+        reached += [other for other in near[name] if other not in reached]
+    require(len(reached) == size, f"the overlay `{overlay}` did not connect {size} nodes")

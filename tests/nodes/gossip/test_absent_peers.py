@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nodes.gossip.clocks import STALE_ANSWERS, Clocks
+from nodes.gossip.clocks import Clocks
 from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull, Update
 from nodes.kernel import Now, SetTimer
 from tests.nodes.gossip.one import MS, Few, One, messages, names, news, sent
@@ -138,7 +138,7 @@ def test_a_node_that_was_alone_still_knows_the_time_when_a_member_returns():
 
 
 def test_the_clocks_of_members_that_stay_silent_stop_outvoting_the_living():
-    clocks, now = Clocks(500), Now(0, 60_000 * MS)
+    clocks, now = Clocks(500, answers_max=30), Now(0, 60_000 * MS)
 
     def answer(member, wall_ns):
         clocks.asked(1, now)
@@ -146,7 +146,7 @@ def test_the_clocks_of_members_that_stay_silent_stop_outvoting_the_living():
 
     answer("n1", 1)
     answer("n2", 1)
-    for _ in range(STALE_ANSWERS - 1):
+    for _ in range(29):
         answer("n3", now.wall_ns)
     assert clocks.read(now, alone=False) == 1
     answer("n3", now.wall_ns)

@@ -11,9 +11,11 @@ from msgspec.structs import replace
 from nodes.gossip import log, outbox, replica, requests
 from nodes.gossip.clocks import Clocks
 from nodes.gossip.core import Gossip
+from nodes.gossip.crdt import Data
 from nodes.gossip.detector import Detector
 from nodes.gossip.dissemination import Queue
 from nodes.gossip.log import Log
+from nodes.gossip.lost_successors import LostSuccessors
 from nodes.gossip.members import Members
 from nodes.gossip.membership import Membership
 from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, Nack, News, Ping, PingRequest, PushPull
@@ -134,6 +136,63 @@ def a_node_survives_alone():
     one.ask(type="remove", element="x")
 
 
+def probes_for_another_fail():
+    one = restarted()
+    for seq in range(10):
+        one.receive("n1", PingRequest(seq, "n2"))
+        one.timer("relay", 401)
+    one.timer("probe")
+
+
+def a_writer_and_a_reader(**config):
+    core = checked()
+    return (One(name, core=core, records=[Born(name)], **config) for name in ("n0", "n1"))
+
+
+def a_report_overtakes_another():
+    writer, reader = a_writer_and_a_reader(reported_updates_max=1)
+    for key in "abb":
+        writer.ask(type="write", key=key, value=1)
+    reader.receive("n0", Missing(tuple(writer.disk[1:])))
+    for last in (4, 3):
+        reader.receive("n0", Missing((), (("n0", 2, 2),), {"n0": last}))
+    for _ in range(10):
+        reader.timer("push_pull")
+
+
+def a_successor_is_lost():
+    writer, reader = a_writer_and_a_reader()
+    for key in "aba":
+        writer.ask(type="write", key=key, value=1)
+    reader.ask(type="force_leave", member="n0")
+    reader.receive("n0", Missing((replace(writer.disk[2], after=0, needs=(("n0", 3),)),)))
+    for _ in range(8):
+        reader.receive("n2", Compare({}, answer=False))
+        [probe] = sent(reader.timer("probe", 1000), Ping)
+        reader.receive(probe.to, Ack(probe.message.seq))
+
+
+def a_hub_is_asked_who_agrees():
+    one = restarted(overlay="star")
+    for seq in range(1, 5):
+        one.receive("n1", Ping(seq, 0, same=("n1",)))
+        [probe] = sent(one.timer("probe", 1000), Ping)
+        one.receive(probe.to, Ack(probe.message.seq))
+
+
+def a_member_moves():
+    one = restarted(discover=True, idle_records_max=0)
+    for incarnation in range(5):
+        one.receive("n1", News((Claim("n2", "left", incarnation, "n2", (("@", f"h:{incarnation}"),)),)))
+    one.timer("reconnect")
+
+
+def keeping_nacked(detector, now_ns, give_up=Detector.give_up):
+    kept = detector._nacked
+    give_up(detector, now_ns)
+    detector._nacked |= kept
+
+
 def nothing(*_, **__):
     return None
 
@@ -143,6 +202,25 @@ def without_partners(_, updates):
 
 
 BREAKS = {
+    probes_for_another_fail: [(Detector, "give_up", keeping_nacked, "Detector._nacked")],
+    a_report_overtakes_another: [
+        (Replica, "_settle", nothing, "Replica._waiting"),
+        (Log, "replaced_next", lambda _: [], "not report update n0:2"),
+        (Data, "knows", nothing, "would not return"),
+    ],
+    a_successor_is_lost: [
+        (LostSuccessors, "are_lost", nothing, "kept waiting"),
+        (LostSuccessors, "are_lost", lambda *_: True, "before all members"),
+        (Members, "others", lambda _: (), "list of live members"),
+    ],
+    a_hub_is_asked_who_agrees: [
+        (Replica, "agrees", nothing, "tell n1 which"),
+        (Replica, "same_for_ping", lambda _: (), "neighbour's behalf"),
+    ],
+    a_member_moves: [
+        (Membership, "note_address", nothing, "address book"),
+        (Membership, "records", lambda _: [], "compaction changed"),
+    ],
     probes_succeed: [
         (Detector, "_next", lambda _: "n1", "did not probe n2"),
         (Detector, "patience", lambda _: 9, "timer for indirect"),
