@@ -17,10 +17,10 @@ from harness.planning.system_registry import under_test
 from harness.sim import value_profile
 from harness.sim.shadow import Shadow, event_name
 from harness.sim.step_faults import tag_of
-from nodes.kernel import Send
+from nodes.kernel import Send, Start
 
 STATE_STEPS = 80
-"""States are compared after this many steps, and after one that takes a new path through the change."""
+"""States are compared after this many steps, after a recovery, and after a new path through the change."""
 MOMENTS_MAX = 12
 """how many steps with one feature are kept"""
 
@@ -58,7 +58,8 @@ class Watch:
         paths = len(self._paths)
         if value_profile.recent and core is not None:
             self._add_cases(_moment(time_ns, node, effects), event)
-        if shadow is not None and (len(self._paths) > paths or self._steps % STATE_STEPS == 0):
+        is_due = self._steps % STATE_STEPS == 0 or (type(event) is Start and event.recovered)
+        if shadow is not None and (is_due or len(self._paths) > paths):
             for field in shadow.differing_fields(node, core):
                 self._fields.setdefault(field, [_moment(time_ns, node, effects)])
         value_profile.recent.clear()
