@@ -175,10 +175,7 @@ class Gate:
             )
             self._mutations.add_to(answer, may_pass=self._may_pass())
             if self._may_pass() and (runs := self._mutations.rare_differences) is not None:
-                doubtful = [*self._risky]
-                if not runs and self._mutations.has_shown_any:
-                    doubtful = simplifications(self.change, doubtful)
-                untested.add_barely_reached(answer, doubtful, runs)
+                untested.add_barely_reached(answer, [*self._risky] if runs else self._doubtful(), runs)
         else:
             answer = skipped.not_simulated()
         if not has_real_nodes:
@@ -186,6 +183,11 @@ class Gate:
                 answer, [e for one in protocols for e in one.host_edits if e not in changed]
             )
         self._add(Section("", NOTICED, answer))
+
+    def _doubtful(self) -> list[Edit]:
+        """Return the edits that may differ from the base although no run did. Callers stand for new functions."""
+        edited = [edit for edit in self._risky if not edit.is_new]
+        return simplifications(self.change, edited) if self._mutations.has_shown_any else edited
 
     def _ask_about(self, protocol: Affected) -> None:
         """Ask first what is decided early, so that the hunt gets all the time that is left."""
@@ -271,7 +273,7 @@ class Gate:
             why = "Costs were not compared, because the change has already failed."
             self._add(Section(protocol.name, SLOWER, Answer(summary=why, skipped=True)))
         elif protocol.edits:
-            is_slower = partial(performance.answer, tolerances=self.tolerances)
+            is_slower = partial(performance.answer, tolerances=self.tolerances, changed=protocol.edits)
             self._ask(protocol, SLOWER, self.seconds * PERFORMANCE_SHARE, is_slower)
         else:
             self._add(Section(protocol.name, SLOWER, skipped.not_simulated()))

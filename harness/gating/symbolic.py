@@ -169,6 +169,10 @@ class _Execution:
                 while not name_of(given) and value.startswith("#") and value in self._variables.values():
                     value = self._symbol("another", value)  # two empty lists are not the same list
                 self._assign(target, value)
+            case ast.AugAssign(op=ast.Add() | ast.Sub(), value=ast.Constant(value=int())):
+                # A number is not changed in place.
+                number = ast.parse(ast.unparse(node.target), mode="eval").body
+                self._simple(ast.Assign([node.target], ast.BinOp(number, node.op, node.value)))
             case ast.AugAssign():
                 self._assign(node.target, self._effect(*self._parts(node)))
             case ast.Expr() | ast.Delete() | ast.Assert() | ast.Raise():
