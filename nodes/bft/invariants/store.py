@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from nodes.bft.invariants.authenticity import Signatures
 from nodes.bft.member import Member
+from nodes.bft.messages import Command
 from nodes.invariants.store import StoreRules
 from nodes.invariants.store_model import Body, StoreModel, require_reply, validity
 from nodes.kernel import Now, Request
@@ -19,6 +21,7 @@ class Store(StoreRules):
 
     def __init__(self) -> None:
         super().__init__()
+        self._signatures: Signatures | None = None
         self._chains: dict[str, tuple[int, StoreModel]] = {}
         """node -> a height, and the data after it"""
 
@@ -26,13 +29,18 @@ class Store(StoreRules):
         return type(core) is Member
 
     def unwrapped(self, request: Request) -> Body:
-        """Remove the signature, which simulated clients never forge. Without one, nothing is asked."""
+        """Remove the signature. Without a true one, nothing is asked."""
         body = dict(request.body)
-        return body if body.pop("signature", None) else {}
+        signature = str(body.pop("signature", ""))
+        command = Command(request.client, request.msg_id, body, signature)
+        return (
+            body if self._signatures and not command.refused and self._signatures.is_request(command) else {}
+        )
 
     def __call__(self, node: str, member: Any, given: Any, effects: Sequence[Any], now: Now) -> None:
         if not self.applies_to(member):
             return
+        self._signatures = self._signatures or Signatures(member, effects)
         super().__call__(node, member, given, effects, now)
         ledger = member.core.ledger
         height, model = self._chains.get(node) or self._chains.setdefault(node, (0, StoreModel()))

@@ -92,6 +92,10 @@ def test_a_ledger_may_not_invent_an_error(monkeypatch):
     assert "invariant-violated" in failures(spec)
 
 
+def test_a_request_with_a_false_signature_deserves_its_error():
+    assert not failures(replace(BRIEF, system="bft", rate=10, options={"malformed": 40}))
+
+
 def test_a_burst_at_one_node_reaches_the_state_of_all():
     parameters = {"clients": 70, "keys": 70}
     burst = Fault(
