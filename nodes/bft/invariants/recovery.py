@@ -1,6 +1,6 @@
 """Rehearses recoveries on a second process, because a real crash seldom comes at the step that would show a flaw.
 
-That process starts from a copy of a node's log, and its messages reach nobody. ``Voting`` and ``Duties`` check its
+That process starts from a copy of a node's log, and its messages reach nobody. Other invariants check its
 steps, and it must arrive at the node's state.
 """
 
@@ -8,20 +8,24 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Sequence
+from hashlib import sha256
 from typing import Any
 
 import msgspec
 
+from nodes.bft.invariants.catch_up import CatchUp
 from nodes.bft.invariants.duties import Duties
 from nodes.bft.invariants.observed import encode, is_board
 from nodes.bft.invariants.voting import Voting
-from nodes.bft.messages import PREVOTE, Checkpoint, Chunk, ChunkRequest, Locked, Spoke
-from nodes.kernel import Effect, Now, Persist, Receive, Send, Start, Stored
+from nodes.bft.messages import PREVOTE, Checkpoint, Chunk, ChunkRequest, Decided, Locked, Offer, Spoke
+from nodes.kernel import Effect, Now, Persist, Receive, Send, Start, Stored, Timer
 
 REHEARSALS = 12
 """a run rehearses restarts after this many patterns of votes, and this many snapshots; then after ever fewer"""
-DOWNLOADS = (2, 8, 32)
+DOWNLOADS = (2, 4, 32)
 """the ordinal numbers of the snapshots whose loss is rehearsed"""
+MOVES = 24
+"""the number of arbitrary events with which a download begins"""
 RECORDS_MAX, CHUNKS_MAX = 200, 64
 """a longer log or download takes too long"""
 
@@ -37,6 +41,9 @@ class Recovery:
         self._snapshots = self._height = 0
         """the number of snapshots so far, and the height of the latest"""
         self._is_download_due = False
+        self._latest: deque[tuple[Offer, Checkpoint]] = deque(maxlen=3)
+        self._first_logs: dict[str, list[Any]] = {}
+        """node -> the beginning of its first log, to which it falls back"""
 
     def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], now: Now) -> None:
         if type(event) is Start:
@@ -45,22 +52,33 @@ class Recovery:
         for effect in effects:
             if type(effect) is Persist:
                 written = effect.records
+                if effect.compacts and node not in self._first_logs:
+                    self._first_logs[node] = _to_first_decision(log)
                 log[0 if effect.compacts else len(log) :] = written
         if not written or len(log) > RECORDS_MAX:
             del log[RECORDS_MAX + 1 :]
             return
         has_snapshot = type(log[0]) is Checkpoint
-        if (has_snapshot and self._is_snapshot_due(log[0])) or self._has_new_pattern(member.core, log):
+        if (has_snapshot and self._is_snapshot_due(member.core, log[0])) or self._has_new_pattern(
+            member.core, log
+        ):
             _Rehearsal(member, now, "a restart").start(log)
-        if self._is_download_due and has_snapshot and type(written[0]) is Locked:
+        if (
+            self._is_download_due
+            and has_snapshot
+            and log[0].height == self._height
+            and type(written[0]) is Locked
+        ):
             self._is_download_due = False
-            _Rehearsal(member, now, "the loss of its snapshot").download(log[0], log[1:])
+            _Download(member, now, self._latest).catch_up([*self._first_logs.get(node, ()), *log[1:]])
 
-    def _is_snapshot_due(self, snapshot: Checkpoint) -> bool:
+    def _is_snapshot_due(self, core: Any, snapshot: Checkpoint) -> bool:
         if snapshot.height <= self._height:
             return False
         self._snapshots, self._height = self._snapshots + 1, snapshot.height
-        self._is_download_due |= self._snapshots in DOWNLOADS
+        self._latest.append((core.ledger.offer(), snapshot))
+        is_feasible = len(core.members) > 1 and len(snapshot.chunks) <= CHUNKS_MAX
+        self._is_download_due = is_feasible and (self._is_download_due or self._snapshots in DOWNLOADS)
         return self._snapshots <= REHEARSALS or self._snapshots.bit_count() == 1
 
     def _has_new_pattern(self, core: Any, log: Sequence[Any]) -> bool:
@@ -84,30 +102,11 @@ class _Rehearsal:
         self._core = core = member.core
         self._member = type(member)(core.id, core.members, core.config)
         self._now, self._fault = now, fault
-        self._invariants = Voting(), Duties()
-        self._requests: deque[Send] = deque()
+        self._invariants = Voting(), CatchUp(), Duties()
+        self._requests: list[Send] = []
 
     def start(self, log: Iterable[Any]) -> None:
         self._give(Start(tuple(map(_copy, log))))
-        self._compare()
-
-    def download(self, lost: Checkpoint, log: Iterable[Any]) -> None:
-        """Start without a snapshot. The peers serve it, and then the node's later decisions."""
-        ledger = self._core.ledger
-        peers = [peer for peer in self._core.members if peer != self._core.id]
-        if not peers or len(lost.chunks) > CHUNKS_MAX:
-            return
-        self.start(log)
-        for peer in peers:
-            self._give(Receive(peer, _copy(ledger.offer())))
-        for _ in range(len(peers) * len(lost.chunks)):
-            if self._requests:
-                request = self._requests.popleft()
-                number = request.message.number
-                self._give(Receive(request.to, Chunk(lost.height, number, lost.chunks[number])))
-        for decided in ledger.decisions:
-            if decided.height > lost.height:
-                self._give(Receive(peers[0], _copy(decided)))
         self._compare()
 
     def _give(self, event: Any) -> None:
@@ -130,6 +129,63 @@ class _Rehearsal:
                 assert encode(part) == encode(recovered[name]), (
                     f"{self._fault} would change the node's {name}"
                 )
+
+
+class _Download(_Rehearsal):
+    """A process that lacks its snapshot. Its peers have ``snapshots``, the latest last, and the node's decisions."""
+
+    def __init__(self, member: Any, now: Now, snapshots: Sequence[tuple[Offer, Checkpoint]]) -> None:
+        super().__init__(member, now, "the loss of its snapshot")
+        self._peers = [peer for peer in self._core.members if peer != self._core.id]
+        self._offers = [offer for offer, _ in snapshots]
+        self._chunks = {snapshot.height: snapshot.chunks for _, snapshot in snapshots}
+        self._seed = str(now.monotonic_ns).encode()
+
+    def catch_up(self, log: Iterable[Any]) -> None:
+        """Let messages come in any order, or not at all. Then serve all that the process needs."""
+        self.start(log)
+        decisions, latest = self._core.ledger.decisions, self._offers[-1]
+        for _ in range(MOVES):
+            move, peer = self._pick(("tick", "offer", "chunk") * 2 + ("decision",)), self._pick(self._peers)
+            if move == "tick":
+                self._give(Timer("status"))
+            elif move == "chunk":
+                self._serve(may_lie=True)
+            elif messages := self._offers if move == "offer" else decisions:
+                self._give(Receive(peer, _copy(self._pick(messages))))
+        for peer in self._peers:
+            for _ in range(len(self._peers) * CHUNKS_MAX):
+                self._serve(may_lie=False)
+            self._give(Receive(peer, _copy(latest)))
+        later = [decided for decided in decisions if decided.height > latest.height]
+        for decided in (*later[1:2], *later):
+            self._give(Receive(self._peers[0], _copy(decided)))
+        self._compare()
+
+    def _serve(self, *, may_lie: bool) -> None:
+        if not self._requests:
+            return
+        request = self._requests.pop(self._pick(range(len(self._requests))))
+        m, ledger = request.message, self._member.core.ledger
+        is_false = may_lie and request.to == self._peers[0]
+        height = ledger.height
+        self._give(
+            Receive(
+                request.to, Chunk(m.height, m.number, "" if is_false else self._chunks[m.height][m.number])
+            )
+        )
+        if height < m.height == ledger.height and ledger.format > 1:
+            assert not any(
+                s.reply.get("type") == "error" and "text" in s.reply for s in ledger.sessions.values()
+            ), "the node's snapshot had the text of an error, on which releases need not agree"
+
+    def _pick(self, items: Sequence[Any]) -> Any:
+        self._seed = sha256(self._seed).digest()
+        return items[self._seed[0] % len(items)]
+
+
+def _to_first_decision(log: list[Any]) -> list[Any]:
+    return next((log[: at + 1] for at, record in enumerate(log) if type(record) is Decided), [])
 
 
 def _copy(stored: Any) -> Any:

@@ -117,6 +117,12 @@ def loan():
     grow(chain, 8)
 
 
+def failed_reads():
+    chain = checked_chain(snapshot_heights=1)
+    for number in range(1, 10):
+        chain.ask("c", number, {"type": "read", "key": "x"})
+
+
 def small_limits():
     chain = checked_chain(pool_max=3, batch_bytes=300, large_bytes=350)
     for client in "abcd":
@@ -234,6 +240,7 @@ def boast(core, status=Tendermint._status, **marks):
         (unanswered_download, "state_sync.StateSync._step", lambda _: 0, "backing off"),
         (interrupted_download, "ledger.Ledger.chunk", lambda *_: "", "false chunk"),
         (interrupted_download, "ledger.Ledger._bytes_after", lambda *_: 0, "of a loan"),
+        (failed_reads, "sessions.data_of", lambda reply: reply, "text of an error"),
         (loan, "ledger.Ledger.lend", skip, "discarded the snapshot"),
     ],
 )

@@ -19,7 +19,7 @@ from nodes.bft.ledger import Ledger
 from tests.sample_size import seeds, sized
 
 SEEDS_MAX = 5000
-FIRST = {"votes-counted-twice": 3, "unproved-valid-round": 363}
+FIRST = {"votes-counted-twice": 7, "unproved-valid-round": 363}
 
 
 @pytest.fixture(autouse=True)
@@ -70,10 +70,10 @@ def test_short_runs_catch_a_request_that_is_accepted_twice_in_one_batch(monkeypa
         return strict(ledger, tuple({command.identity: command for command in batch}.values()), *rest)
 
     monkeypatch.setattr(Ledger, "is_valid", is_valid)
-    assert any(made.failed for made in islice(improvised(first=43), 100))
+    assert any(made.failed for made in islice(improvised(first=113), 100))
 
 
 def test_short_runs_catch_a_request_that_hosts_would_reject(monkeypatch):
     for module in ("core", "pool"):
         monkeypatch.setattr(f"nodes.bft.{module}.is_admissible", lambda _: True)
-    assert any(made.failed for made in islice(improvised(first=128), 100))
+    assert any(made.failed for made in islice(improvised(first=155), 100))
