@@ -155,7 +155,7 @@ def _shares_log(
     """Check that a node without a state campaigns just if its longer log may keep a voter from being elected."""
     core, log = node.core, node.core.log
     blocks = m.last_index >= log.start and (m.last_term, m.last_index) < (log.last_term, log.last_index)
-    if not blocks and sent(effects, src, RequestPreVote):
+    if not blocks and sent(effects, src, RequestPreVote) is not None:
         raise ViolationError("VoteDeserved", f"{core.id} had no state and no log to share, but campaigned")
     is_idle = free and core.role is FOLLOWER and core.pre_votes is None
     is_voter = src in core.members.voters or src in membership.leaving(core)
