@@ -19,7 +19,7 @@ def _held(core: Any, *names: str) -> Iterator[Any]:
     parts: list[Any] = []
     for name in names:
         part = getattr(core, name, None)
-        fields = getattr(part, "__slots__", None) or getattr(part, "__dict__", ())
+        fields: Any = getattr(part, "__slots__", None) or getattr(part, "__dict__", ())
         parts += part, *(getattr(part, field, None) for field in fields)
     while parts:
         part = parts.pop()
