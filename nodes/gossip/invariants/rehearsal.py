@@ -2,7 +2,8 @@
 
 A wrong log or a wrong recovery shows only if a restart comes at the right moment, often with other settings or an
 operator's request just after it. Few runs have all that. So a copy of the node restarts, and gets timers and its
-old messages and requests again. The same rules check its steps, and none of its effects reaches the run.
+old messages and requests again, and some messages that a peer could send. The same rules check its steps, and none
+of its effects reaches the run.
 
 No client waits for the copy, so its settings may be too extreme for a cluster to make timely progress.
 """
@@ -14,21 +15,24 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import Any, TypeVar
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
-from nodes.gossip.config import GossipConfig
+from nodes.gossip.config import ADDRESS, GossipConfig
 from nodes.gossip.core import Gossip
 from nodes.gossip.detector import PROBE
 from nodes.gossip.invariants.node import Node
 from nodes.gossip.invariants.observed import NODES_MAX, SLACK
+from nodes.gossip.invariants.specification import merge
 from nodes.gossip.invariants.successors import ROUNDS
 from nodes.gossip.invariants.view import check_overlay
-from nodes.gossip.messages import Ack, Compare, Missing, Ping
+from nodes.gossip.messages import Ack, Claim, Compare, Missing, Ping, PushPull
 from nodes.kernel import Now, Receive, Request, Start, Stored, Timer
 
 T = TypeVar("T")
 
-MOVES = 20
+MOVES = 16
+PERIODS = SLACK * ROUNDS + 2
+"""enough for the most patient rule"""
 HOUR_NS = 3600 * 10**9
 EXTREMES: dict[str, tuple[Any, ...]] = {
     "early_updates_max": (1,),
@@ -108,12 +112,13 @@ class Rehearsal:
     def _play(self) -> None:
         choices = self._choices
         self._restart(self._node.data.records)
-        if not choices.below(3):
-            self._lose_disk()
+        if not choices.below(2):
+            choices.choice((self._lose_disk, self._miss_successor))()
         if not choices.below(2):
             self._operate()
         moves = [
             self._operate,
+            self._meet,
             self._restart_again,
             *[self._sync] * 6,
             *[self._fire] * 10,
@@ -121,6 +126,8 @@ class Rehearsal:
         ]
         for _ in range(MOVES):
             choices.choice(moves)()
+        if not choices.below(3):
+            self._insist()
         self._restart_again()
 
     def _handle(self, event: Any) -> None:
@@ -136,6 +143,8 @@ class Rehearsal:
     def _settings(self) -> GossipConfig:
         config, choices = self._real.config, self._choices
         changed = {name: choices.choice(values) for name, values in EXTREMES.items() if choices.below(2)}
+        if config.overlay == "mesh" and not choices.below(3):
+            changed |= {"discover": True, "members": config.members or self._real.members.names}
         with suppress(ValueError):
             return GossipConfig(**{name: changed.get(name, value) for name, value in asdict(config).items()})
         return config
@@ -145,19 +154,23 @@ class Rehearsal:
     def _restart(self, records: Sequence[Any]) -> None:
         me, names, config = self._real.id, self._real.members.names, self._settings()
         if config.discover and config.members and self._choices.below(2):
-            names = tuple(name for name in names if name == me or name in config.members)
+            names = tuple(name for name in names if name in (me, self._peers[0]))
         self._core = Gossip(me, names, config)
         self._handle(Start(tuple(records), self._choices, {me: f"moved:{len(self._events)}"}))
 
     def _restart_again(self) -> None:
         self._restart(self._node.data.records)
 
-    def _lose_disk(self) -> None:
-        """Start empty, and get some writers' updates back from a peer that had the same log."""
+    def _wipe(self) -> None:
         self._cluster.has_losses = True
         self._restart(())
+
+    def _lose_disk(self) -> None:
+        """Start empty, and get some writers' updates back from a peer that had the same log."""
+        self._wipe()
         log, peer = self._real.replica.log, self._choices.choice(self._peers)
-        parts = []
+        merge(self._cluster.stored.setdefault(peer, {}), log.have.items())
+        parts = [Receive(peer, Compare(dict(log.have), answer=False))]
         for origin in log.have:
             updates = tuple(log.missing(log.have | {origin: 0}))
             parts.append(Receive(peer, Missing(updates, more=True)))
@@ -166,16 +179,49 @@ class Rehearsal:
         for part in parts:
             if self._choices.below(2):
                 self._handle(part)
-        if not self._core.replica.log.complete and self._choices.below(2):
-            self._lose_successors()
 
-    def _lose_successors(self) -> None:
-        """Let most peers show again and again that they have lost their disks too."""
-        peers = [peer for peer in self._peers if self._choices.below(6)]
-        for _ in range(SLACK * ROUNDS + 2):
-            for peer in peers:
-                self._handle(Receive(peer, Compare({}, answer=False, syncing=True)))
-            self._expire(PROBE, self._peers)
+    def _miss_successor(self) -> None:
+        """Start empty, and learn that an update was overwritten. Each peer then keeps showing what it has."""
+        choices, made = self._choices, self._cluster.made.updates
+        successors = [update for update, _ in made.values() if update.over]
+        if not successors:
+            return
+        successor = choices.choice(successors)
+        origin, last = dot = choices.choice(successor.over)
+        *updates, old = (made[origin, seq][0] for seq in range(1, last + 1))
+        updates.append(replace(old, over=(*old.over, dot), needs=(successor.dot,)))
+        self._wipe()
+        self._handle(Receive(choices.choice(self._peers), Missing(tuple(updates))))
+        lacks, agrees = Compare({}, answer=False), Ping(0, self._core.replica.log.checksum)
+        holds = Compare(dict([successor.dot]), answer=False)
+        shown = [Receive(peer, choices.choice((lacks, lacks, agrees, agrees, holds))) for peer in self._peers]
+        for peer in self._peers:
+            merge(self._cluster.stored.setdefault(peer, {}), (dot, successor.dot))
+        answering = [peer for peer in self._peers if choices.below(6)]
+        for _ in range(PERIODS):
+            for event in shown:
+                self._handle(event)
+            self._expire(PROBE, answering)
+
+    def _insist(self) -> None:
+        """Repeat one event over many periods, which shows work that is skipped for ever, and tables that grow."""
+        event, timers = self._old_event(), self._node.seen.timers
+        answering = self._choices.choice(([], [], self._peers))
+        for _ in range(PERIODS):
+            self._handle(event)
+            self._sync()
+            for timer in sorted(timers, key=timers.__getitem__):
+                if timer in timers:
+                    self._expire(timer, answering)
+
+    def _meet(self) -> None:
+        """Let a peer return from a restart, with a new address and an incarnation that may be outdated."""
+        choices, announced = self._choices, self._cluster.incarnations
+        peer = choices.choice(self._peers)
+        announced[peer] = announced.get(peer, 0) + 1
+        tags = ((ADDRESS, f"moved:{len(self._events)}"),)
+        claim = Claim(peer, "alive", choices.choice((1, announced[peer])), peer, tags)
+        self._handle(Receive(peer, PushPull((claim,), answer=True)))
 
     def _operate(self) -> None:
         removal = {"type": "force_leave", "member": self._choices.choice((*self._peers, self._real.id))}
@@ -188,7 +234,10 @@ class Rehearsal:
             self._handle(Stored(self._choices.choice((seen.stored + 1, seen.written))))
 
     def _repeat(self) -> None:
-        self._handle(self._choices.choice(self._choices.choice(self._past)))
+        self._handle(self._old_event())
+
+    def _old_event(self) -> Any:
+        return self._choices.choice(self._choices.choice(self._past))
 
     def _fire(self) -> None:
         if timers := [*self._node.seen.timers]:

@@ -34,8 +34,6 @@ def check_tables(seen: Observed, *, relays: int, unarrived: int, early: int) -> 
     needed = [
         (core.detector, "_relays", relays),
         (core.detector, "_nacked", relays),
-        (core.clocks, "_asked", clocks.ASKED_MAX),
-        (core.clocks, "_heard", clocks.HEARD_MAX),
         (replica, "_unsent", seen.written - seen.stored),
         (replica.data, "_cells", live),
         (getattr(replica.data, "_doomed", None), "_last", unarrived),
@@ -46,6 +44,8 @@ def check_tables(seen: Observed, *, relays: int, unarrived: int, early: int) -> 
         needed.append((replica, "_gone", unarrived))
     for owner, name, count in needed:
         check_size(owner, name, SLACK * count + SPARE)
+    check_size(core.clocks, "_asked", clocks.ASKED_MAX + SPARE)
+    check_size(core.clocks, "_heard", clocks.HEARD_MAX + SPARE)
     buffers = getattr(log, "_early", None)
     for buffer in buffers.values() if type(buffers) is dict else ():
         if type(buffer) is dict and len(buffer) > max(early, core.config.early_updates_max):

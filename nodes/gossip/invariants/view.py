@@ -111,7 +111,7 @@ class View:
                 claim, src, {core.id, src} if is_cut_off else {core.id} if kind is Ping else set()
             )
             if claim.state != "left" and core.config.lifeguard and core.config.awareness_max_multiplier > 1:
-                seen.expect(core.membership.health, "worsen its local health when it was accused")
+                require(core.membership.health, "an accusation did not worsen the local health")
             if claim.state in GONE:
                 require(
                     core.given_up,
