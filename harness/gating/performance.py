@@ -41,6 +41,8 @@ IDENTICAL = 2
 """After this many pairs in which every step had the same time, equal values need no test. One pair is enough if
 the versions differ in no setup.
 """
+STRESS_SHARE = 0.25
+"""optional setups begin within this share of the question's time, counted from the first one"""
 SERIES_MAX = 8
 """the most series that one scenario measures, including its stalls"""
 FIELD_BYTES = 20
@@ -159,15 +161,19 @@ def _run_pairs(
     """Give the trials the pairs that they want, while there is time."""
     running: dict[str, tuple[_Trial | LongTrial, int]] = {}
     everything: list[_Trial | LongTrial] = [*long, *trials, *stress.all]
+    stress_s, stress_until = STRESS_SHARE * inquiry.left_s(), math.inf
 
     def next_pair() -> Batch | None:
-        waiting = [trial for trial in everything if trial.begun < trial.wanted]
+        nonlocal stress_until
+        late = [trial for trial in stress.all if not trial.begun and time.monotonic() > stress_until]
+        waiting = [trial for trial in everything if trial.begun < trial.wanted and trial not in late]
         if not waiting or inquiry.left_s() <= 0:
             return None
         trial = min(waiting, key=lambda trial: trial.urgency)
         name = f"{trial.setup}, pair {trial.begun}"
-        if isinstance(trial, LongTrial) and trial.is_optional:  # some differ only in their settings
-            name += f" of setup {stress.all.index(trial)}"
+        if isinstance(trial, LongTrial) and trial.is_optional:
+            name += f" of setup {stress.all.index(trial)}"  # some differ only in their settings
+            stress_until = min(stress_until, time.monotonic() + stress_s)
         running[name] = trial, trial.begun
         trial.begun += 1
         spec = replace(trial.setup.spec, seed=Streams(inquiry.seed).stream(name).bits() >> 1)

@@ -13,6 +13,7 @@ from harness.comparing.metrics import METRICS
 from harness.gating.answers import Place
 from harness.gating.resources.leaks import leaks
 from harness.gating.resources.long_runs import (
+    ABSENCE,
     BOUNDED,
     FAILOVER,
     HEAVY,
@@ -63,6 +64,8 @@ def differences(old: Usage, new: Usage, scenario: str) -> Iterator[Difference]:
         yield leak(old, new, scenario)
     elif scenario in BACKLOGS:
         yield from _of_backlog(old, new, scenario)
+    elif scenario == ABSENCE:
+        yield _traffic(old, new, "to catch up after a long absence")
     else:
         yield from _of_long_run(old, new, scenario)
 
@@ -87,11 +90,21 @@ def leak(old: Usage, new: Usage, when: str) -> Difference:
     return Difference("memory_growth", when, found.old, found.new, source=source)
 
 
+def _chance(old: Usage, new: Usage) -> int:
+    """Return the floor for a cost of a backlog, as a multiple of the base's."""
+    return 0 if old.has_same_steps(new) else BY_CHANCE
+
+
+def _traffic(old: Usage, new: Usage, when: str) -> Difference:
+    return Difference(
+        "backlog_bytes", when, old.sent_bytes, new.sent_bytes, _chance(old, new) * old.sent_bytes
+    )
+
+
 def _of_backlog(old: Usage, new: Usage, when: str) -> Iterator[Difference]:
     before, after = old.large.get(when, {}), new.large.get(when, {})
-    chance = 0 if old.has_same_steps(new) else BY_CHANCE
-    yield _in_code("work", when, before, after, chance * sum(before.values()))
-    yield Difference("backlog_bytes", when, old.sent_bytes, new.sent_bytes, chance * old.sent_bytes)
+    yield _in_code("work", when, before, after, _chance(old, new) * sum(before.values()))
+    yield _traffic(old, new, when)
     yield backlog_growth(old, new, when) if new.small else Difference("work_growth", when, 0, 0)
 
 

@@ -25,7 +25,7 @@ from harness.sim.node import Program, SimNode
 from nodes.wal import SUMMARY, Wal
 
 GROWING, BOUNDED = "growing state", "small limits"
-COMPACTING = "frequent snapshots"
+COMPACTING, ABSENCE = "frequent snapshots", "long absence"
 SINGLE, HEAVY = "per single write", "per operation under heavy load"
 IDLE, RESTART = "per idle second", "for a restart"
 BACKLOG, FAILOVER = "per write while a node is down", "for a partition of the leader"
@@ -34,7 +34,7 @@ SINGLE_WRITES, HEAVY_OPERATIONS = 20, 2 * CLIENTS
 FILLS, FILL_WRITES = 4, 250
 """between the two sizes"""
 ROUNDS, ROUND_OPERATIONS, ROUND_CLIENTS = 16, 36, 4
-FAULT_OPERATIONS = 8
+FAULT_OPERATIONS, ABSENT_WRITES = 8, 750
 EXTENSIONS = 8
 """how often the rounds are repeated while an attribute seems to leak"""
 LITTLE_DATA = {"keys": 4, "ops_per_key": 0, "remove_percent": 65}
@@ -88,7 +88,7 @@ def long_setups(short: Sequence[Setup], base: str, old: SystemUnderTest) -> list
     found = [Setup(GROWING, spec), Setup(BOUNDED, bounded)]
     if bounded.options["config"] != spec.options.get("config", {}):
         found.append(Setup(COMPACTING, _with_small_limits(spec, base, old)))
-    return found
+    return [*found, *(Setup(ABSENCE, one.spec) for one in short if one.scenario == "restart")]
 
 
 def _with_small_limits(spec: RunSpec, base: str, old: SystemUnderTest) -> RunSpec:
@@ -165,6 +165,19 @@ class LongRun(Run):
         writes = self.scaled(2 * SINGLE_WRITES)
         load = self._serve(writes, GAP_NS, only_writes=True)
         self.usage.large[SNAPSHOTS] = await self._counted(self._counter(), load, writes)
+
+    async def absence(self) -> None:
+        """Measure the traffic while a node catches up on more writes than fit into a message."""
+        await self.pause(1)
+        node, writes = self.follower(), self.scaled(ABSENT_WRITES)
+        await self.cluster.kill(node)
+        await self.load(writes, away=[node], only_writes=True)
+        await self.sleep(self.recovery_ns)
+        before = self.cluster.costs()
+        await self._restart(node)
+        await self.sleep(self.recovery_ns)
+        self.usage.sent_bytes = self.cluster.costs().since(before).bytes / writes
+        self.usage.digests.append(self.cluster.world.hash)
 
     async def bounded(self) -> None:
         """Serve clients that come and go."""
@@ -263,6 +276,6 @@ def measure_pair(spec: RunSpec, scenario: str, base: str) -> tuple[Usage, Usage]
 
 def _measure(spec: RunSpec, scenario: str, of_base: Usage | None) -> Usage:
     run = LongRun(spec, of_base)
-    scenarios = {GROWING: run.growing, COMPACTING: run.compacting, BOUNDED: run.bounded}
+    scenarios = {GROWING: run.growing, COMPACTING: run.compacting, BOUNDED: run.bounded, ABSENCE: run.absence}
     run.usage.stall = run.perform(scenarios[scenario])
     return run.usage

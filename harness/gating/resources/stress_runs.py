@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from contextlib import AsyncExitStack, nullcontext
+from contextlib import AsyncExitStack
 from functools import partial
 
 from msgspec.structs import replace
@@ -16,6 +16,7 @@ from harness.gating.resources.leaks import Sizes, gaining
 from harness.gating.resources.long_runs import LongRun, Usage
 from harness.gating.resources.memory import OBJECT_BYTES, Holder
 from harness.gating.resources.troubles import BACKLOGS, MANY_MEMBERS, NEW_MEMBERS, TROUBLES
+from harness.gating.resources.work import WorkCounter
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import under_test
 from harness.sim import probes
@@ -38,8 +39,9 @@ class _StressRun(LongRun):
 
     async def backlog(self, requests: int, *, is_counted: bool) -> None:
         """Let requests pile up, and then expire or drain. In the end a node recovers them from its log."""
+        await self.pause(0.5)
         node, before = self._victim(), self.cluster.costs()
-        with self._counter().counting() if is_counted else nullcontext({}) as work:
+        with (self._counter() if is_counted else WorkCounter(())).counting() as work:
             async with self._trouble.applied(self, node):
                 await self._send(requests, node)
             await self.sleep(self.recovery_ns)

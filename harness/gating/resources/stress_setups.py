@@ -24,7 +24,7 @@ from harness.gating.resources.troubles import (
 )
 from harness.gating.setups import Setup, served, with_workload
 from harness.planning.random_streams import Stream, Streams
-from nodes.description import System
+from harness.planning.system_under_test import SystemUnderTest
 from workloads import registry as workloads
 
 VALUE_BYTES = 70_000
@@ -45,7 +45,7 @@ def stress_setups(inquiry: Inquiry, long: Sequence[Setup]) -> StressSetups:
     (old, new), specs = inquiry.systems, dict(long)
     plain, bounded = specs[GROWING], specs[BOUNDED]
     limited = replace(bounded, options={**bounded.options, "workload": plain.options["workload"]})
-    usual = [*(Setup(name, plain) for name in BACKLOGS), *(Setup(name, bounded) for name in REPEATED)]
+    usual = [*(Setup(name, bounded) for name in REPEATED), *(Setup(name, plain) for name in BACKLOGS)]
     if bounded.options["config"] != plain.options.get("config", {}):
         usual += [Setup(MISSED, limited), Setup(MUTED, limited)]
     further: list[Setup] = []
@@ -67,7 +67,7 @@ def stress_setups(inquiry: Inquiry, long: Sequence[Setup]) -> StressSetups:
     return StressSetups(usual, [*_fitted(further, old), *varied])
 
 
-def _fitted(setups: Sequence[Setup], system: System) -> Iterator[Setup]:
+def _fitted(setups: Sequence[Setup], system: SystemUnderTest) -> Iterator[Setup]:
     """Yield the setups whose faults the system tolerates. Their rate keeps a backlog from counting as a storm."""
     for scenario, spec in setups:
         may_fail, has_spares = system.may_fail(spec.nodes), system.membership and not spec.groups
