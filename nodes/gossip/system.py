@@ -59,6 +59,7 @@ SYSTEM = System(
         "joined_updates_max": (50, 200),
         "repair_messages_max": (16, 500, 1000),
         "idle_records_max": (50, 1000),
+        "reported_updates_max": (200,),
     },
     per_node=frozenset(
         {

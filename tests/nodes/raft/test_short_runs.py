@@ -97,7 +97,7 @@ def past(monkeypatch):
 
 def test_raft_keeps_its_invariants_while_leaders_and_members_change(past):
     space = search_space(RunSpec(system="watched"))
-    runs, valid, elections, commits, changes = sized(20, 3000), 0, 0, 0, 0
+    runs, valid, elections, commits, changes = sized(30, 3000), 0, 0, 0, 0
     for seed in range(runs):
         past.forget()
         made = batch(space, range(seed, seed + 1))
