@@ -35,7 +35,7 @@ def sent_chunk(node: Node, send: Send, events: Sequence[Any]) -> None:
         large_messages.sends(node, send, size)
         if len(events) == 1:
             large_messages.copies(core, send, peer, (m.piece.index, m.piece.number))
-    if m != peer.chunk:
+    if m != peer.chunk or not peer.has_transfer:
         _moves_on(core, send, peer, len(events) == 1)
         node.needs_deliveries = True
     if m.piece.number > 1 and peer.joins and size > 2 * core.config.snapshot_piece_bytes:
@@ -60,7 +60,7 @@ def _moves_on(core: Raft, send: Send, peer: Peer, alone: bool) -> None:
         raise ViolationError(
             "RepairAdvances", f"{core.id} began another snapshot while {send.to} was receiving the last one"
         )
-    peer.chunk_ns = core.now_ns
+    peer.chunk_ns, peer.has_transfer = core.now_ns, True
     peer.wants_rest = alone and timeouts_since(core, core.followers[send.to].answered_ns) < 1
 
 
@@ -69,6 +69,7 @@ def ticked(node: Node, name: str, peer: Peer) -> None:
     core = node.core
     transfer = core.followers[name].transfer
     if transfer is None:
+        peer.has_transfer = False
         return
     if transfer.index < core.log.start:
         raise ViolationError(

@@ -104,7 +104,7 @@ def follows_up(node: Node, effects: Sequence[Any]) -> None:
             continue
         expires_ns = request.arrived_ns + core.config.forward_ms * MS
         must_repeat = core.now_ns < expires_ns and node.busy_ns < overdue_ns
-        must_fail = expires_ns + held_ms(request.body) * MS < overdue_ns
+        must_fail = expires_ns + held_ms(core, request.body) * MS < overdue_ns
         if (must_repeat or must_fail) and not clients.is_handled(key, effects):
             raise ViolationError(
                 "WorkFinished", f"{core.id} neither repeated request {key[0]}:{key[1]} nor gave it up"

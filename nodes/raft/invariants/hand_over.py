@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from nodes.kernel import Send
-from nodes.kv import KeyValue
 from nodes.raft.config import MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants import leases, versions
@@ -40,7 +39,7 @@ def chosen(core: Raft, reign: Reign, alone: bool) -> None:
 def retires(core: Raft, reign: Reign) -> None:
     """Check that a graceful shutdown begins a transfer."""
     reign.asked_ns = core.now_ns
-    if type(core.machine) is KeyValue and not core.lacks_state:
+    if type(core) is Raft and not core.lacks_state:
         for name in core.peers:
             passes_on(core, reign, name)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from nodes.kv import KeyValue
 from nodes.raft.config import MS
 from nodes.raft.core import Raft
 from nodes.raft.invariants.observed import Node, Reign, is_alone
@@ -57,7 +56,7 @@ def read_waits(core: Raft, reign: Reign) -> None:
     may_read = core.commit >= core.term_start and reign.confirmed > reign.reconfigured_round
     is_settled = not (core.successor or core.unsettled) and core.commit >= core.configurations.latest[0]
     lasts = 2 * (reign.lease_end_ns(core) - core.now_ns) > core.config.election_ms_min * MS
-    if may_read and is_settled and lasts and not core.lacks_state and type(core.machine) is KeyValue:
+    if may_read and is_settled and lasts and not core.lacks_state and type(core) is Raft:
         raise ViolationError(
             "LeaseGranted", f"{core.id} let a read wait, although a majority had granted a lease"
         )

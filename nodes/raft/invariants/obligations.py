@@ -140,7 +140,7 @@ def _due(core: Raft, reign: Reign) -> list[tuple[str, int] | None]:
     due: list[tuple[str, int] | None] = []
     for key in reign.routes:
         body = reign.requests[key][0][0] if key in reign.requests else None
-        if body and not (held_ms(body) or (members.under_way and body["type"] in changes.FIELDS)):
+        if body and not (held_ms(core, body) or (members.under_way and body["type"] in changes.FIELDS)):
             due.append(key)
     if (
         (members.under_way or core.id not in members)

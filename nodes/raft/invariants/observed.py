@@ -56,6 +56,8 @@ class Peer(msgspec.Struct, gc=False):
     chunk_ns: int = LONG_AGO
     wants_rest: bool = False
     """when it was first sent ``chunk``, and whether nothing since has been a reason to begin another snapshot"""
+    has_transfer: bool = False
+    """whether the transfer of ``chunk`` still goes on. The next one may begin with an equal chunk"""
     acknowledged_ns: int = LONG_AGO
     """when it last acknowledged entries or a chunk, even as a repetition"""
     needs_compacted: bool = False
@@ -295,14 +297,23 @@ def is_alone(core: Raft, members: Configuration) -> bool:
     return len(members.voters) == 1 and core.id in members.voters
 
 
+def _overridden(core: Raft, name: str) -> Any:
+    """Return a subclass's own version of a method; None if it has none. Raft's must not judge itself."""
+    return None if getattr(type(core), name, None) is getattr(Raft, name, None) else getattr(core, name)
+
+
 def is_read(core: Raft, body: dict[str, Any]) -> bool:
+    if own := _overridden(core, "_is_read"):
+        return bool(own(body))
     return body["type"] == MEMBERS or core.machine.is_read(body)
 
 
-def held_ms(body: dict[str, Any]) -> int:
+def held_ms(core: Raft, body: dict[str, Any]) -> int:
     """Return how long a leader may hold a long poll before it responds."""
-    wait_ms = body.get("wait_ms")
-    return max(0, wait_ms) if isinstance(wait_ms, int) else 0
+    wait_ms, own = body.get("wait_ms"), _overridden(core, "_held_ms")
+    if isinstance(wait_ms, int):
+        return max(0, wait_ms)
+    return int(own(body)) if own else 0
 
 
 def names(members: Configuration) -> tuple[list[str], list[str]]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import gc
 from copy import deepcopy
+from types import FunctionType
 from typing import Any
 
 from msgspec.structs import replace
@@ -62,10 +63,15 @@ def _copy(core: Raft) -> Raft | None:
     parts = gc.get_referents(core.snapshots.saving, *gc.get_referents(*transfers))
     views = [part for part in parts if type(part) is memoryview]
     shared = core.config, core.members, *core.log.slice(core.log.start), *views
+    copies = {id(one): one for one in shared}
     try:
-        return deepcopy(core, {id(one): one for one in shared})
+        trial = deepcopy(core, copies)
     except TypeError:
         return None
+    # Functions are not copied, so a closure would act on the real node.
+    functions = [part for part in gc.get_referents(*copies.values()) if type(part) is FunctionType]
+    captured = gc.get_referents(*(cell for function in functions for cell in function.__closure__ or ()))
+    return None if any(one is core for one in captured) else trial
 
 
 def _stale_messages(node: Node, src: str) -> list[Any]:

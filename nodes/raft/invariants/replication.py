@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from nodes.kernel import Send
-from nodes.kv import KeyValue
 from nodes.raft.config import LARGE_BYTES
 from nodes.raft.core import FOLLOWER, LEADER, Raft
 from nodes.raft.invariants import elections, large_messages, persistence, refusals, sessions, snapshots
@@ -122,7 +121,7 @@ def _keeps_sending(core: Raft, name: str, index: int) -> None:
     """Check that a follower which lags, and has acknowledged all that it was sent, gets more without a pause."""
     progress = core.followers[name]
     is_idle = progress.match == progress.next - 1 == index >= core.log.start and progress.transfer is None
-    if is_idle and type(core.machine) is KeyValue:  # other services may hold entries back
+    if is_idle and type(core) is Raft:  # a subclass may hold entries back
         raise ViolationError(
             "RepairAdvances", f"{name} acknowledged entry {index}, but {core.id} sent no later one"
         )

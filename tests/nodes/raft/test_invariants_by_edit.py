@@ -149,3 +149,43 @@ def test_a_private_method_may_be_renamed(monkeypatch):
     monkeypatch.delattr(Raft, "_holds_lease")
     edit(monkeypatch, Raft._serve_reads, "_holds_lease", "_has_lease")
     lease_read()
+
+
+def test_a_trial_does_not_reach_the_node_through_a_closure(monkeypatch):
+    handler = "self._on_install_snapshot"
+    edit(monkeypatch, Raft.__init__, handler, f"lambda src, m: {handler}(src, m)")
+    cluster = Checked(3, log_entries_max=2, snapshot_piece_bytes=20).boot()
+    term = cluster.core("n2").term
+    cluster.script(*writes(8, "settle"), "kill n2", "rot n2", "restart n2")
+    cluster.run(100)
+    assert (cluster.core("n2").term, cluster.core("n2").lacks_state) == (term, False)
+
+
+def test_a_transfer_may_begin_again_with_the_same_chunk():
+    cluster = Checked(3, log_entries_max=2, log_bytes_max=100).boot()
+    beat = "timer n0 heartbeat", "deliver n0>n2", "deliver n2>n0"
+    cluster.script(*writes(8, "settle"), "kill n2", "rot n2", "restart n2", *beat, "kill n2")
+    cluster.run(3500)
+    cluster.script("restart n2", *beat, *beat, "kill n2")
+    assert cluster.core("n0").followers["n2"].transfer is not None
+    cluster.script(*(f"request n0 c:{n} write key=0 value={'x' * 200}" for n in range(1, 20)))
+    cluster.run(200)
+
+
+@pytest.mark.parametrize(
+    ("script", "method", "override"),
+    [
+        (requests, "_is_read", lambda _, body: body["type"] == "members"),
+        (lease_read, "_lease_ns", lambda _: 0),
+        (shutdown, "_can_take_over", lambda *_: False),
+    ],
+)
+def test_a_subclass_may_be_more_cautious(monkeypatch, script, method, override):
+    subclass, feed = type("Cautious", (Raft,), {method: override}), Checked.feed
+
+    def feed_subclass(cluster, member, event):
+        member.core.__class__ = subclass
+        feed(cluster, member, event)
+
+    monkeypatch.setattr(Checked, "feed", feed_subclass)
+    script()
