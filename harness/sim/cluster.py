@@ -576,6 +576,7 @@ class SimCluster:
             position = int(fault.parameters["dispensable"]) % len(self.nodes)
             setting = setting._replace(dispensable=self.nodes[position])
         search = partial(Search, setting, self.world.streams.stream("rounds"), fault.branches)
+        self._prompts.retry_within_ns = 2 * setting.recovery_us * 1_000
         steps = fault.steps
         player = Player(parts, search if steps is None else lambda _: Script(steps))
         self._manual = player.cluster

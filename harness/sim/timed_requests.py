@@ -49,6 +49,8 @@ class Prompts:
         self._burst_clients = 0
         self.prompt: Callable[..., bool] = lambda *_: False
         self.armed: list[Armed] = []
+        self.retry_within_ns = 0
+        """if set, it bounds a retry's delay in place of the fault's end, which a branch of a run may move"""
         self._world = world
         self._system = system
         self._nodes = nodes
@@ -145,8 +147,9 @@ class Prompts:
         self._timed_out = [*self._timed_out[-1:], asked]
         for armed in self._waiting(RETRY):
             draws, now = self._world.streams.stream("retry"), self._world.time
-            later = draws.between(now, max(now, armed.trap.until_ns - 1))
-            self._world.at(later, self._repeat, armed, (draws.choice(self._nodes), asked))
+            last_ns = max(now, armed.trap.until_ns - 1)
+            later = draws.between(now, now + self.retry_within_ns if self.retry_within_ns else last_ns)
+            self._world.at(min(later, last_ns), self._repeat, armed, (draws.choice(self._nodes), asked))
 
     def _waiting(self, shape: str) -> list[Armed]:
         return [
