@@ -96,6 +96,9 @@ class CompoundEpisodes:
         episodes = self._episodes
         leaders = moves.leaders(moves.names)
         moves.cue(node)
+        if moves.percent(25):
+            yield from self._lose_helper()
+            return
         if moves.percent(30):
             moves.send(moves.draws.choice(("write", "read")), moves.some_node(moves.names), AT_ONCE)
         yield
@@ -207,6 +210,19 @@ class CompoundEpisodes:
         yield
         moves.flood(lambda delivery: delivery[1] == node, rarest=True)
         yield from self._tick()
+
+    def _lose_helper(self) -> Episode:
+        """Cut off a follower at once, as work that has just begun may wait for it. The others run fairly."""
+        moves = self._moves
+        absent = moves.follower()
+        moves.isolate(absent)
+        self._episodes.delayed = set()
+        for node in self._cluster.stalled:
+            moves.add("sync", node)
+        yield
+        for _ in range(4):
+            yield from self._episodes.run_fairly(absent)
+        yield from self._episodes.require_progress(absent)
 
     def _rest(self, node: str) -> Episode:
         """Let time pass without a write, which could finish what the fault has left undone."""
