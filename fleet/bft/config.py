@@ -9,6 +9,7 @@ import msgspec
 
 from nodes.bft import config
 from nodes.bft.config import BftConfig, Millis
+from nodes.bft.transfers import LARGE_BYTES
 from nodes.description import Draws
 from nodes.unusual_settings import unusual
 
@@ -41,7 +42,7 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 def small(draws: Draws, settings: Mapping[str, Any]) -> dict[str, Any]:
     """Choose limits for short runs. Ordinary blocks never count as large, because that would lengthen leases."""
     sizes = unusual(
-        draws, pool_max=(100,), batch_bytes=(2000,), window_bytes=(4000,), large_bytes=(32 << 10,)
+        draws, pool_max=(100,), batch_bytes=(2000,), window_bytes=(4000,), large_bytes=(LARGE_BYTES // 2,)
     )
     return config.small_counts(draws, settings) | sizes
 

@@ -14,7 +14,9 @@ from nodes.bft.invariants.store import Store
 from nodes.bft.lies import LIES
 from nodes.bft.member import Member
 from nodes.bft.messages import BftMessage, BftRecord, command_bytes
+from nodes.bft.pool import BATCH_BYTES, POOL_MAX
 from nodes.bft.sessions import REFUSED
+from nodes.bft.transfers import LARGE_BYTES, WINDOW_BYTES
 from nodes.bft.vote_log import HEIGHTS
 from nodes.description import Roles, System, builder
 from nodes.kv import FIELDS
@@ -81,10 +83,10 @@ SYSTEM = System(
     overload={
         "batch_max": (64, 300, 2000),
         "chunk_chars": (4_000, 1 << 20),
-        "pool_max": (100, 10_000, 10_000),
-        "batch_bytes": (4 << 20,),
-        "large_bytes": (64 << 10,),
-        "window_bytes": (4 << 20,),
+        "pool_max": (100, POOL_MAX, POOL_MAX),
+        "batch_bytes": (BATCH_BYTES,),
+        "large_bytes": (LARGE_BYTES,),
+        "window_bytes": (WINDOW_BYTES,),
     },
     timeouts_grow=True,
     large_values=True,

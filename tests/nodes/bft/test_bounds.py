@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import runpy
+
 import pytest
 
-from nodes.bft import ledger, pool, transfers
+from nodes.bft import ledger, pool, system, transfers
 from nodes.bft.allowance import Allowance
 from nodes.bft.messages import ChunkRequest, Command, Proposal, Requests, Statement, Status, value_of
 from nodes.bft.sessions import Sessions
@@ -122,3 +124,11 @@ def test_only_the_latest_sizes_are_remembered_and_a_namesake_has_its_own(monkeyp
             request = Requests((Command("c1", number, write("v" * size), f"signature of {size}"),))
             assert measuring.is_large(request) == (size == transfers.LARGE_BYTES)
     assert len(measuring._sizes) == 3
+
+
+@pytest.mark.parametrize(
+    ("module", "setting"), [(pool, "pool_max"), (pool, "batch_bytes"), (transfers, "large_bytes")]
+)
+def test_the_settings_for_overload_stay_within_a_lowered_limit(monkeypatch, module, setting):
+    monkeypatch.setattr(module, setting.upper(), 5000)
+    assert max(runpy.run_path(system.__file__)["SYSTEM"].overload[setting]) == 5000
