@@ -13,6 +13,7 @@ import gc
 import mmap
 import os
 import sys
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache
@@ -156,8 +157,11 @@ def _probed(path: str, tree: ast.Module, numbers: Mapping[int, int]) -> Iterator
     pending = [compile(tree, path, "exec", dont_inherit=True)]
     for code in pending:  # grows while it is read
         pending += _inner(code)
-        if _has_probe(code):
-            yield code
+    # Two lambdas on one line cannot be told apart, so one would get the code of the other.
+    uses = Counter((code.co_qualname, code.co_firstlineno) for code in pending)
+    yield from (
+        code for code in pending if uses[code.co_qualname, code.co_firstlineno] == 1 and _has_probe(code)
+    )
 
 
 def _with_probes(block: list[ast.stmt], numbers: Mapping[int, int]) -> Iterator[ast.stmt]:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import ast
+import os
 import runpy
 from collections import Counter
+from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -21,7 +23,7 @@ from harness.hunting.recipe import Generated
 from harness.hunting.space import search_space
 from harness.planning.random_streams import Stream
 from harness.planning.spec import RunSpec
-from harness.sim import value_profile
+from harness.sim import probes, value_profile
 from harness.sim.state_differences import differing_fields
 from tests.harness.gating.projects import CORRECT
 
@@ -89,6 +91,17 @@ def test_a_profile_tells_cases_apart_and_keeps_the_results(tmp_path):
     assert len({cases(4, 1), cases(6, 1), cases(5, 0), cases(5, 1), cases(5, 2), cases(5, 99)}) == 6
     assert cases(20, 1) == cases(30, 1)
     assert cases(5, 98) == cases(5, 99)
+
+
+def test_two_lambdas_on_one_line_keep_their_own_code(tmp_path):
+    source = "def rules():\n    return lambda n: n + 1, lambda n: n - 1\n"
+    change, edits, [file] = changed(tmp_path, "pass", source)
+    up, down = runpy.run_path(str(file))["rules"]()
+    with probes.probing([]) as parent:
+        parent.profile(sites(change, edits, [file]))
+        with closing(probes.Probes(Path(os.environ[probes.VARIABLE]))) as worker:
+            worker.attach()
+            assert (up(5), down(5)) == (6, 4)
 
 
 def test_states_differ_in_the_values_and_sizes_of_their_common_fields():
