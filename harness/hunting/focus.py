@@ -100,7 +100,8 @@ def _extended(draft: Draft, lead: Lead, draws: Stream) -> RunSpec | None:
         return branched_run(draft.space, parent, min(us + 1, end_us), draws, lead.node)
     if len(parent.faults) > FAULTS_MAX:
         return None
-    spec = derived_run(draft.space, Start(lead.run, 0, us // 1_000, lead.node, lead.message, ()), draws)
+    start = Start(lead.run, 0, us // 1_000, lead.node, lead.message, ())
+    spec = derived_run(draft.space, start, draws, calm_ppm=0)  # the lead needs its earlier faults
     draft.new_ms = us // 1_000 if spec else None
     return spec
 

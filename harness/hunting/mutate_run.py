@@ -32,11 +32,11 @@ CALM_PPM = 150_000
 TRIES = 8
 
 
-def derived_run(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | None:
+def derived_run(space: SearchSpace, start: Start, draws: Stream, calm_ppm: int = CALM_PPM) -> RunSpec | None:
     """Return the run of ``start`` with more faults from its moment on, or None if none fits."""
     if start.unsynced:
         return _challenged(space, start, draws)
-    calm = draws.chance(CALM_PPM)
+    calm = draws.chance(calm_ppm)
     start = _calm(start, draws) if calm else start
     at = _At(space, start, draws)
     spec, added = at.spec, (at.supported(at.crash_unsynced()) if calm and draws.below(2) else []) or at.act()
