@@ -372,7 +372,10 @@ def table_row(result: Result, where: str, *, decides: bool = True) -> list[str]:
 def _summary(trials: list[_Trial], long: list[LongTrial], late: int) -> str:
     pairs = [pair for trial in trials for pair in trial.pairs.values()]
     measured = [*_by_metric(trials), *resources.worst(long)]
-    total = len(pairs) + sum(len(trial.pairs) for trial in long)
+    long = [trial for trial in long if trial.is_compared or not trial.is_optional]
+    usages = [pair for trial in long for pair in trial.pairs.values()]
+    total = len(pairs) + len(usages)
+    has_same_backlogs = all(old.sent_bytes == new.sent_bytes for old, new in usages)
     sizes = listing([str(size) for size in sorted({trial.setup.spec.nodes for trial in trials})])
     absent = [name for name in OF_SIMULATIONS if name not in measured]
     return (
@@ -380,7 +383,7 @@ def _summary(trials: list[_Trial], long: list[LongTrial], late: int) -> str:
         f"spread over {count(len(trials) + len(long), 'setup')} on {sizes} nodes"
         + (
             "; traffic, syncs and times were the same"
-            if pairs and all(old == new for old, new in pairs)
+            if pairs and has_same_backlogs and all(old == new for old, new in pairs)
             else ""
         )
         + (f"; {count(late, 'further setup')} with faults did not finish" if late else "")

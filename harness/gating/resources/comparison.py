@@ -83,6 +83,11 @@ class LongTrial:
             return 3, 0
         return (0, self.begun) if self.begun == len(self.pairs) else (4, 0)
 
+    @property
+    def is_compared(self) -> bool:
+        """Whether the base has completed a run. It does not run a setup that never reaches the change."""
+        return any(old.digests and not old.stall for old, _ in self.pairs.values())
+
     def add_in_turn(self, number: int, pair: tuple[Usage, Usage], tolerances: Mapping[str, float]) -> None:
         """Take the pairs in the order of their numbers, so that the result does not depend on the workers."""
         self._early[number] = pair

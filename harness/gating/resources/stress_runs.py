@@ -135,7 +135,7 @@ def _follow_leaks(spec: RunSpec, scenario: str, brief: Pair, measure: Callable[[
     if _has_stalled(brief):
         return brief
     if not gaining(old.sizes, new.sizes, is_exact=old.has_same_steps(new)):
-        return Usage(), Usage()
+        return Usage(digests=old.digests), Usage(digests=new.digests)
     for rounds in ROUNDS[1 : 2 if scenario == NEW_MEMBERS else None]:  # each of its rounds needs a spare
         old, new = measure(rounds)
         if _has_stalled((old, new)):

@@ -104,3 +104,15 @@ def test_costs_that_only_a_fault_shows(stress, statement, scenario, key, is_foun
 def test_further_setups_run_until_the_change_has_been_executed(stress):
     trials = stress("self.waiting.pop(number)", CALM, LOSSY, LOSSY)
     assert [len(trial.pairs) for trial in trials] == [1, 1, 0]
+    assert trials[1].is_compared
+
+
+def test_a_setup_that_never_reaches_the_change_is_not_compared(stress):
+    [trial] = stress("self.waiting.pop(number)", CALM)
+    assert not trial.is_compared
+
+
+def test_a_pair_without_a_leak_still_shows_that_the_steps_differed(stress):
+    [trial] = stress(f"{EXPIRE}; out += [Send(self.peer, Copy(0))]", LOSSY)
+    old, new = trial.pairs[0]
+    assert not old.has_same_steps(new)
