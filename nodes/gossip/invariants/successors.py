@@ -17,6 +17,8 @@ class Successors:
         self._seen, self._core = seen, seen.core
         self.unmet: Have = {}
         """the successors that the node was last seen to wait for"""
+        self._awaited: Have = {}
+        """the same at its last probe. Others may come and go within a period, which leaves the rounds valid"""
         self._lacking: set[str] = set()
         """the peers that have shown in this round that they lack them too"""
         self._lost: Have = {}
@@ -33,7 +35,7 @@ class Successors:
             self._agreed = 0
 
     def shown(self, src: str, have: Have) -> None:
-        if covers(self._seen.logged.have, ((origin, have.get(origin, 0)) for origin in self.unmet)):
+        if covers(self._seen.logged.have, ((origin, have.get(origin, 0)) for origin in self._awaited)):
             self._lacking.add(src)
         else:
             self._lacking, self._rounds = set(), 0
@@ -43,15 +45,15 @@ class Successors:
         if unmet != self.unmet:
             is_kept = covers(self._seen.logged.have | unmet, self.unmet.items())
             require(is_kept, "the node forgot a successor that it lacked")
-            self.unmet, self._lacking, self._rounds, self._agreed = unmet, set(), 0, 0
+            self.unmet, self._agreed = unmet, 0
 
     def period(self, *, misses_member: bool) -> bool:
         """Check a step of the ``probe`` timer before its effects. Return whether the node has given up."""
         members, cluster = self._core.members, self._seen.cluster
         if misses_member:
             self._agreed = 0
-        if misses_member or members.alone:
-            self._lacking, self._rounds = set(), 0
+        if misses_member or members.alone or self.unmet != self._awaited:
+            self._awaited, self._lacking, self._rounds = self.unmet, set(), 0
         elif self._lacking.issuperset(self._seen.living(members.near)):
             self._lacking, self._rounds = set(), self._rounds + 1
         wanted = ROUNDS * (1 if self._core.config.overlay == "mesh" else members.size)
@@ -68,5 +70,5 @@ class Successors:
             "the node gave up a successor before all members had time to show it",
         )
         cluster.intact &= not cluster.has_losses
-        self._lost, self.unmet = self.unmet, {}
+        self._lost, self.unmet, self._awaited = self.unmet, {}, {}
         return True

@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.log import Log
-from nodes.gossip.messages import Born, Compare, Missing, News, Update
+from nodes.gossip.messages import Ack, Born, Compare, Missing, News, Ping, Update
 from nodes.kernel import Record
-from tests.nodes.gossip.one import Few, One, messages, news
+from tests.nodes.gossip.one import Few, One, checked, messages, news, sent
 
 
 def write(origin, seq, value, *over, key="k", after=None, f="write"):
@@ -205,3 +205,21 @@ def test_updates_pass_between_this_version_and_one_without_needs(codec):
     update = write("a", 3, 3, after=1)
     earlier = codec.decode(codec.encode(replace(update, needs=(("b", 1),))), type=EarlierUpdate)
     assert codec.decode(codec.encode(earlier), type=Update) == update
+
+
+def test_a_brief_wait_for_another_successor_does_not_prolong_that_for_a_lost_one():
+    core = checked()
+    lost, reader, other = (One(name, core=core, records=[Born(name)]) for name in ("n0", "n1", "n2"))
+    for writer in (lost, other):
+        for key in "aba":
+            writer.ask(type="write", key=key, value=1)
+    reader.ask(type="force_leave", member="n0")
+    reader.receive("n0", Missing((replace(lost.disk[2], after=0, needs=(("n0", 3),)),)))
+    for period in range(4):
+        if period == 3:
+            reader.receive("n2", Missing((replace(other.disk[2], after=0, needs=(("n2", 3),)),)))
+            reader.receive("n2", Missing((other.disk[3],)))
+        reader.receive("n2", Compare({}, answer=False))
+        [probe] = sent(reader.timer("probe", 1000), Ping)
+        reader.receive(probe.to, Ack(probe.message.seq))
+    assert reader.core.replica.log.complete
