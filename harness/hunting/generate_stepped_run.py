@@ -206,7 +206,7 @@ class _Faults:
         return self._in_turn(MEMBERSHIP, self._draws.between(1, 4), self._members)
 
     def _losses(self) -> Iterator[Fault]:
-        """Yield faults by which one node at a time leaves, exits or loses data."""
+        """Yield faults by each of which one node leaves, exits or loses data."""
         draws = self._draws
         for name in self._loss_names():
             family, shape = nemeses.parse(name)
@@ -221,7 +221,8 @@ class _Faults:
             list(filter(self._space.has, names)) for names in (DEPARTURES, DAMAGES, EXITS)
         )
         if departures and draws.chance(DEPARTURE_PPM):
-            return [draws.choice(departures) for _ in range(draws.choice((1, 1, 2, 3)))]
+            count = min(draws.choice((1, 1, 2, 3)), self._departures_max())
+            return [draws.choice(departures) for _ in range(count)]
         if damages and draws.chance(DAMAGE_PPM):
             entries = self._system.snapshot_entries
             lost = f"disk:{LOST_SNAPSHOTS}"
@@ -229,6 +230,17 @@ class _Faults:
                 damages += [lost] * 4
             return [draws.choice(damages)]
         return [draws.choice(exits)] if exits and draws.chance(EXIT_PPM) else []
+
+    def _departures_max(self) -> int:
+        """Return how many nodes may leave or lose their disks, although none may recover before the next goes.
+
+        That is a minority, unless each node serves alone. Such a system makes no promise that a write has copies.
+        """
+        nodes = len(self._members)
+        may_fail = self._system.may_fail(nodes)
+        if may_fail >= nodes - 1 and not self._system.has_leader:
+            return nodes
+        return 1 if self._system.groups else max(1, min(may_fail, (nodes - 1) // 2))
 
     def _clocks(self) -> list[Fault]:
         faults = list(self._in_turn("clock", self._draws.between(1, 2), self._members))

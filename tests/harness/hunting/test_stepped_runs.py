@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from harness.diagnosis.severity import signs
 from harness.hunting.generate_short_run import usual_short_run
-from harness.hunting.generate_stepped_run import stepped_run
+from harness.hunting.generate_stepped_run import DEPARTURES, stepped_run
 from harness.hunting.recipe import Draft
 from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
@@ -45,3 +45,11 @@ def test_the_search_finds_a_run_that_fails_only_with_the_bug(system, bug, first)
     failed = next((spec for spec in runs if anomalies(spec) & expected), None)
     assert failed is not None
     assert not anomalies(replace(failed, bug=None))
+
+
+@pytest.mark.parametrize(("may_fail", "most"), [(1, 1), (2, 3)])
+def test_only_nodes_that_serve_alone_lose_more_than_a_minority(monkeypatch, may_fail, most):
+    space = search_space(RunSpec(system="gossip", nodes=3))
+    monkeypatch.setitem(vars(space), "system", replace(space.system, may_fail=lambda _: may_fail))
+    runs = (generated(space, seed) for seed in range(100))
+    assert max(sum(fault.cue in DEPARTURES for fault in run.faults) for run in runs) == most
