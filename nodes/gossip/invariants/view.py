@@ -65,7 +65,8 @@ class View:
         for claim in message.claims:
             if claim.member == core.id:
                 self._heard_of_itself(src, claim, type(message), least)
-                if claim.state != "alive":
+                predates_start = claim.incarnation > least or claim.tags != core.members.claim(core.id).tags
+                if claim.state != "alive" or predates_start:
                     least = max(least, claim.incarnation + 1)
             elif not core.membership.left:
                 if claim.state in ("suspect", "dead"):
@@ -96,7 +97,7 @@ class View:
             )
 
     def _heard_of_itself(self, src: str, claim: Claim, kind: type, least: int) -> None:
-        """``least``: the node's incarnation once it has refuted the message's earlier accusations."""
+        """``least``: the node's incarnation once it has refuted the message's earlier claims."""
         core, seen = self._core, self._seen
         if core.membership.left:
             if claim.state != "left":

@@ -356,3 +356,11 @@ def test_a_founder_gets_its_turn_to_be_probed_only_once_it_is_discovered(seed):
             one.receive("n1", news("n5", "suspect", 0, "n1"))
         [probe] = sent(one.timer("probe", 1000), Ping)
         one.receive(probe.to, Ack(probe.message.seq))
+
+
+def test_a_suspicion_is_outdated_once_its_message_has_shown_a_later_incarnation(monkeypatch):
+    claims = Claim("n0", "alive", 2, "n0"), Claim("n0", "suspect", 1, "n1")
+    restarted().receive("n1", News(claims))
+    monkeypatch.setattr(Membership, "adjust_health", nothing)
+    with pytest.raises(AssertionError, match="local health"):
+        restarted().receive("n1", News(claims[::-1]))
