@@ -210,14 +210,14 @@ class SimCluster:
                 check_step(*step)
                 value_profile.recent.clear()  # an invariant may run the protocol's code on copies
 
+        self._books = {name: {n: addresses[n] for n in (*spec.member_names(), name)} for name in addresses}
         for name in self.nodes:
-            book = {n: addresses[n] for n in (*spec.member_names(), name)} if introduced else {}
             program = Program(
                 partial(build, name),
                 system.records,
                 system.log(spec.bug),
                 system.lies,
-                book,
+                self._books.get(name, {}),
                 stepped,
                 on_message,
                 check_step if on_step is None else observed_step,
@@ -452,8 +452,11 @@ class SimCluster:
         return self._nodes[node].up and not self._nodes[node].paused
 
     async def admit(self, node: str, members: Sequence[str]) -> None:
-        del members
         await self.kill(node)
+        membership = self._system.membership
+        if self._books and membership is not None and not membership.add:
+            # Nobody is told of this node, and the first members may all have left.
+            self._books[node] |= {name: self._books[name][name] for name in members}
         await self.start(node)
 
     async def kill(self, node: str) -> None:
