@@ -187,7 +187,7 @@ class Gate:
     def _doubtful(self) -> list[Edit]:
         """Return the edits that may differ from the base although no run did. Callers stand for new functions."""
         edited = [edit for edit in self._risky if not edit.is_new]
-        return simplifications(self.change, edited) if self._mutations.has_shown_any else edited
+        return edited if self._mutations.has_shown_none else simplifications(self.change, edited)
 
     def _ask_about(self, protocol: Affected) -> None:
         """Ask first what is decided early, so that the hunt gets all the time that is left."""

@@ -24,6 +24,8 @@ COMMANDS = frozenset(
 """library functions that have both a result and an effect"""
 USED_NAME = re.compile(r"(?:attr=|func=Name\(id=)'(\w+)'")
 """finds the attributes and the called functions in a statement's syntax"""
+CONSTANT = re.compile(r"Constant\(value=(?!None)[^)]*")
+COMPARISONS = ("Eq|NotEq", "Lt|GtE", "Gt|LtE", "Is|IsNot", "In|NotIn")
 Bodies = Mapping[Function, Sequence[ast.AST]]
 """function -> all its nodes"""
 Key = tuple[str, str]
@@ -93,20 +95,29 @@ def without_refactorings(change: Change, changed: Sequence[Edit], files: Iterabl
 
 
 def simplifications(change: Change, risky: Sequence[Edit]) -> list[Edit]:
-    """Return the new logic that uses nothing but what its function used before.
+    """Return the edits that drop a name, a constant or a comparison from a function, and use no new name instead.
 
-    Another algorithm or data structure often gives the base's results. Other logic from the same parts seldom does.
+    Another algorithm or data structure often gives the base's results. Less of the same logic seldom does.
     """
-
-    def names(edit: Edit, source: bytes) -> set[str]:
-        statements = by_function(source, edit.file).get(edit.function, [])
-        return {name for one in statements for name in USED_NAME.findall(one.syntax)}
-
     kept = (edit for edit in risky if edit.function and not (edit.is_new or edit.is_deleted))
-    files = ((edit, Path(edit.file)) for edit in kept)
-    return [
-        edit for edit, file in files if names(edit, file.read_bytes()) <= names(edit, change.before(file))
-    ]
+    return [edit for edit in kept if _is_simplified(change, Path(edit.file), edit.function)]
+
+
+def _is_simplified(change: Change, file: Path, function: str) -> bool:
+    old, new = (
+        "".join(one.syntax for one in by_function(source, str(file))[function])
+        for source in (change.before(file), file.read_bytes())
+    )
+    has_new_name = set(USED_NAME.findall(new)) - set(USED_NAME.findall(old))
+    return not has_new_name and bool(_parts(old) - _parts(new))
+
+
+def _parts(syntax: str) -> Counter[str]:
+    """Count each name and constant once, and each comparison as often as it or its negation occurs."""
+    parts = Counter({*USED_NAME.findall(syntax), *CONSTANT.findall(syntax)})
+    for pair in COMPARISONS:
+        parts[pair] = len(re.findall(rf"\b(?:{pair})\(\)", syntax))
+    return parts
 
 
 def _without_moved(edit: Edit, known: set[tuple[str, int, str]]) -> Edit:

@@ -50,9 +50,9 @@ class Mutations:
         return self._differing if is_rare else None
 
     @property
-    def has_shown_any(self) -> bool:
-        """Whether the runs have told any mutant from the unmutated code."""
-        return any(outcome.state >= State.DIFFERED for outcome in self.outcomes.values())
+    def has_shown_none(self) -> bool:
+        """Whether the runs could tell no mutant from the unmutated code, or there is none."""
+        return all(outcome.state <= State.NO_DIFFERENCE for outcome in self.outcomes.values())
 
     def still_open(self, targets: Sequence[Target]) -> list[Target]:
         """Leave out the mutants that the hunt of another protocol has noticed."""

@@ -159,7 +159,15 @@ def test_a_hunt_follows_a_state_that_differs_without_any_effect(tmp_path):
     assert (made.differing, made.failed) == (set(), [])
 
 
-@pytest.mark.parametrize(("new", "count"), [("m.term == node.term:", 1), ("m.term in node.open_terms:", 0)])
-def test_new_logic_from_old_parts_is_a_simplification(tmp_path, new, count):
+@pytest.mark.parametrize(
+    ("new", "count"),
+    [
+        ("node.waiting:", 1),
+        ("m.term <= node.term and node.waiting:", 1),
+        ("not (m.term != node.term or not node.waiting):", 0),
+        ("m.term in node.open_terms:", 0),
+    ],
+)
+def test_less_of_the_same_logic_is_a_simplification(tmp_path, new, count):
     after = SOURCE.replace("m.term == node.term and node.waiting:", new)
     assert len(simplifications(*changed(tmp_path, SOURCE, after)[:2])) == count
