@@ -24,7 +24,7 @@ from harness.sim.step_faults import tag_of
 from nodes import kernel
 from nodes.description import System
 
-_encode = msgspec.msgpack.Encoder(order="deterministic").encode
+_packed = msgspec.msgpack.Encoder(order="deterministic").encode
 _decoder = cache(msgspec.msgpack.Decoder)
 
 
@@ -150,6 +150,13 @@ class Shadow:
                     yield "set a timer", name.encode()
                 case kernel.CancelTimer(name):
                     yield "cancel a timer", name.encode()
+
+
+def _encode(value: Any) -> bytes:
+    try:
+        return _packed(value)
+    except OverflowError:  # a reply is JSON, whose numbers have no limit
+        return repr(value).encode()
 
 
 def _as(union: Any, value: Any) -> Any:

@@ -171,3 +171,13 @@ def test_a_hunt_follows_a_state_that_differs_without_any_effect(tmp_path):
 def test_less_of_the_same_logic_is_a_simplification(tmp_path, new, count):
     after = SOURCE.replace("m.term == node.term and node.waiting:", new)
     assert len(simplifications(*changed(tmp_path, SOURCE, after)[:2])) == count
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize(("total", "differs"), [("1 << 70", False), ("1 << 71", True)])
+def test_replies_with_huge_numbers_are_compared(tmp_path, total, differs):
+    reply = "Reply(client, msg_id, answer"
+    sources = (CORRECT.replace(reply, f"{reply} | dict(total={one})") for one in ("2**70", total))
+    _, _, [file] = changed(tmp_path, *sources)
+    made = batch(search_space(RunSpec(system=str(file))), range(2), base=str(tmp_path / "old"))
+    assert bool(made.differing) == differs
