@@ -85,8 +85,8 @@ def stress(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("statement", "scenario", "key", "is_found"),
     [
-        ("del self.waiting[min(one for one in self.waiting)]", MUTED, "work_growth", True),
-        ("del self.waiting[next(one for one in self.waiting)]", MUTED, "work_growth", False),
+        ("del self.waiting[min(one for one in self.waiting)]", MUTED, "work_growth", True),  # data
+        ("del self.waiting[next(one for one in self.waiting)]", MUTED, "work_growth", False),  # data
         (f"{EXPIRE}; out += [Send(self.peer, Copy(0))] * 30", MUTED, "backlog_bytes", True),
         (f"{EXPIRE}; out += [Send(self.peer, Copy(0))]", MUTED, "backlog_bytes", False),
         ("pass", LOSSY, "memory_growth", True),
