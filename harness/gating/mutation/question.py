@@ -83,7 +83,7 @@ class Mutations:
         """Complete an answer that lists the statements that never ran."""
         if not (self.outcomes and may_pass):
             why = (
-                "The change has no new logic to mutate."
+                "The change has nothing that the gate can mutate."
                 if not self._has_mutants
                 else "Only a pass is measured by mutation."
             )
