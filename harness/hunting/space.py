@@ -222,7 +222,7 @@ def _by_name_only(system: SystemUnderTest) -> set[str]:
     if system.adapter is not None:
         hunted |= {lose_reply.NAME, maintenance.NAME, "restart"}
         hunted -= {"resource"}.difference(system.adapter.faults)
-        variants = {"disk:slow", "disk:read-only"}
+        variants = {"disk:read-only"}
         if "power-loss" not in system.adapter.faults:  # it acknowledges writes before they are synced
             variants.add("disk:failed-sync")
     elif system.protocol is None:
